@@ -1,0 +1,321 @@
+package filter
+
+import (
+	"fmt"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// longest is how many bytes a condition may have.
+const longest = 4096
+
+// Parse reads a condition. The error is an *Error.
+func Parse(expression string) (*Filter, error) {
+	if len(expression) > longest {
+		return nil, &Error{At: 1, Near: cut(expression), Text: fmt.Sprintf("it has %d bytes, %d are allowed", len(expression), longest)}
+	}
+	p := &parser{text: expression}
+	p.next()
+	holds := p.or()
+	if p.token.kind != end {
+		p.fail("and, or, or the end should follow here")
+	}
+	if p.err != nil {
+		return nil, p.err
+	}
+	return &Filter{holds}, nil
+}
+
+// tokenKind is what a piece of the text is.
+type tokenKind int8
+
+const (
+	end    tokenKind = iota
+	word             // a word of the language, or a header's name
+	quoted           // a header's name in double quotes
+	literal
+	digits
+	symbol
+)
+
+type token struct {
+	kind tokenKind
+	text string
+	at   int // in bytes
+}
+
+// parser reads one piece ahead. Behind a first error there is nothing but the end.
+type parser struct {
+	text  string
+	at    int // behind token
+	token token
+	err   error
+}
+
+func (p *parser) fail(text string) { p.failAt(p.token.at, text) }
+
+func (p *parser) failAt(at int, text string) {
+	if p.err == nil {
+		p.err = &Error{At: utf8.RuneCountInString(p.text[:at]) + 1, Near: cut(p.text[at:]), Text: text}
+	}
+	p.at, p.token = len(p.text), token{at: len(p.text)}
+}
+
+// cut is the beginning of a text that is shown to a person.
+func cut(text string) string {
+	const shown = 20
+	if runes := []rune(text); len(runes) > shown {
+		return string(runes[:shown]) + "…"
+	}
+	return text
+}
+
+// next reads the next piece.
+func (p *parser) next() {
+	rest := strings.TrimLeftFunc(p.text[p.at:], unicode.IsSpace)
+	start := len(p.text) - len(rest)
+	p.at, p.token = start, token{at: start}
+	if rest == "" {
+		return
+	}
+	first, _ := utf8.DecodeRuneInString(rest)
+	switch {
+	case first == '\'' || first == '"':
+		p.quotes(rest, first)
+	case unicode.IsLetter(first) || first == '_' || first == '$':
+		p.take(word, rest, func(c rune) bool { return unicode.IsLetter(c) || unicode.IsDigit(c) || strings.ContainsRune("_$.", c) })
+	case isDigit(first) || strings.ContainsRune("+-.", first):
+		p.digits(rest)
+	default:
+		for _, s := range []string{"<=", ">=", "<>", "!=", "<", ">", "=", "(", ")", ","} {
+			if strings.HasPrefix(rest, s) {
+				p.token.kind, p.token.text, p.at = symbol, s, start+len(s)
+				return
+			}
+		}
+		p.fail("this sign means nothing here; names of headers with such signs stand in double quotes")
+	}
+}
+
+func isDigit(c rune) bool { return '0' <= c && c <= '9' }
+
+func (p *parser) take(kind tokenKind, rest string, fits func(rune) bool) {
+	length := strings.IndexFunc(rest, func(c rune) bool { return !fits(c) })
+	if length < 0 {
+		length = len(rest)
+	}
+	p.token.kind, p.token.text = kind, rest[:length]
+	p.at += length
+}
+
+// digits takes a number: a sign and an exponent may be part of it.
+func (p *parser) digits(rest string) {
+	before := ' '
+	p.take(digits, rest, func(c rune) bool {
+		fits := isDigit(c) || c == '.' || unicode.IsLetter(c) || strings.ContainsRune("+-", c) && strings.ContainsRune(" eE", before)
+		before = c
+		return fits
+	})
+	if _, ok := float(p.token.text); !ok {
+		p.fail("this is no number; texts stand in single quotes")
+	}
+}
+
+// quotes takes a text, in which a doubled quote is one.
+func (p *parser) quotes(rest string, quote rune) {
+	q := string(quote)
+	var b strings.Builder
+	for at := 1; ; {
+		length := strings.Index(rest[at:], q)
+		if length < 0 {
+			p.fail("its closing quote is missing")
+			return
+		}
+		b.WriteString(rest[at : at+length])
+		at += length + 1
+		if !strings.HasPrefix(rest[at:], q) {
+			p.token.kind, p.token.text = literal, b.String()
+			p.at += at
+			break
+		}
+		b.WriteString(q)
+		at++
+	}
+	if quote == '"' {
+		if p.token.kind = quoted; p.token.text == "" {
+			p.fail("the name of a header is missing between the quotes")
+		}
+	}
+}
+
+// words are those of the language: as a header's name they stand in double quotes.
+var words = map[string]bool{
+	"and": true, "or": true, "not": true, "in": true, "between": true, "like": true, "escape": true, "is": true,
+	"null": true, "true": true, "false": true,
+}
+
+// sees tells whether a word of the language, or a symbol, is next.
+func (p *parser) sees(text string) bool {
+	return p.token.kind == word && strings.EqualFold(p.token.text, text) || p.token.kind == symbol && p.token.text == text
+}
+
+// takes goes on behind it, if it is.
+func (p *parser) takes(text string) bool {
+	seen := p.sees(text)
+	if seen {
+		p.next()
+	}
+	return seen
+}
+
+func (p *parser) wants(text string) {
+	if !p.takes(text) {
+		p.fail(text + " is missing")
+	}
+}
+
+func (p *parser) or() condition {
+	c := p.and()
+	for p.takes("or") {
+		c = either(c, p.and())
+	}
+	return c
+}
+
+func (p *parser) and() condition {
+	c := p.not()
+	for p.takes("and") {
+		c = both(c, p.not())
+	}
+	return c
+}
+
+func (p *parser) not() condition {
+	if p.takes("not") {
+		return not(p.not())
+	}
+	if p.takes("(") {
+		c := p.or()
+		p.wants(")")
+		return c
+	}
+	return p.predicate()
+}
+
+// predicate is one comparison, or something that is true or false by itself.
+func (p *parser) predicate() condition {
+	a := p.operand()
+	if p.token.kind == symbol && comparisons[p.token.text] != nil {
+		operator := p.token.text
+		p.next()
+		return compares(a, operator, p.operand())
+	}
+	if p.takes("is") {
+		wanted := !p.takes("not")
+		p.wants("null")
+		return func(h Headers) truth { return is((a.of(h).kind == null) == wanted) }
+	}
+	if p.takes("not") {
+		c := p.span(a)
+		if c == nil {
+			p.fail("in, between or like is missing behind not")
+			return nil
+		}
+		return not(c)
+	}
+	if c := p.span(a); c != nil {
+		return c
+	}
+	if a.name == "" && a.value.kind != boolean {
+		p.fail("a comparison is missing: =, <>, <, <=, >, >=, in, between, like or is null")
+	}
+	return func(h Headers) truth { return truthOf(a.of(h)) }
+}
+
+// span is what may follow not: nil if there is none.
+func (p *parser) span(a operand) condition {
+	switch {
+	case p.takes("between"):
+		low := p.operand()
+		p.wants("and")
+		return both(compares(a, ">=", low), compares(a, "<=", p.operand()))
+	case p.takes("in"):
+		p.wants("(")
+		c := compares(a, "=", p.operand())
+		for p.takes(",") {
+			c = either(c, compares(a, "=", p.operand()))
+		}
+		p.wants(")")
+		return c
+	case p.takes("like"):
+		pattern := p.pattern()
+		return func(h Headers) truth {
+			v := a.of(h)
+			if v.kind == null {
+				return unknown
+			}
+			return is(pattern.matches(v.text))
+		}
+	}
+	return nil
+}
+
+// operand is a header's name, or a value.
+func (p *parser) operand() operand {
+	t := p.token
+	switch {
+	case t.kind == quoted:
+		p.next()
+		return operand{name: t.text}
+	case t.kind == literal:
+		p.next()
+		return operand{value: value{text, t.text}}
+	case t.kind == digits:
+		p.next()
+		return operand{value: value{number, t.text}}
+	case p.takes("true") || p.takes("false"):
+		return operand{value: value{boolean, t.text}}
+	case t.kind == word && !words[strings.ToLower(t.text)]:
+		p.next()
+		return operand{name: t.text}
+	}
+	p.fail("a header's name, a number, or a text in single quotes is missing")
+	return operand{}
+}
+
+// pattern is what follows like.
+func (p *parser) pattern() (l like) {
+	t := p.token
+	if t.kind != literal {
+		p.fail("a pattern in single quotes is missing, such as 'A%'")
+		return nil
+	}
+	p.next()
+	escape := rune(-1)
+	if p.takes("escape") {
+		if p.token.kind != literal || utf8.RuneCountInString(p.token.text) != 1 {
+			p.fail("one character in single quotes is missing")
+			return nil
+		}
+		escape, _ = utf8.DecodeRuneInString(p.token.text)
+		p.next()
+	}
+	escaped := false
+	for _, c := range t.text {
+		switch {
+		case !escaped && c == escape:
+			escaped = true
+			continue
+		case escaped:
+			l = append(l, sign{is: c})
+		default:
+			l = append(l, sign{is: c, any: c == '_', many: c == '%'})
+		}
+		escaped = false
+	}
+	if escaped {
+		p.failAt(t.at, "nothing follows its last escape character")
+	}
+	return l
+}
