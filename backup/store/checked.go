@@ -1,0 +1,98 @@
+package store
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"io/fs"
+	"iter"
+	"strings"
+)
+
+// checked holds for all kinds of stores what callers may rely on: names that can't lead elsewhere, sizes that
+// are true, and errors that name the object and the store.
+type checked struct {
+	Store
+	address string
+}
+
+func (c checked) Put(ctx context.Context, name string, r io.Reader, size int64) error {
+	err := validName(name)
+	if err == nil {
+		err = c.Store.Put(ctx, name, &source{ctx: ctx, r: r, size: size}, size)
+	}
+	return c.named("put", name, err)
+}
+
+func (c checked) Get(ctx context.Context, name string) (io.ReadCloser, error) {
+	if err := validName(name); err != nil {
+		return nil, c.named("get", name, err)
+	}
+	r, err := c.Store.Get(ctx, name)
+	return r, c.named("get", name, err)
+}
+
+func (c checked) List(ctx context.Context, prefix string) iter.Seq2[Object, error] {
+	return func(yield func(Object, error) bool) {
+		if validName(prefix+"x") != nil {
+			return // no name begins like this
+		}
+		for object, err := range c.Store.List(ctx, prefix) {
+			if err != nil {
+				err = fmt.Errorf("list %s: %w", c.address, err)
+			}
+			if !yield(object, err) {
+				return
+			}
+		}
+	}
+}
+
+func (c checked) Delete(ctx context.Context, name string) error {
+	err := validName(name)
+	if err == nil {
+		err = c.Store.Delete(ctx, name)
+	}
+	return c.named("delete", name, err)
+}
+
+func (c checked) named(verb, name string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%s %q at %s: %w", verb, name, c.address, err)
+}
+
+// validName refuses what would leave a folder, and what a folder keeps for itself. Such a name would be one
+// that not every store can keep, so none takes it.
+func validName(name string) error {
+	if !fs.ValidPath(name) || hidden(name) || strings.ContainsAny(name, "\\\x00") {
+		return fmt.Errorf("%w: names have parts between single slashes, none of which begins with a dot", fs.ErrInvalid)
+	}
+	return nil
+}
+
+func hidden(name string) bool { return strings.HasPrefix(name, ".") || strings.Contains(name, "/.") }
+
+// source reads what is put, until its context ends, and fails where there is more or less than was said.
+type source struct {
+	ctx  context.Context
+	r    io.Reader
+	size int64 // -1 where it isn't known
+	read int64
+}
+
+func (s *source) Read(p []byte) (int, error) {
+	if err := s.ctx.Err(); err != nil {
+		return 0, context.Cause(s.ctx)
+	}
+	n, err := s.r.Read(p)
+	s.read += int64(n)
+	if s.size >= 0 && (s.read > s.size || err == io.EOF && s.read < s.size) {
+		return n, fmt.Errorf("%w: %d bytes were announced, %d came", io.ErrUnexpectedEOF, s.size, s.read)
+	}
+	if err != nil && err != io.EOF {
+		err = fmt.Errorf("read it: %w", err) // nobody takes a bare io.ErrUnexpectedEOF for the end
+	}
+	return n, err
+}

@@ -1,0 +1,151 @@
+package store
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/iotest"
+)
+
+func TestASingleFileKeepsABackup(t *testing.T) {
+	story(t, filepath.Join(t.TempDir(), "backup.tar"), 3<<20)
+}
+
+// Whoever has no geomq at hand opens the file with tar, and what tar packed again is a backup, too.
+func TestAnyTarOpensABackup(t *testing.T) {
+	if _, err := exec.LookPath("tar"); err != nil {
+		t.Skip("there is no tar here")
+	}
+	path, unpacked := filepath.Join(t.TempDir(), "backup.tar"), t.TempDir()
+	s := opened(t, path)
+	name := "us-east/订单/" + long
+	put(t, s, name, noise(1000))
+	put(t, s, "empty", nil)
+	if err := s.Close(); err != nil {
+		t.Fatal(err)
+	}
+	run(t, "tar", "-xf", path, "-C", unpacked)
+	if got, err := os.ReadFile(filepath.Join(unpacked, name)); err != nil || string(got) != string(noise(1000)) {
+		t.Errorf("tar unpacked %d bytes, %v", len(got), err)
+	}
+	again := filepath.Join(t.TempDir(), "again")
+	run(t, "tar", "-cf", again, "-C", unpacked, ".")
+	if got := get(t, opened(t, again), name); string(got) != string(noise(1000)) {
+		t.Errorf("tar packed %d bytes", len(got))
+	}
+}
+
+func run(t *testing.T, command string, args ...string) {
+	t.Helper()
+	if out, err := exec.Command(command, args...).CombinedOutput(); err != nil || len(out) > 0 {
+		t.Errorf("%s %v: %v %s", command, args, err, out)
+	}
+}
+
+func TestAFileHasItsNameOnlyWhenItIsWhole(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "backup.tar")
+	s := opened(t, path)
+	put(t, s, "1", []byte("x"))
+	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("the file is there before its end: %v", err)
+	}
+	lost := errors.New("the log was lost")
+	if err := s.Put(t.Context(), "2", iotest.ErrReader(lost), -1); !errors.Is(err, lost) {
+		t.Error(err)
+	}
+	if err := s.Close(); !errors.Is(err, lost) {
+		t.Errorf("a backup without one of its objects was finished: %v", err)
+	}
+	nothingIn(t, filepath.Dir(path))
+
+	s = opened(t, path)
+	put(t, s, "1", []byte("x"))
+	if err := errors.Join(Discard(s), s.Close()); err != nil {
+		t.Error(err)
+	}
+	nothingIn(t, filepath.Dir(path))
+	if err := opened(t, path).Close(); err != nil {
+		t.Error(err)
+	}
+	nothingIn(t, filepath.Dir(path))
+}
+
+func nothingIn(t *testing.T, folder string) {
+	t.Helper()
+	if left, err := os.ReadDir(folder); err != nil || len(left) > 0 {
+		t.Errorf("%v is left, %v", left, err)
+	}
+}
+
+// Two backups are written to one name at once, or one after the other: the first stays.
+func TestAFinishedFileTakesNothing(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "backup.tar")
+	first, second := opened(t, path), opened(t, path)
+	put(t, first, "1", []byte("first"))
+	put(t, second, "1", []byte("second"))
+	if err := first.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if err := second.Close(); !errors.Is(err, ErrFinished) {
+		t.Errorf("a backup took another's place: %v", err)
+	}
+	third := opened(t, path)
+	defer third.Close()
+	if err := third.Put(t.Context(), "2", strings.NewReader("x"), 1); !errors.Is(err, ErrFinished) {
+		t.Errorf("put into a finished file: %v", err)
+	}
+	if got := get(t, third, "1"); string(got) != "first" {
+		t.Errorf("the file holds %q", got)
+	}
+	if left, _ := os.ReadDir(filepath.Dir(path)); len(left) != 1 {
+		t.Errorf("%v is left", left)
+	}
+}
+
+func TestFilesThatAreNoBackup(t *testing.T) {
+	folder := t.TempDir()
+	s := opened(t, filepath.Join(folder, "whole.tar"))
+	put(t, s, "1", noise(10_000))
+	put(t, s, "2", noise(10_000))
+	if err := s.Close(); err != nil {
+		t.Fatal(err)
+	}
+	whole, err := os.ReadFile(filepath.Join(folder, "whole.tar"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, c := range map[string]struct{ body, says string }{
+		"empty":   {"", "no backup"},
+		"text":    {strings.Repeat("text ", 1000), "no backup"},
+		"gzip":    {"\x1f\x8b" + strings.Repeat("x", 1000), "no backup"},
+		"cut":     {string(whole[:15_000]), "cut off"},
+		"damaged": {string(whole[:10_752]) + strings.Repeat("x", 10_000), "damaged or cut off"},
+	} {
+		path := filepath.Join(folder, name)
+		if err := os.WriteFile(path, []byte(c.body), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Open(t.Context(), path); err == nil || !strings.Contains(err.Error(), c.says) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestAddressesThatAreNone(t *testing.T) {
+	for address, says := range map[string]string{
+		"":                   "give a folder",
+		"gs://bucket":        "gs:// isn't known",
+		"/nowhere/b.tar.gz":  "ends in .tar",
+		"/dev/null":          "neither a folder nor a file",
+		"/dev/null/b.tar":    "not a directory",
+		"https://host/b.tar": "https:// isn't known",
+	} {
+		if _, err := Open(t.Context(), address); err == nil || !strings.Contains(err.Error(), says) {
+			t.Errorf("%q: %v", address, err)
+		}
+	}
+}

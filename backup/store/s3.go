@@ -1,0 +1,178 @@
+package store
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"iter"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"geomq/geo/sleep"
+
+	"github.com/minio/minio-go/v7"
+)
+
+const (
+	// small is up to what size an object is sent in one piece, which is held in memory to be sent again.
+	small = 16 << 20
+	// piece is what larger ones are sent in, unless they are so large that S3's 10,000 pieces wouldn't do.
+	piece, pieces = 32 << 20, 10_000
+	// pause lies between two questions for a bucket's region.
+	pause = 200 * time.Millisecond
+)
+
+// bucket keeps objects in S3, or in what speaks like it.
+type bucket struct {
+	client *minio.Core
+	name   string
+	prefix string // empty, or ends with a slash
+	limits limits
+}
+
+// limits say how long a server may be in trouble. A request is made again until they are over.
+type limits struct {
+	first time.Duration // while the store is opened: somebody may have mistyped the server's name
+	later time.Duration
+	stall time.Duration // for how long a connection may stand still
+}
+
+var usual = limits{first: 10 * time.Second, later: 2 * time.Minute, stall: time.Minute}
+
+func openBucket(ctx context.Context, address string, l limits) (*bucket, error) {
+	name, prefix, _ := strings.Cut(strings.TrimRight(address, "/"), "/")
+	if prefix != "" {
+		if err := validName(prefix); err != nil {
+			return nil, err
+		}
+		prefix += "/"
+	}
+	client, err := connect(l.stall)
+	if err != nil {
+		return nil, err
+	}
+	b := &bucket{client: client, name: name, prefix: prefix, limits: limits{later: l.first}}
+	if err := b.locate(ctx); err != nil {
+		return nil, err
+	}
+	for _, err := range b.List(ctx, "") {
+		if err != nil {
+			return nil, err
+		}
+		break
+	}
+	b.limits = l
+	return b, nil
+}
+
+// locate has the client ask for the bucket's region, where nobody named one: that it does only once by itself.
+func (b *bucket) locate(ctx context.Context) error {
+	ctx, end := patient(ctx, b.limits.later)
+	defer end()
+	for {
+		_, err := b.client.GetBucketLocation(ctx, b.name)
+		var lost *url.Error
+		var answer minio.ErrorResponse
+		passes := errors.As(err, &lost) || errors.As(err, &answer) && answer.StatusCode >= http.StatusInternalServerError
+		if !passes || !sleep.For(ctx, pause) {
+			return b.explain(ctx, err)
+		}
+	}
+}
+
+func (b *bucket) Put(ctx context.Context, name string, r io.Reader, size int64) error {
+	ctx, end := patient(ctx, b.limits.later)
+	defer end()
+	options := minio.PutObjectOptions{SendContentMd5: true} // buckets whose objects are locked ask for it
+	var start bytes.Buffer
+	n, err := io.Copy(&start, io.LimitReader(r, small))
+	if err != nil {
+		return err
+	}
+	if n < small {
+		_, err = b.client.Client.PutObject(ctx, b.name, b.prefix+name, bytes.NewReader(start.Bytes()), n, options)
+		return b.explain(ctx, err)
+	}
+	// The size isn't passed on: all is read to its end then, where source finds what is too much or missing.
+	options.PartSize = uint64(max(piece, (size+pieces-1)/pieces))
+	_, err = b.client.Client.PutObject(ctx, b.name, b.prefix+name, io.MultiReader(&start, r), -1, options)
+	return b.explain(ctx, err)
+}
+
+func (b *bucket) Get(ctx context.Context, name string) (io.ReadCloser, error) {
+	d := &download{bucket: b, ctx: ctx, name: name}
+	if err := d.open(); err != nil {
+		return nil, err
+	}
+	return d, nil
+}
+
+func (b *bucket) List(ctx context.Context, prefix string) iter.Seq2[Object, error] {
+	return func(yield func(Object, error) bool) {
+		ctx, end := patient(ctx, b.limits.later)
+		defer end()
+		options := minio.ListObjectsOptions{Prefix: b.prefix + prefix, Recursive: true}
+		for found := range b.client.ListObjectsIter(ctx, b.name, options) {
+			if found.Err != nil {
+				yield(Object{}, b.explain(ctx, found.Err))
+				return
+			}
+			name := strings.TrimPrefix(found.Key, b.prefix)
+			if validName(name) == nil && !yield(Object{name, found.Size}, nil) { // consoles keep folders as "name/"
+				return
+			}
+		}
+		if ctx.Err() != nil {
+			yield(Object{}, context.Cause(ctx))
+		}
+	}
+}
+
+func (b *bucket) Delete(ctx context.Context, name string) error {
+	ctx, end := patient(ctx, b.limits.later)
+	defer end()
+	err := b.explain(ctx, b.client.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{}))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+func (b *bucket) Close() error { return nil }
+
+// advice says for the errors of S3 that people can do something about what that is.
+var advice = map[string]string{
+	"NoSuchBucket":                 "there is no such bucket: create it, or let AWS_ENDPOINT_URL name the server that has it",
+	"AccessDenied":                 "access is denied: the access key needs the rights to list, get, put and delete there",
+	"InvalidAccessKeyId":           "the server doesn't know the access key: check AWS_ACCESS_KEY_ID or the profile, and AWS_ENDPOINT_URL",
+	"SignatureDoesNotMatch":        "the secret key is wrong: check AWS_SECRET_ACCESS_KEY or the profile",
+	"RequestTimeTooSkewed":         "the clocks of this machine and of the server are far apart: set this one",
+	"AuthorizationHeaderMalformed": "the bucket is in another region: set AWS_REGION to it",
+	"PermanentRedirect":            "the bucket is in another region: set AWS_REGION to it",
+}
+
+// explain says what went wrong as people need it.
+func (b *bucket) explain(ctx context.Context, err error) error {
+	if err == nil {
+		return nil
+	}
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	var answer minio.ErrorResponse
+	if !errors.As(err, &answer) {
+		return err
+	}
+	if answer.Code == "NoSuchKey" {
+		return fs.ErrNotExist
+	}
+	if hint := advice[answer.Code]; hint != "" {
+		return fmt.Errorf("%s (%s at %s)", hint, answer.Code, b.client.EndpointURL())
+	}
+	return fmt.Errorf("%s answers %d %s: %s", b.client.EndpointURL(), answer.StatusCode, answer.Code, answer.Message)
+}

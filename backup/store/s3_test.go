@@ -1,0 +1,176 @@
+package store
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// asks has this process ask a server on loopback, and nothing of who runs the tests.
+func asks(t *testing.T, endpoint, key, secret string) {
+	t.Helper()
+	for _, name := range []string{
+		"AWS_ENDPOINT_URL_S3", "AWS_DEFAULT_REGION", "AWS_REGION", "AWS_PROFILE", "AWS_SESSION_TOKEN", "AWS_ACCESS_KEY", "AWS_SECRET_KEY",
+		"AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE", "HTTP_PROXY", "http_proxy",
+	} {
+		t.Setenv(name, "")
+	}
+	t.Setenv("HOME", t.TempDir())
+	t.Setenv("AWS_ENDPOINT_URL", endpoint)
+	t.Setenv("AWS_ACCESS_KEY_ID", key)
+	t.Setenv("AWS_SECRET_ACCESS_KEY", secret)
+}
+
+// answers has a server answer all requests alike.
+func answers(t *testing.T, answer http.HandlerFunc) {
+	t.Helper()
+	server := httptest.NewServer(answer)
+	t.Cleanup(server.Close)
+	asks(t, server.URL, "key", "secret")
+	t.Setenv("AWS_REGION", "eu-west-1")
+}
+
+var hasty = limits{first: 100 * time.Millisecond, later: 100 * time.Millisecond, stall: 100 * time.Millisecond}
+
+const emptyList = `<ListBucketResult><IsTruncated>false</IsTruncated></ListBucketResult>`
+
+func TestErrorsOfS3SayWhatToDo(t *testing.T) {
+	for code, says := range map[string]string{
+		"NoSuchBucket":          "create it",
+		"AccessDenied":          "access is denied",
+		"InvalidAccessKeyId":    "check AWS_ACCESS_KEY_ID",
+		"SignatureDoesNotMatch": "the secret key is wrong",
+		"RequestTimeTooSkewed":  "set this one",
+		"PermanentRedirect":     "set AWS_REGION",
+		"ExpiredToken":          "expired",
+		"SomethingElse":         "answers 403 SomethingElse: for a reason",
+	} {
+		answers(t, func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(http.StatusForbidden)
+			fmt.Fprintf(w, "<Error><Code>%s</Code><Message>for a reason</Message></Error>", code)
+		})
+		if _, err := openBucket(t.Context(), "backups/geomq", hasty); err == nil || !strings.Contains(err.Error(), says) {
+			t.Errorf("%s: %v", code, err)
+		}
+	}
+}
+
+func TestABusyServerIsAskedAgain(t *testing.T) {
+	var asked atomic.Int32
+	answers(t, func(w http.ResponseWriter, _ *http.Request) {
+		if asked.Add(1) < 3 {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			return
+		}
+		fmt.Fprint(w, emptyList)
+	})
+	for _, region := range []string{"eu-west-1", ""} {
+		asked.Store(0)
+		t.Setenv("AWS_REGION", region)
+		if _, err := openBucket(t.Context(), "backups", usual); err != nil || asked.Load() < 3 {
+			t.Errorf("region %q, asked %d times: %v", region, asked.Load(), err)
+		}
+	}
+}
+
+func TestAServerInTroubleIsGivenUp(t *testing.T) {
+	for name, answer := range map[string]http.HandlerFunc{
+		"it answers 503": func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) },
+		"timeout":        func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() },
+	} {
+		answers(t, answer)
+		if _, err := openBucket(t.Context(), "backups", hasty); err == nil || !strings.Contains(err.Error(), name) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestServersThatAreNotS3(t *testing.T) {
+	answers(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>Welcome</html>") })
+	if _, err := openBucket(t.Context(), "backups", hasty); err == nil || !strings.Contains(err.Error(), "isn't S3") {
+		t.Errorf("a web site: %v", err)
+	}
+	t.Setenv("AWS_ENDPOINT_URL", strings.Replace(os.Getenv("AWS_ENDPOINT_URL"), "http:", "https:", 1))
+	if _, err := openBucket(t.Context(), "backups", hasty); err == nil || !strings.Contains(err.Error(), "HTTP response to HTTPS client") {
+		t.Errorf("https where there is none: %v", err)
+	}
+	t.Setenv("AWS_ENDPOINT_URL", "127.0.0.1:1")
+	if _, err := Open(t.Context(), "s3://backups"); err == nil || !strings.Contains(err.Error(), "https://host:port") {
+		t.Errorf("an address without a scheme: %v", err)
+	}
+}
+
+// Keys come from the variables or from the files, and without any nobody is asked.
+func TestWhoAsksS3(t *testing.T) {
+	var asked atomic.Value
+	answers(t, func(w http.ResponseWriter, r *http.Request) {
+		asked.Store(r.Header.Get("Authorization"))
+		fmt.Fprint(w, emptyList)
+	})
+	server := os.Getenv("AWS_ENDPOINT_URL")
+	for _, name := range []string{"AWS_ENDPOINT_URL", "AWS_REGION", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"} {
+		t.Setenv(name, "")
+	}
+	folder := filepath.Join(os.Getenv("HOME"), ".aws")
+	write(t, filepath.Join(folder, "config"), "[profile night]\r\nregion = eu-north-1\r\nendpoint_url = "+server+"\r\n")
+	t.Setenv("AWS_PROFILE", "night")
+	if _, err := Open(t.Context(), "s3://backups"); err == nil || !strings.Contains(err.Error(), "set AWS_ACCESS_KEY_ID") {
+		t.Errorf("without keys: %v", err)
+	}
+	if asked.Load() != nil {
+		t.Error("a server was asked without keys")
+	}
+	write(t, filepath.Join(folder, "credentials"), "[night]\naws_access_key_id = owl\naws_secret_access_key = secret\n")
+	if _, err := Open(t.Context(), "s3://backups"); err != nil {
+		t.Fatal(err)
+	}
+	if who := asked.Load().(string); !strings.Contains(who, "Credential=owl/") || !strings.Contains(who, "/eu-north-1/") {
+		t.Errorf("asked as %s", who)
+	}
+}
+
+func write(t *testing.T, path, text string) {
+	t.Helper()
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Connections break while an object is read: the rest is asked for, of the same object.
+func TestADownloadGoesOnWhereItWas(t *testing.T) {
+	whole := noise(100_000)
+	answers(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Has("list-type") {
+			fmt.Fprint(w, emptyList)
+			return
+		}
+		from := 0
+		if _, err := fmt.Sscanf(r.Header.Get("Range"), "bytes=%d-", &from); err == nil && r.Header.Get("If-Match") != `"v1"` {
+			t.Errorf("the rest of another object is asked for: %v", r.Header)
+		}
+		w.Header().Set("ETag", `"v1"`)
+		w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
+		w.Header().Set("Content-Length", fmt.Sprint(len(whole)-from))
+		if from > 0 {
+			w.WriteHeader(http.StatusPartialContent)
+		}
+		_, _ = w.Write(whole[from:min(from+30_000, len(whole))])
+	})
+	b, err := openBucket(context.Background(), "backups", usual)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := get(t, b, "x"); string(got) != string(whole) {
+		t.Errorf("got %d bytes of %d", len(got), len(whole))
+	}
+}
