@@ -52,6 +52,12 @@ type Status struct {
 	Twins []Twin `json:"twins,omitempty"`
 	// Own are streams of clients' own, by region.
 	Own []OwnStreams `json:"own,omitempty"`
+	// Buckets are KV buckets that all regions have.
+	Buckets []Bucket `json:"buckets,omitempty"`
+	// Unlisted are those who came to the nodes that spoke without being users.
+	Unlisted []Unlisted `json:"unlisted,omitempty"`
+	// Leafs are NATS servers that are attached to the nodes that spoke.
+	Leafs []Leaf `json:"leafs,omitempty"`
 	// Certificates are those of the nodes that spoke.
 	Certificates []Certificate `json:"certificates,omitempty"`
 	// Findings are what the nodes that spoke have found for a person to see to; Verdict has
@@ -155,6 +161,9 @@ const (
 	// LogRetired lies in a region whose configuration does not give it the log: closed to
 	// producers, and readable until an order removes it.
 	LogRetired LogState = "retired"
+	// LogTaking is an origin that takes over a stream of another server, and nothing from
+	// producers until it has; Taking says how far it is.
+	LogTaking LogState = "taking"
 	// LogHalted takes nothing until an operator acts on its Problem.
 	LogHalted LogState = "halted"
 	// LogConflict is a stream of that name that is not ours, or is set up in
@@ -214,6 +223,10 @@ type Log struct {
 	Note string `json:"note,omitempty"`
 	// Fenced says why producers are refused; empty where they are not.
 	Fenced string `json:"fenced,omitempty"`
+	// Waiting is what waits there for later; nil where the log isn't for that, or the node doesn't know.
+	Waiting *Waiting `json:"waiting,omitempty"`
+	// Taking is how far the origin is with a stream that it takes over; nil where it takes none.
+	Taking *Taking `json:"taking,omitempty"`
 	// Opening is how far the origin is with opening the log; nil once it has.
 	Opening *Opening `json:"opening,omitempty"`
 

@@ -26,8 +26,8 @@ type Event struct {
 	Key  string `json:"key"`
 	// Log is the CommitLog that the record is about, empty where it is about none.
 	Log string `json:"log,omitempty"`
-	// Text is the record as a sentence. Data is an OrderRecord with the kind region.order,
-	// and absent with others.
+	// Text is the record as a sentence. Data is an OrderRecord with the kinds region.order and
+	// order.given, and absent with others.
 	Text string          `json:"text"`
 	Data json.RawMessage `json:"data,omitempty"`
 }

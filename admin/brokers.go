@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -67,11 +66,4 @@ func (o DrainOrder) In() (geo.Region, error) {
 // ErrElsewhere where the order names another node.
 type Drainer interface {
 	Drain(ctx context.Context, order DrainOrder, report Report) (Outcome, error)
-}
-
-func drain(o Operator, ctx context.Context, order DrainOrder, report Report) (Outcome, error) {
-	if d, ok := o.(Drainer); ok {
-		return d.Drain(ctx, order, report)
-	}
-	return Outcome{}, errors.Join(ErrNotReady, errors.New("this node's broker can't be drained"))
 }

@@ -42,10 +42,7 @@ func NewClient(base string) (*Client, error) { return NewSecureClient(base, nil)
 // NewSecureClient is NewClient for a node that speaks TLS, if secure isn't nil: then an
 // address without a scheme is one of https.
 func NewSecureClient(base string, secure *tls.Config) (*Client, error) {
-	if secure != nil && !strings.Contains(base, "://") {
-		base = "https://" + base
-	}
-	return newClient(base, newHTTPClient(secure))
+	return Login{}.Client(base, secure)
 }
 
 func newClient(base string, with *http.Client) (*Client, error) {
@@ -61,14 +58,14 @@ func newClient(base string, with *http.Client) (*Client, error) {
 
 // newHTTPClient is a client that goes straight to the node: no proxy, no
 // redirects.
-func newHTTPClient(secure *tls.Config) *http.Client {
+func newHTTPClient(secure *tls.Config, login Login) *http.Client {
 	return &http.Client{
-		Transport: &http.Transport{
+		Transport: proving{login: login, Transport: &http.Transport{
 			TLSClientConfig: secure, TLSHandshakeTimeout: 5 * time.Second,
 			DialContext:           (&net.Dialer{Timeout: 5 * time.Second}).DialContext,
 			ResponseHeaderTimeout: writeTimeout, MaxResponseHeaderBytes: maxRequest,
 			IdleConnTimeout: idleTimeout, MaxIdleConnsPerHost: 2,
-		},
+		}},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"geomq/geo/certs"
+	"geomq/geo/users"
 )
 
 // peerTimeout is how long all other nodes together have to answer.
@@ -31,6 +32,12 @@ type Config struct {
 	Verify   bool
 	// Optional has the server answer over TLS and in clear.
 	Optional bool
+	// Users are those who are listed now; nil: there is no users file. Secret is what the nodes of the
+	// deployment know each other by; nil: they don't.
+	Users  func() *users.Directory
+	Secret []byte
+	// Secrets are those that count by now, where they change: nodes show each other the first one. Nil: Secret.
+	Secrets func() [][]byte
 	// Version is the node's version for the metric geomq_build_info.
 	Version string
 	// PeerTimeout bounds the wait for other nodes; 2 s where it is 0.

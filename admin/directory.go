@@ -29,6 +29,8 @@ type Directory struct {
 	Region geo.Region
 	// TLS is how nodes are asked that speak it; nil: as the system's authorities say.
 	TLS *tls.Config
+	// Login is the gateway's user; the zero Login is none.
+	Login Login
 	// Log gets what happens.
 	Log *slog.Logger
 }
@@ -65,7 +67,7 @@ type watcher struct {
 func (w *watcher) ask(ctx context.Context) (regions []Region, ok bool) {
 	var last error
 	for i, source := range w.sources {
-		if regions, last = askSource(ctx, source, w.directory.TLS); last != nil {
+		if regions, last = w.directory.askSource(ctx, source); last != nil {
 			continue
 		}
 		w.sources = slices.Insert(slices.Delete(w.sources, i, i+1), 0, source)
@@ -82,8 +84,8 @@ func (w *watcher) ask(ctx context.Context) (regions []Region, ok bool) {
 	return nil, false
 }
 
-func askSource(ctx context.Context, source string, secure *tls.Config) ([]Region, error) {
-	client, err := NewSecureClient(source, secure)
+func (d *Directory) askSource(ctx context.Context, source string) ([]Region, error) {
+	client, err := d.Login.Client(source, d.TLS)
 	if err != nil {
 		return nil, err
 	}

@@ -18,6 +18,7 @@
 //	GET /api/v1/ledger/entry?region=&id=
 //	GET /api/v1/events?after=&kind=&log=&from=&limit=&wait=
 //	GET /api/v1/groups, /groups/{name}/dead-letters?limit=
+//	GET /api/v1/reach?region=&node=&boot=&nats=&gossip=&admin=   for nodes: whether it reaches another one
 //	POST /api/v1/do/log/purge, log/delete, log/repair, log/admit,
 //	     link/accept-gap, ledger/republish,
 //	     group/create, group/delete, group/reset, group/republish-dead

@@ -129,7 +129,7 @@ func (s *Server) another() geo.Region {
 // relay sends r to n. The error says that n did not take it up, so that another
 // node may be tried.
 func (s *Server) relay(r *http.Request, n Node, body []byte) (*http.Response, error) {
-	client, err := newClient(n.Admin, s.peers)
+	client, err := newClient(n.Admin, s.peers.of(n.Region))
 	if err != nil {
 		return nil, err
 	}
@@ -143,7 +143,8 @@ func (s *Server) relay(r *http.Request, n Node, body []byte) (*http.Response, er
 		}
 	}
 	request.Header.Set(forwardHeader, "1")
-	response, err := s.peers.Do(request)
+	request.Header.Set(userHeader, askerOf(r.Context()).name)
+	response, err := s.peers.of(n.Region).Do(request)
 	if err != nil {
 		return nil, &UnreachableError{URL: client.base, Err: unwrapURL(err)}
 	}

@@ -15,8 +15,13 @@ import (
 //
 // node is asked for the base URL with each request; gone is told of one that can't be reached.
 func Forward(key string, secure *tls.Config, node func() string, gone func(url string)) http.Handler {
+	return Login{}.Forward(key, secure, node, gone)
+}
+
+// Forward is the function Forward for who logs in.
+func (l Login) Forward(key string, secure *tls.Config, node func() string, gone func(url string)) http.Handler {
 	proxy := &httputil.ReverseProxy{
-		Transport:     newHTTPClient(secure).Transport,
+		Transport:     newHTTPClient(secure, l).Transport,
 		FlushInterval: -1, // orders tell of their steps one by one
 		Rewrite: func(r *httputil.ProxyRequest) {
 			if target, err := url.Parse(node()); err == nil {

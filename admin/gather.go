@@ -39,7 +39,7 @@ func askEach[T any](ctx context.Context, timeout time.Duration, nodes []Node, as
 }
 
 func (s *Server) ask(ctx context.Context, n Node) answer {
-	client, err := newClient(n.Admin, s.peers)
+	client, err := newClient(n.Admin, s.peers.of(n.Region))
 	if err != nil {
 		return answer{node: n, err: err}
 	}

@@ -20,6 +20,8 @@ type Group struct {
 	BackoffSeconds []float64 `json:"backoff_seconds,omitempty"`
 	MaxDeliver     int       `json:"max_deliver,omitempty"`
 	MaxAckPending  int       `json:"max_ack_pending"`
+	// Ordered groups have strict order for each key.
+	Ordered bool `json:"ordered,omitempty"`
 	// Parts are sorted by log, then by region.
 	Parts []GroupPart `json:"parts"`
 }
@@ -49,6 +51,9 @@ type GroupPart struct {
 	// and went on, or could not tell of its last acknowledgements. They are counted when that
 	// one has its work back.
 	Twice uint64 `json:"twice,omitempty"`
+	// WaitsFor is the log that is finished first for the sake of order, as the region that
+	// answers knows where it works on this one.
+	WaitsFor string `json:"waits_for,omitempty"`
 	// Problem says what keeps the group's consumer in the region that answers from being
 	// looked after.
 	Problem string `json:"problem,omitempty"`
@@ -65,7 +70,9 @@ type CreateGroupOrder struct {
 	Backoff       []time.Duration `json:"backoff,omitempty"`
 	MaxDeliver    int             `json:"max_deliver,omitempty"`
 	MaxAckPending int             `json:"max_ack_pending"`
-	DryRun        bool            `json:"dry_run,omitempty"`
+	// Ordered has what has one key worked on in its order; MaxAckPending is 1 then.
+	Ordered bool `json:"ordered,omitempty"`
+	DryRun  bool `json:"dry_run,omitempty"`
 }
 
 // DeleteGroupOrder takes a group away, with its positions in all regions.
@@ -190,7 +197,7 @@ func badGroup(err error) error {
 func (o CreateGroupOrder) Definition() *group.Definition {
 	return &group.Definition{
 		Name: o.Name, Topic: o.Topic, Scope: o.Scope, AckWait: o.AckWait, Backoff: o.Backoff,
-		MaxDeliver: o.MaxDeliver, MaxAckPending: o.MaxAckPending,
+		MaxDeliver: o.MaxDeliver, MaxAckPending: o.MaxAckPending, Ordered: o.Ordered,
 	}
 }
 

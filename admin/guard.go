@@ -1,6 +1,8 @@
 package admin
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"mime"
 	"net"
@@ -8,6 +10,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"geomq/geo/users"
 )
 
 const (
@@ -37,17 +41,46 @@ func (s *Server) guard(next http.Handler) http.Handler {
 		case !ordering && r.Method != http.MethodGet && r.Method != http.MethodHead:
 			w.Header().Set("Allow", "GET, HEAD")
 			refuse(w, http.StatusMethodNotAllowed, codeMethod, "this part of the API only reads: use GET or HEAD")
-		case s.cfg.Verify && !proven(r) && !slices.Contains(openPaths, r.URL.Path):
-			refuse(w, http.StatusForbidden, codeForbidden,
-				"this node answers who shows a certificate that its authority has signed; geomq takes one from GEOMQ_CERT and GEOMQ_KEY")
-		default:
-			if reason := s.forbids(r); ordering && reason != "" {
-				refuse(w, http.StatusForbidden, codeForbidden, reason)
-				return
-			}
+		case slices.Contains(openPaths, r.URL.Path):
 			next.ServeHTTP(w, r)
+		default:
+			if a, ok := s.admit(w, r); ok {
+				next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), askerKey{}, a)))
+			}
 		}
 	})
+}
+
+// admit finds out who asks, and refuses who may not look, and orders that may have come from a web page.
+// Which orders somebody may give is looked at where these are served.
+func (s *Server) admit(w http.ResponseWriter, r *http.Request) (asker, bool) {
+	a, err := s.who(w, r)
+	if s.users() != nil && !a.known {
+		s.strangers.note(r, err)
+	}
+	var strange strangerError
+	switch {
+	case errors.As(err, &strange):
+		demand(w, err.Error())
+	case err != nil:
+		fail(w, err)
+	case s.cfg.Verify && !proven(r) && !a.known:
+		const text = "this node answers who shows a certificate that its authority has signed; geomq takes one from GEOMQ_CERT and GEOMQ_KEY"
+		if s.users() != nil {
+			demand(w, text+", or a user's name and password from GEOMQ_USER and GEOMQ_PASSWORD")
+		} else {
+			refuse(w, http.StatusForbidden, codeForbidden, text)
+		}
+	case s.lacks(a, users.View, "looking") != "":
+		refuse(w, http.StatusForbidden, codeForbidden, s.lacks(a, users.View, "looking"))
+	default:
+		reason := s.forbids(r, a)
+		if !strings.HasPrefix(r.URL.Path, orderPath) || reason == "" {
+			return a, true
+		}
+		refuse(w, http.StatusForbidden, codeForbidden, reason)
+	}
+	return a, false
 }
 
 // openPaths are for those who watch the node: they tell nothing that is in a log.
@@ -56,18 +89,23 @@ var openPaths = []string{"/healthz", "/readyz", "/metrics"}
 // proven tells whether who asks has shown a certificate; only good ones get so far.
 func proven(r *http.Request) bool { return r.TLS != nil && len(r.TLS.VerifiedChains) > 0 }
 
-// forbids says why an order that came as r is not taken, "" where it is.
-func (s *Server) forbids(r *http.Request) string {
+// forbids says why an order of a that came as r is not taken from anybody, "" where it is.
+func (s *Server) forbids(r *http.Request, a asker) string {
 	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	switch {
 	case r.Header.Get(orderHeader) == "" || kind != "application/json":
 		return "an order carries the headers Geomq-Verb: 1 and Content-Type: application/json, so that no web page can send it"
 	case !sameSite(r):
 		return "this order comes from the web page of another site"
-	case !s.cfg.Insecure && !proven(r) && !onLoopback(s.listener.Addr()):
+	case !s.trusts(r, a):
 		return fmt.Sprintf("this node listens at %s, beyond loopback, and you have shown no certificate: it takes orders there only with tls.verify, or with insecure: true, in its configuration", s.Addr())
 	}
 	return ""
+}
+
+// trusts tells whether the node takes orders that come in a's way.
+func (s *Server) trusts(r *http.Request, a asker) bool {
+	return s.cfg.Insecure || a.known || proven(r) || onLoopback(s.listener.Addr())
 }
 
 // sameSite tells whether r came from no web page or from one of this host's own.

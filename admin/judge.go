@@ -81,7 +81,7 @@ func Judge(s Status) Verdict {
 		if !reported && rv.Safe == Safe {
 			rv.Safe = Uncertain
 		}
-		rv.Text = rv.sentence(&s, reported, region.State) + s.ownSentence(region.Name)
+		rv.Text = rv.sentence(&s, reported, region.State) + s.ownSentence(region.Name) + s.homeSentence(region.Name)
 		v.Regions = append(v.Regions, rv)
 		v.Code = worse(v.Code, rv.Safe)
 		v.Troubles = append(v.Troubles, s.heldByOrders(&rv)...)

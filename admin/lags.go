@@ -142,7 +142,7 @@ func (s *Server) serveLags(w http.ResponseWriter, r *http.Request) {
 
 // askLags asks another node. Who doesn't answer in time, or is too old to know, has nothing to add.
 func (s *Server) askLags(ctx context.Context, n Node) (told LagHistory) {
-	if client, err := newClient(n.Admin, s.peers); err == nil {
+	if client, err := newClient(n.Admin, s.peers.of(n.Region)); err == nil {
 		told, _ = client.Lags(ctx, ScopeLocal)
 	}
 	return told

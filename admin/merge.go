@@ -27,7 +27,9 @@ func merge(own Status, peers []Node, answers []answer) Status {
 	out.Problems, out.Disks = slices.Clone(own.Problems), slices.Clone(own.Disks)
 	out.Findings = slices.Clone(own.Findings)
 	out.Drains, out.Twins, out.Certificates = slices.Clone(own.Drains), slices.Clone(own.Twins), slices.Clone(own.Certificates)
-	out.Configurations, out.Own = slices.Clone(own.Configurations), slices.Clone(own.Own)
+	out.Configurations, out.Own, out.Buckets = slices.Clone(own.Configurations), slices.Clone(own.Own), slices.Clone(own.Buckets)
+	out.Unlisted = slices.Clone(own.Unlisted)
+	out.Leafs = slices.Clone(own.Leafs)
 	answering := map[nodeID]bool{{own.Region, own.Node}: true}
 	for _, a := range answers {
 		if a.err != nil {
@@ -141,34 +143,28 @@ func (s *Status) takeFrom(a answer) {
 		}
 	}
 	s.takeOwn(a.node.Region, a.status.Own)
-	for _, d := range a.status.Disks {
-		if (nodeID{d.Region, d.Node}) == a.node.id() {
-			s.Disks = append(s.Disks, d)
-		}
-	}
-	for _, d := range a.status.Drains {
-		if (nodeID{d.Region, d.Node}) == a.node.id() {
-			s.Drains = append(s.Drains, d)
-		}
-	}
-	for _, t := range a.status.Twins {
-		if (nodeID{t.Region, t.Node}) == a.node.id() {
-			s.Twins = append(s.Twins, t)
-		}
-	}
-	for _, c := range a.status.Certificates {
-		if (nodeID{c.Region, c.Node}) == a.node.id() {
-			s.Certificates = append(s.Certificates, c)
-		}
-	}
-	for _, c := range a.status.Configurations {
-		if (nodeID{c.Region, c.Node}) == a.node.id() {
-			s.Configurations = append(s.Configurations, c)
-		}
-	}
+	s.takeBuckets(a.status.Buckets)
+	own := a.node.id()
+	s.Disks = ofItself(s.Disks, a.status.Disks, own, func(d Disk) nodeID { return nodeID{d.Region, d.Node} })
+	s.Drains = ofItself(s.Drains, a.status.Drains, own, func(d Drain) nodeID { return nodeID{d.Region, d.Node} })
+	s.Twins = ofItself(s.Twins, a.status.Twins, own, func(t Twin) nodeID { return nodeID{t.Region, t.Node} })
+	s.Unlisted = ofItself(s.Unlisted, a.status.Unlisted, own, func(u Unlisted) nodeID { return nodeID{u.Region, u.Node} })
+	s.Leafs = ofItself(s.Leafs, a.status.Leafs, own, func(l Leaf) nodeID { return nodeID{l.Region, l.Node} })
+	s.Certificates = ofItself(s.Certificates, a.status.Certificates, own, func(c Certificate) nodeID { return nodeID{c.Region, c.Node} })
+	s.Configurations = ofItself(s.Configurations, a.status.Configurations, own, func(c Configuration) nodeID { return nodeID{c.Region, c.Node} })
 	for _, p := range a.status.Problems {
 		s.Problems = append(s.Problems, fmt.Sprintf("%s/%s: %s", a.node.Region, a.node.Name, p))
 	}
+}
+
+// ofItself appends to all what the node own tells of itself, and not what it has heard of others.
+func ofItself[T any](all, told []T, own nodeID, of func(T) nodeID) []T {
+	for _, t := range told {
+		if of(t) == own {
+			all = append(all, t)
+		}
+	}
+	return all
 }
 
 // regionsFrom lists own's regions and those of peers with all their nodes.
@@ -245,7 +241,7 @@ func whyNot(n Node, answers []answer) string {
 
 // logRank orders what nodes of one region say about a log. That it takes entries outweighs that
 // it doesn't at some broker, and a fault of the log itself both.
-var logRank = map[LogState]int{LogWaiting: 1, LogOpening: 2, LogOpen: 3, LogClosed: 3, LogRetired: 4, LogFenced: 4, LogHalted: 5, LogConflict: 6}
+var logRank = map[LogState]int{LogWaiting: 1, LogOpening: 2, LogOpen: 3, LogClosed: 3, LogRetired: 4, LogTaking: 4, LogFenced: 4, LogHalted: 5, LogConflict: 6}
 
 // better is the row whose State counts. Of a log with one master that one knows.
 func better(a, b Log) Log {
@@ -288,6 +284,9 @@ func dedupeLogs(logs []Log) []Log {
 func (l *Log) fill(other Log) {
 	if l.Scrub == nil {
 		l.Scrub = other.Scrub
+	}
+	if l.Taking == nil {
+		l.Taking = other.Taking
 	}
 	l.Note = cmp.Or(l.Note, other.Note)
 	if l.Ledger == nil {

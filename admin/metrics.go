@@ -71,6 +71,16 @@ func ofLedger(value func(*LedgerCount) uint64) func(*Log) (float64, bool) {
 	}
 }
 
+// ofWaiting is absent where no messages wait for later.
+func ofWaiting(value func(*Waiting) float64) func(*Log) (float64, bool) {
+	return func(l *Log) (float64, bool) {
+		if l.Waiting == nil {
+			return 0, false
+		}
+		return value(l.Waiting), true
+	}
+}
+
 // scrubbed is a counter that is absent where scrubbing is off.
 func scrubbed(name, help string, value func(*Scrub) uint64) metric[Log] {
 	m := optional(name, help, func(l *Log) (float64, bool) {
@@ -124,6 +134,7 @@ func (collector) Describe(out chan<- *prometheus.Desc) {
 	out <- diskFreeDesc
 	out <- diskStateDesc
 	out <- certificateDesc
+	out <- unlistedDesc
 	out <- troublesDesc
 	out <- buildDesc
 }
@@ -133,8 +144,8 @@ func (collector) Describe(out chan<- *prometheus.Desc) {
 func (c collector) Collect(out chan<- prometheus.Metric) {
 	local := c.backend.Local()
 	for _, l := range dedupeLogs(local.Logs) {
-		if l.State == LogRetired {
-			continue // nobody is to be woken since it takes nothing
+		if l.State == LogRetired || l.State == LogTaking {
+			continue // nobody is to be woken since it takes nothing from producers
 		}
 		send(out, logMetrics, &l, string(l.Log), l.Queue, string(l.Origin), string(l.Region))
 	}
@@ -153,6 +164,9 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	}
 	for _, cert := range local.Certificates {
 		out <- prometheus.MustNewConstMetric(certificateDesc, prometheus.GaugeValue, float64(cert.Until.Unix()), string(cert.Region), cert.Node)
+	}
+	for _, u := range local.Unlisted {
+		out <- prometheus.MustNewConstMetric(unlistedDesc, prometheus.GaugeValue, float64(len(u.Came)), string(u.Region), u.Node)
 	}
 	for kind, n := range graveTroubles(local) {
 		out <- prometheus.MustNewConstMetric(troublesDesc, prometheus.GaugeValue, float64(n), string(kind))

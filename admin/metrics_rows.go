@@ -15,6 +15,8 @@ var logMetrics = []metric[Log]{
 	gauge("geomq_log_damaged_offsets", "Offsets in blocks that are not what their seal says.", func(l *Log) float64 { return float64(l.Damaged.Len()) }),
 	gauge("geomq_log_gap_offsets", "Offsets that an operator gave up for this holder.", func(l *Log) float64 { return float64(l.Gaps.Len()) }),
 	counter("geomq_log_deletions_total", "Records of entries deleted on purpose, since the log began.", func(l *Log) uint64 { return l.Deletions }),
+	optional("geomq_later_messages", "Messages that wait in the log for later; absent for other logs.", ofWaiting(func(w *Waiting) float64 { return float64(w.Messages) })),
+	optional("geomq_later_late_seconds", "For how long the first of them should have come.", ofWaiting(func(w *Waiting) float64 { return w.LateSeconds })),
 	optional("geomq_ledger_entries", "Entries of the log in the region's ledger.", ofLedger(func(c *LedgerCount) uint64 { return c.Entries })),
 	optional("geomq_ledger_open_entries", "Those of them that were not published again.", ofLedger(func(c *LedgerCount) uint64 { return c.Open })),
 	scrubbed("geomq_scrub_blocks_total", "Sealed blocks that were read again and compared.", func(s *Scrub) uint64 { return s.Blocks }),
@@ -60,6 +62,7 @@ var (
 	diskFreeDesc    = prometheus.NewDesc("geomq_disk_free_ratio", "How much of the node's disk is free, from 0 to 1.", []string{"region", "node"}, nil)
 	diskStateDesc   = prometheus.NewDesc("geomq_disk_state", "Whether the node's disk is in this state (1) or not (0).", []string{"region", "node", "state"}, nil)
 	certificateDesc = prometheus.NewDesc("geomq_certificate_expiration_timestamp_seconds", "When the node's certificate expires, in seconds since 1970.", []string{"region", "node"}, nil)
+	unlistedDesc    = prometheus.NewDesc("geomq_unlisted_clients", "Programs that came in during the last day without being users of the node's users file; absent without one.", []string{"region", "node"}, nil)
 	troublesDesc    = prometheus.NewDesc("geomq_troubles", "Troubles that keep something from working or from being trusted, as geomq status at this node lists them.", []string{"kind"}, nil)
 	buildDesc       = prometheus.NewDesc("geomq_build_info", "Always 1; the labels tell the versions.", []string{"version", "go_version"}, nil)
 )

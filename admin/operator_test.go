@@ -204,3 +204,15 @@ func (o *operator) SetLinks(ctx context.Context, order SetLinksOrder, report Rep
 func (o *operator) PauseLinks(ctx context.Context, order PauseLinksOrder, report Report) (Outcome, error) {
 	return o.note(ctx, order, report)
 }
+
+func (o *operator) CreateBucket(ctx context.Context, order CreateBucketOrder, report Report) (Outcome, error) {
+	return o.note(ctx, order, report)
+}
+
+func (o *operator) MoveBucket(ctx context.Context, order MoveBucketOrder, report Report) (Outcome, error) {
+	return o.note(ctx, order, report)
+}
+
+func (o *operator) DeleteBucket(ctx context.Context, order DeleteBucketOrder, report Report) (Outcome, error) {
+	return o.note(ctx, order, report)
+}

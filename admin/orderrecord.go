@@ -1,6 +1,8 @@
 package admin
 
 import (
+	"cmp"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,20 +11,28 @@ import (
 	"geomq/geo"
 )
 
-// OrderRecord is what is kept of an order about a region that was carried out, or broken off
-// on the way. Who gave it is not known.
+// OrderRecord is what is kept of an order that was carried out, or broken off on the way.
 type OrderRecord struct {
 	Verb string `json:"verb"`
-	// Region is the one that the order is about; of a failover, the lost one.
+	// Region is the one that the order is about; of a failover, the lost one; of an order that names
+	// none, the one that carried it out.
 	Region geo.Region `json:"region"`
-	Reason string     `json:"reason,omitempty"`
-	Began  time.Time  `json:"began"`
+	// To is the region whose copies an order about links concerns, and Log, Name (of a group or
+	// bucket) and Node are what else an order is about.
+	To   geo.Region `json:"to,omitempty"`
+	Log  string     `json:"log,omitempty"`
+	Name string     `json:"name,omitempty"`
+	Node string     `json:"node,omitempty"`
+	// User gave it: a name of the users file, else what is known, such as a certificate's subject.
+	User   string    `json:"user,omitempty"`
+	Reason string    `json:"reason,omitempty"`
+	Began  time.Time `json:"began"`
 	// Seconds is how long it took, Done whether it came to its end, Text its outcome or
 	// what ended it.
 	Seconds float64 `json:"seconds"`
 	Done    bool    `json:"done"`
 	Text    string  `json:"text"`
-	// Steps are those that were planned, each with how long it took.
+	// Steps are those that were planned, the first 50 of them, each with how long it took.
 	Steps []Step `json:"steps"`
 }
 
@@ -30,47 +40,35 @@ type OrderRecord struct {
 // wait.
 type OrderKeeper interface{ KeepOrder(OrderRecord) }
 
-// keptText is how many characters of a text a record has room for.
-const keptText = 400
+const (
+	// keptText is how many characters of a text a record has room for, keptSteps how many steps.
+	keptText  = 400
+	keptSteps = 50
+)
 
-// recordOf is the record of an order that has ended. There is none of one that concerns no
-// region, that was only planned, or that was refused before it had begun.
-func recordOf(order Order, steps []Step, text string, err error, began time.Time) (OrderRecord, bool) {
-	region, reason := concerned(order)
+// recordOf is the record of an order that has ended, of which body is the text. There is none of one that was
+// only planned, or refused before it had begun.
+func recordOf(order Order, body []byte, steps []Step, text string, err error, began time.Time) (OrderRecord, bool) {
 	changed := slices.ContainsFunc(steps, func(s Step) bool { return s.State != StepPlanned })
-	if region == "" || order.Dry() || err != nil && !changed {
+	if order.Dry() || err != nil && !changed {
 		return OrderRecord{}, false
 	}
+	var about struct { // what it is about has the same names in all orders
+		Region, From, To                geo.Region
+		Log, Name, Bucket, Node, Reason string
+	}
+	_ = json.Unmarshal(body, &about) // it was read before
 	if err != nil {
 		text = err.Error()
 	}
+	steps = steps[:min(len(steps), keptSteps)]
 	for i := range steps {
 		steps[i].Note = shortened(steps[i].Note)
 	}
 	return OrderRecord{
-		Verb: order.Verb(), Region: region, Reason: shortened(reason), Began: began.UTC(), Seconds: seconds(began),
-		Done: err == nil, Text: shortened(text), Steps: steps,
+		Verb: CommandOf(order), Region: cmp.Or(about.Region, about.From), To: about.To, Log: about.Log, Name: cmp.Or(about.Name, about.Bucket), Node: about.Node,
+		Reason: shortened(about.Reason), Began: began.UTC(), Seconds: seconds(began), Done: err == nil, Text: shortened(text), Steps: steps,
 	}, true
-}
-
-// concerned is the region that an order is about, and why it was given; none for an order
-// about something else.
-func concerned(order Order) (region geo.Region, reason string) {
-	switch o := order.(type) {
-	case DrainRegionOrder:
-		return o.Region, o.Reason
-	case RebuildRegionOrder:
-		return o.Region, o.Reason
-	case AddRegionOrder:
-		return o.Region, o.Reason
-	case RemoveRegionOrder:
-		return o.Region, o.Reason
-	case FailoverOrder:
-		return o.From, o.Reason
-	case FailbackOrder:
-		return o.Region, o.Reason
-	}
-	return "", ""
 }
 
 func shortened(text string) string {
@@ -83,7 +81,7 @@ func shortened(text string) string {
 // String is the record as a sentence.
 func (r OrderRecord) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s %s", r.Verb, r.Region)
+	fmt.Fprintf(&b, "%s %s", r.Verb, r.about())
 	if r.Reason != "" {
 		fmt.Fprintf(&b, " (%s)", r.Reason)
 	}
@@ -91,7 +89,11 @@ func (r OrderRecord) String() string {
 	if r.Done {
 		end = "was done in"
 	}
-	fmt.Fprintf(&b, " %s %.1f s: %s", end, r.Seconds, r.Text)
+	fmt.Fprintf(&b, " %s %.1f s", end, r.Seconds)
+	if r.User != "" {
+		fmt.Fprintf(&b, " by %s", r.User)
+	}
+	fmt.Fprintf(&b, ": %s", r.Text)
 	var steps []string
 	for _, s := range r.Steps {
 		switch s.State {
@@ -107,4 +109,20 @@ func (r OrderRecord) String() string {
 		fmt.Fprintf(&b, ". Steps: %s", strings.Join(steps, ", "))
 	}
 	return b.String()
+}
+
+// about is what the order was about, as commands name it.
+func (r OrderRecord) about() string {
+	where := string(r.Region)
+	if strings.HasPrefix(r.Verb, "link ") && r.To != "" {
+		where += ":" + string(r.To)
+	}
+	thing := cmp.Or(r.Log, r.Name, r.Node)
+	switch {
+	case thing == "":
+		return where
+	case strings.HasSuffix(thing, "@"+where):
+		return thing
+	}
+	return thing + " in " + where
 }

@@ -76,7 +76,7 @@ func (o PurgeOrder) In() (geo.Region, error) {
 	if !exactlyOne(o.Before > 0, o.Keep != nil, o.Subject != "") {
 		return "", fmt.Errorf("%w: say what to purge by exactly one of before, keep and subject", ErrBadRequest)
 	}
-	return originOf(o.Log)
+	return wholeLog(o.Log)
 }
 
 // In implements Order: the origin's region.
@@ -84,7 +84,7 @@ func (o DeleteOrder) In() (geo.Region, error) {
 	if err := checkRanges(o.Offsets); err != nil || len(o.Offsets) == 0 {
 		return "", fmt.Errorf("%w: name the offsets to delete, from 1 on and ascending", ErrBadRequest)
 	}
-	return originOf(o.Log)
+	return wholeLog(o.Log)
 }
 
 // In implements Order: the region named.
@@ -163,6 +163,16 @@ func originOf(stream string) (geo.Region, error) {
 		err = fmt.Errorf("%w: %s is kept by geomq itself and can't be changed", ErrBadRequest, stream)
 	}
 	return log.Origin, err
+}
+
+// wholeLog is the origin of a log whose entries people may remove.
+func wholeLog(stream string) (geo.Region, error) {
+	origin, err := originOf(stream)
+	if log, _ := anyLog(stream); err == nil && log.Compacted() {
+		bucket, _, _ := log.Log.Bucket()
+		err = fmt.Errorf("%w: %s is the log of the bucket %s: purge its keys, as with nats kv purge %s KEY", ErrBadRequest, stream, bucket, bucket)
+	}
+	return origin, err
 }
 
 func anyLog(stream string) (geo.CommitLog, error) {

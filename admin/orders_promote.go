@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"geomq/geo"
+	"geomq/geo/users"
 )
 
 // PromoteOrder is a person's word that a node may become its region's master without the
@@ -44,8 +45,8 @@ type Promoter interface {
 	Promote(ctx context.Context, order PromoteOrder, report Report) (Outcome, error)
 }
 
-func servePromote(s *Server) http.HandlerFunc {
-	return serveOrder(s, func(o Operator, ctx context.Context, order PromoteOrder, report Report) (Outcome, error) {
+func servePromote(s *Server, needed users.Role) http.HandlerFunc {
+	return serveOrder(s, needed, func(o Operator, ctx context.Context, order PromoteOrder, report Report) (Outcome, error) {
 		p, ok := o.(Promoter)
 		if !ok {
 			return Outcome{}, fmt.Errorf("%w: the nodes of %s elect no master", ErrRefused, order.Region)

@@ -72,13 +72,3 @@ type Retirer interface {
 	RetireLog(ctx context.Context, order RetireOrder, report Report) (Outcome, error)
 	RemoveLog(ctx context.Context, order RemoveLogOrder, report Report) (Outcome, error)
 }
-
-// retiring makes an order about a log's end one that serveOrder can carry out.
-func retiring[O Order](do func(Retirer, context.Context, O, Report) (Outcome, error)) func(Operator, context.Context, O, Report) (Outcome, error) {
-	return func(operator Operator, ctx context.Context, order O, report Report) (Outcome, error) {
-		if r, ok := operator.(Retirer); ok {
-			return do(r, ctx, order, report)
-		}
-		return Outcome{}, fmt.Errorf("%w: this node retires no logs", ErrNotReady)
-	}
-}

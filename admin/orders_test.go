@@ -95,11 +95,14 @@ func TestOrdersBeyondLoopbackNeedInsecure(t *testing.T) {
 	order.Header.Set("Content-Type", "application/json")
 	order.Header.Set(orderHeader, "1")
 	s := &Server{listener: exposed{}}
-	if reason := s.forbids(order); !strings.Contains(reason, "10.0.0.5:8300") || !strings.Contains(reason, "insecure: true") {
+	if reason := s.forbids(order, asker{}); !strings.Contains(reason, "10.0.0.5:8300") || !strings.Contains(reason, "insecure: true") {
 		t.Errorf("%q", reason)
 	}
+	if reason := s.forbids(order, asker{known: true}); reason != "" {
+		t.Errorf("from somebody who has logged in: %q", reason)
+	}
 	s.cfg.Insecure = true
-	if reason := s.forbids(order); reason != "" {
+	if reason := s.forbids(order, asker{}); reason != "" {
 		t.Errorf("with insecure: true: %q", reason)
 	}
 }
@@ -147,6 +150,12 @@ func join(t *testing.T, all map[geo.Region]*operator) map[geo.Region]*Server {
 	for region, b := range all {
 		servers[region] = serve(t, b)
 	}
+	introduce(all, servers)
+	return servers
+}
+
+// introduce has the nodes know each other.
+func introduce(all map[geo.Region]*operator, servers map[geo.Region]*Server) {
 	for region, b := range all {
 		b.node.mu.Lock()
 		for other, s := range servers {
@@ -156,7 +165,6 @@ func join(t *testing.T, all map[geo.Region]*operator) map[geo.Region]*Server {
 		}
 		b.node.mu.Unlock()
 	}
-	return servers
 }
 
 // TestAnyNodeTakesAnyOrder: each is carried out once, in the region that can.

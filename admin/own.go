@@ -1,9 +1,7 @@
 package admin
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 
 	"geomq/geo"
 )
@@ -35,11 +33,5 @@ func (s *Status) ownSentence(region geo.Region) string {
 	if at < 0 {
 		return ""
 	}
-	names := s.Own[at].Streams
-	more := s.Own[at].More + max(0, len(names)-namedLogs)
-	text := strings.Join(names[:min(namedLogs, len(names))], ", ")
-	if more > 0 {
-		text += fmt.Sprintf(" and %d more", more)
-	}
-	return "; clients' own streams live there alone: " + text
+	return "; clients' own streams live there alone: " + someOf(s.Own[at].Streams, s.Own[at].More)
 }

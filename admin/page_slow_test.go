@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -55,7 +56,7 @@ func (b *lively) Local() Status {
 }
 
 // threeRegions serves the page at us-east; a region without a node is lost.
-func threeRegions(t *testing.T, others map[geo.Region]Backend) *Server {
+func threeRegions(t *testing.T, others map[geo.Region]Backend, change ...func(*Config)) *Server {
 	t.Helper()
 	us := copying("us-east", 0)
 	us.status.ToleranceSeconds = 5
@@ -75,7 +76,7 @@ func threeRegions(t *testing.T, others map[geo.Region]Backend) *Server {
 		}
 		us.peers = append(us.peers, there)
 	}
-	return serve(t, us)
+	return serve(t, us, change...)
 }
 
 // TestSlowThePageInABrowser has Chromium show the page as people may find it, asked at us-east.
@@ -111,6 +112,23 @@ func TestSlowThePageInABrowser(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// TestSlowWhoMayOnlyLookSeesNoButtons, and a browser logs in by itself, also before anybody has to.
+func TestSlowWhoMayOnlyLookSeesNoButtons(t *testing.T) {
+	b := browse(t)
+	for _, refuse := range []bool{true, false} {
+		url := threeRegions(t, map[geo.Region]Backend{"eu-west": copying("eu-west", 0.4), "ap-south": copying("ap-south", 0.6)}, newStaff(t, refuse, everybody).guards).URL()
+		path := map[bool]string{true: "/", false: "/login"}[refuse]
+		for user, buttons := range map[string]bool{"viewer": false, "operator": true} {
+			b.open(strings.Replace(url, "://", "://"+user+":"+user+"@", 1)+path, 1240, "en", "light")
+			b.until("desk && me && document.getElementById('who').innerText.startsWith('" + user + " (')")
+			b.js("draw()")
+			if shown := b.js("document.querySelectorAll('[data-order]').length > 0"); shown != buttons {
+				t.Errorf("%s sees buttons: %v", user, shown)
+			}
+		}
 	}
 }
 

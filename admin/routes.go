@@ -10,10 +10,13 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/gateway"
+	"geomq/geo/users"
 )
 
 const apiPath = "/api/" + APIVersion + "/"
 
+// routes has beside each order the role that it takes: users.Admin for what destroys something or can't be
+// taken back. Everything else only reads, for who has users.View, but for openPaths.
 func (s *Server) routes(metrics http.Handler) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/healthz", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "ok\n") })
@@ -37,35 +40,48 @@ func (s *Server) routes(metrics http.Handler) http.Handler {
 	}))
 	mux.HandleFunc(apiPath+"digests", s.serveDigests)
 	mux.HandleFunc(apiPath+"entries/{stream}/{offset}", s.serveEntry)
+	mux.HandleFunc(apiPath+"trace", s.serveTrace)
 	mux.HandleFunc(apiPath+"ledger", s.serveLedger)
 	mux.HandleFunc(apiPath+"ledger/entry", s.serveLedgerEntry)
 	mux.HandleFunc(apiPath+"events", s.serveEvents)
-	mux.HandleFunc(orderPath+"log/purge", serveOrder(s, Operator.Purge))
-	mux.HandleFunc(orderPath+"log/delete", serveOrder(s, Operator.Delete))
-	mux.HandleFunc(orderPath+"log/repair", serveOrder(s, Operator.Repair))
-	mux.HandleFunc(orderPath+"log/admit", serveOrder(s, Operator.Admit))
-	mux.HandleFunc(orderPath+"log/even", serveOrder(s, Operator.Even))
-	mux.HandleFunc(orderPath+"log/queues", serveOrder(s, Operator.Queues))
-	mux.HandleFunc(orderPath+"log/retire", serveOrder(s, retiring(Retirer.RetireLog)))
-	mux.HandleFunc(orderPath+"log/remove", serveOrder(s, retiring(Retirer.RemoveLog)))
-	mux.HandleFunc(orderPath+"link/accept-gap", serveOrder(s, Operator.AcceptGap))
-	mux.HandleFunc(orderPath+"link/pause", serveOrder(s, Operator.PauseLinks))
-	mux.HandleFunc(orderPath+"link/set", serveOrder(s, Operator.SetLinks))
-	mux.HandleFunc(orderPath+"region/promote", servePromote(s))
-	mux.HandleFunc(orderPath+"ledger/republish", serveOrder(s, Operator.Republish))
+	mux.HandleFunc(apiPath+"backup", s.serveSaved(serveSavedRegion))
+	mux.HandleFunc(apiPath+"backup/stream", s.serveSaved(serveSavedStream))
+	mux.HandleFunc(apiPath+"backup/messages", s.serveSaved(serveSavedMessages))
+	mux.HandleFunc(orderPath+"log/purge", serveOrder(s, users.Admin, Operator.Purge))
+	mux.HandleFunc(orderPath+"log/delete", serveOrder(s, users.Admin, Operator.Delete))
+	mux.HandleFunc(orderPath+"log/repair", serveOrder(s, users.Operate, Operator.Repair))
+	mux.HandleFunc(orderPath+"log/admit", serveOrder(s, users.Operate, Operator.Admit))
+	mux.HandleFunc(orderPath+"log/even", serveOrder(s, users.Operate, Operator.Even))
+	mux.HandleFunc(orderPath+"log/queues", serveOrder(s, users.Admin, Operator.Queues))
+	mux.HandleFunc(orderPath+"log/retire", serveOrder(s, users.Operate, ifAble(errNoRetirer, Retirer.RetireLog)))
+	mux.HandleFunc(orderPath+"log/remove", serveOrder(s, users.Admin, ifAble(errNoRetirer, Retirer.RemoveLog)))
+	mux.HandleFunc(orderPath+"log/take", serveOrder(s, users.Operate, ifAble(errNoTaker, Taker.TakeLog)))
+	mux.HandleFunc(orderPath+"link/accept-gap", serveOrder(s, users.Admin, Operator.AcceptGap))
+	mux.HandleFunc(orderPath+"link/pause", serveOrder(s, users.Operate, Operator.PauseLinks))
+	mux.HandleFunc(orderPath+"link/set", serveOrder(s, users.Operate, Operator.SetLinks))
+	mux.HandleFunc(orderPath+"region/promote", servePromote(s, users.Admin))
+	mux.HandleFunc(orderPath+"ledger/republish", serveOrder(s, users.Operate, Operator.Republish))
 	mux.HandleFunc(apiPath+"groups", s.serveGroups)
 	mux.HandleFunc(apiPath+"groups/{name}/dead-letters", s.serveDeadLetters)
-	mux.HandleFunc(orderPath+"group/republish-dead", serveOrder(s, keeping(GroupKeeper.RepublishDead)))
-	mux.HandleFunc(orderPath+"group/create", serveOrder(s, keeping(GroupKeeper.CreateGroup)))
-	mux.HandleFunc(orderPath+"group/delete", serveOrder(s, keeping(GroupKeeper.DeleteGroup)))
-	mux.HandleFunc(orderPath+"group/reset", serveOrder(s, keeping(GroupKeeper.ResetGroup)))
-	mux.HandleFunc(orderPath+"broker/drain", serveOrder(s, drain))
-	mux.HandleFunc(orderPath+"region/drain", serveOrder(s, Operator.DrainRegion))
-	mux.HandleFunc(orderPath+"region/rebuild", serveOrder(s, Operator.RebuildRegion))
-	mux.HandleFunc(orderPath+"region/add", serveOrder(s, Operator.AddRegion))
-	mux.HandleFunc(orderPath+"region/remove", serveOrder(s, Operator.RemoveRegion))
-	mux.HandleFunc(orderPath+"failover", serveOrder(s, Operator.Failover))
-	mux.HandleFunc(orderPath+"failback", serveOrder(s, Operator.Failback))
+	mux.HandleFunc(orderPath+"group/republish-dead", serveOrder(s, users.Operate, ifAble(errNoGroups, GroupKeeper.RepublishDead)))
+	mux.HandleFunc(orderPath+"group/create", serveOrder(s, users.Operate, ifAble(errNoGroups, GroupKeeper.CreateGroup)))
+	mux.HandleFunc(orderPath+"group/delete", serveOrder(s, users.Admin, ifAble(errNoGroups, GroupKeeper.DeleteGroup)))
+	mux.HandleFunc(orderPath+"group/reset", serveOrder(s, users.Operate, ifAble(errNoGroups, GroupKeeper.ResetGroup)))
+	mux.HandleFunc(apiPath+"later", s.serveLater)
+	mux.HandleFunc(orderPath+"later/drop", serveOrder(s, users.Operate, ifAble(errNoLater, LaterKeeper.DropLater)))
+	mux.HandleFunc(orderPath+"bucket/create", serveOrder(s, users.Operate, ifAble(errNoBuckets, BucketKeeper.CreateBucket)))
+	mux.HandleFunc(orderPath+"bucket/move", serveOrder(s, users.Operate, ifAble(errNoBuckets, BucketKeeper.MoveBucket)))
+	mux.HandleFunc(orderPath+"bucket/delete", serveOrder(s, users.Admin, ifAble(errNoBuckets, BucketKeeper.DeleteBucket)))
+	mux.HandleFunc(orderPath+"broker/drain", serveOrder(s, users.Operate, ifAble(errNoDrainer, Drainer.Drain)))
+	mux.HandleFunc(orderPath+"region/drain", serveOrder(s, users.Operate, Operator.DrainRegion))
+	mux.HandleFunc(orderPath+"region/rebuild", serveOrder(s, users.Admin, Operator.RebuildRegion))
+	mux.HandleFunc(orderPath+"region/add", serveOrder(s, users.Operate, Operator.AddRegion))
+	mux.HandleFunc(orderPath+"region/remove", serveOrder(s, users.Admin, Operator.RemoveRegion))
+	mux.HandleFunc(orderPath+"failover", serveOrder(s, users.Operate, Operator.Failover))
+	mux.HandleFunc(orderPath+"failback", serveOrder(s, users.Operate, Operator.Failback))
+	mux.HandleFunc(apiPath+"self", s.serveSelf)
+	mux.HandleFunc(apiPath+"reach", s.serveReach)
+	mux.HandleFunc("/login", s.serveLogin)
 	mux.HandleFunc("/{$}", servePage)
 	mux.HandleFunc("/", serveUnknown)
 	return mux
@@ -142,6 +158,7 @@ func (s *Server) local() Status {
 			l.IdleSeconds = &idle
 		}
 	}
+	st.Unlisted = s.strangers.with(st.Unlisted, st.At)
 	st.Verdict = Judge(st)
 	return st
 }

@@ -11,6 +11,16 @@ import (
 // namedLogs is how many logs a verdict's sentence names.
 const namedLogs = 3
 
+// someOf names the first of names, and how many others there are with more that have no name here.
+func someOf(names []string, more int) string {
+	more += max(0, len(names)-namedLogs)
+	text := strings.Join(names[:min(namedLogs, len(names))], ", ")
+	if more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}
+
 // add counts the verdict on one of the region's logs.
 func (rv *RegionVerdict) add(v LogVerdict) {
 	rv.Entries, rv.Estimated, rv.Heard = rv.Entries+v.Entries, rv.Estimated || v.Estimated, earlier(rv.Heard, v.Heard)

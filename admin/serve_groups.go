@@ -7,19 +7,6 @@ import (
 	"net/url"
 )
 
-// keeping makes an order about groups one that serveOrder can carry out.
-func keeping[O Order](do func(GroupKeeper, context.Context, O, Report) (Outcome, error)) func(Operator, context.Context, O, Report) (Outcome, error) {
-	return func(operator Operator, ctx context.Context, order O, report Report) (Outcome, error) {
-		keeper, ok := operator.(GroupKeeper)
-		if !ok {
-			return Outcome{}, errNoGroups
-		}
-		return do(keeper, ctx, order, report)
-	}
-}
-
-var errNoGroups = fmt.Errorf("%w: this node looks after no consumer groups", ErrNotReady)
-
 func (s *Server) serveGroups(w http.ResponseWriter, r *http.Request) {
 	keeper, ok := s.cfg.Backend.(GroupKeeper)
 	if !ok {

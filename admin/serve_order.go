@@ -2,6 +2,7 @@ package admin
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,6 +11,8 @@ import (
 	"net/http"
 	"strings"
 	"time"
+
+	"geomq/geo/users"
 )
 
 // maxOrder is how long an order may be: 100,000 separate offsets and more.
@@ -18,11 +21,18 @@ const maxOrder = 4 << 20
 // pathOf is where orders with this verb are sent.
 func pathOf(verb string) string { return orderPath + strings.ReplaceAll(verb, " ", "/") }
 
-// serveOrder carries an order out with do, or passes it on to the region that can.
+// serveOrder carries an order out with do for who has the role it needs, or passes it on to the region that can.
 // The answer is one line of JSON for each piece of news and a last one with the
 // outcome or the error.
-func serveOrder[O Order](s *Server, do func(Operator, context.Context, O, Report) (Outcome, error)) http.HandlerFunc {
+func serveOrder[O Order](s *Server, needed users.Role, do func(Operator, context.Context, O, Report) (Outcome, error)) http.HandlerFunc {
+	var kind O
+	s.needs[pathOf(kind.Verb())] = needed
 	return func(w http.ResponseWriter, r *http.Request) {
+		by := askerOf(r.Context())
+		if reason := s.lacks(by, needed, kind.Verb()); reason != "" {
+			refuse(w, http.StatusForbidden, codeForbidden, reason)
+			return
+		}
 		order, body, err := readOrder[O](w, r)
 		if err != nil {
 			fail(w, err)
@@ -53,12 +63,33 @@ func serveOrder[O Order](s *Server, do func(Operator, context.Context, O, Report
 			s.passOn(w, r, s.region(), body, err)
 			return
 		}
-		if keeper, ok := operator.(OrderKeeper); ok {
-			if record, ok := recordOf(order, out.timed(), outcome.Text, err, began); ok {
+		if keeper, ok := operator.(OrderKeeper); ok && !by.node {
+			if record, ok := recordOf(order, body, out.timed(), outcome.Text, err, began); ok {
+				record.User, record.Region = by.name, cmp.Or(record.Region, s.region())
 				keeper.KeepOrder(record)
 			}
 		}
 		out.end(s.identity(outcome), err)
+	}
+}
+
+// What a node says that lacks what an order is about.
+var (
+	errNoBuckets = fmt.Errorf("%w: this node looks after no buckets of all regions", ErrNotReady)
+	errNoDrainer = fmt.Errorf("%w: this node's broker can't be drained", ErrNotReady)
+	errNoGroups  = fmt.Errorf("%w: this node looks after no consumer groups", ErrNotReady)
+	errNoRetirer = fmt.Errorf("%w: this node retires no logs", ErrNotReady)
+	errNoTaker   = fmt.Errorf("%w: this node takes over no streams", ErrNotReady)
+)
+
+// ifAble makes an order one that serveOrder can carry out where an Operator is also a K; otherwise the answer
+// is lacking.
+func ifAble[K any, O Order](lacking error, do func(K, context.Context, O, Report) (Outcome, error)) func(Operator, context.Context, O, Report) (Outcome, error) {
+	return func(operator Operator, ctx context.Context, order O, report Report) (Outcome, error) {
+		if able, ok := operator.(K); ok {
+			return do(able, ctx, order, report)
+		}
+		return Outcome{}, lacking
 	}
 }
 

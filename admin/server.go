@@ -5,13 +5,15 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"log/slog"
+	"log"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
 	"geomq/geo/certs"
+	"geomq/geo/users"
 )
 
 const (
@@ -24,14 +26,16 @@ const (
 
 // Server serves the admin API of one node.
 type Server struct {
-	cfg      Config
-	listener net.Listener
-	http     *http.Server
-	peers    *http.Client       // asks other nodes
-	cancel   context.CancelFunc // ends every request
-	stop     sync.Once
-	lags     lags
-	desk     deskOfAll
+	cfg       Config
+	listener  net.Listener
+	http      *http.Server
+	peers     peers              // asks other nodes
+	cancel    context.CancelFunc // ends every request
+	stop      sync.Once
+	lags      lags
+	desk      deskOfAll
+	strangers strangers
+	needs     map[string]users.Role // by order, its whole path; written by New alone
 }
 
 // New opens the listener, so that Addr is known and a busy port shows at once
@@ -45,20 +49,43 @@ func New(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
+	return open(cfg, func(s *Server) http.Handler { return s.routes(metrics) })
+}
+
+// NewMonitor is a Server at which pages answer, to those who may read the admin API of cfg.
+func NewMonitor(cfg Config, pages http.Handler) (*Server, error) {
+	cfg, err := cfg.withDefaults()
+	if err != nil {
+		return nil, err
+	}
+	return open(cfg, func(*Server) http.Handler { return pages })
+}
+
+func open(cfg Config, answers func(*Server) http.Handler) (*Server, error) {
 	listener, err := net.Listen("tcp", cfg.Listen)
 	if err != nil {
-		return nil, fmt.Errorf("admin API at %s: %w", cfg.Listen, err)
+		return nil, fmt.Errorf("listen for HTTP at %s: %w", cfg.Listen, err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &Server{cfg: cfg, listener: listener, cancel: cancel}
-	s.peers = newHTTPClient(s.secure())
+	s := &Server{cfg: cfg, listener: listener, cancel: cancel, needs: map[string]users.Role{}}
+	s.peers = peers{secure: s.secure(), login: s.cfg.login()}
 	s.http = &http.Server{
-		Handler:     s.guard(s.routes(metrics)),
+		Handler:     s.guard(answers(s)),
 		ReadTimeout: readTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxRequest,
-		ErrorLog:    slog.NewLogLogger(cfg.Log.Handler(), slog.LevelDebug),
+		ErrorLog:    log.New(httpLog{cfg}, "", 0),
 		BaseContext: func(net.Listener) context.Context { return ctx },
 	}
 	return s, nil
+}
+
+// httpLog takes what net/http has to say.
+type httpLog struct{ cfg Config }
+
+func (l httpLog) Write(line []byte) (int, error) {
+	if text := strings.TrimSpace(string(line)); !l.cfg.Identity.Hears(text) {
+		l.cfg.Log.Debug(text)
+	}
+	return len(line), nil
 }
 
 // Addr is the address that the server listens at, its port the real one.
@@ -79,7 +106,7 @@ func (s *Server) secure() *tls.Config {
 		return nil
 	}
 	clients := certs.Anybody
-	if s.cfg.Verify {
+	if s.cfg.Verify || s.cfg.Users != nil { // whose certificates say who they are
 		clients = certs.Known
 	}
 	if secure := s.cfg.Identity.Server(clients); s.cfg.Optional {
@@ -125,7 +152,7 @@ func (s *Server) Close() error {
 			s.http.Close()
 		}
 		s.listener.Close() // where Run never was, nobody else does
-		s.peers.CloseIdleConnections()
+		s.peers.close()
 	})
 	return nil
 }

@@ -31,7 +31,11 @@ func troubles(s Status) []Trouble {
 	for i := range s.Certificates {
 		all = append(all, s.Certificates[i].troubles(s.At)...)
 	}
+	for i := range s.Unlisted {
+		all = append(all, s.Unlisted[i].troubles(s.At)...)
+	}
 	all = append(all, s.differences()...)
+	all = append(all, s.leafTroubles()...)
 	for _, d := range s.Disks {
 		all = append(all, d.troubles(s.takes(d.Region))...)
 	}
@@ -39,6 +43,7 @@ func troubles(s Status) []Trouble {
 		all = append(all, unclaimed(&s.Logs[i])...)
 	}
 	all = append(all, s.retired()...)
+	all = append(all, s.bucketTroubles()...)
 	slices.SortStableFunc(all, func(a, b Trouble) int {
 		switch {
 		case a.Grave == b.Grave:
@@ -130,6 +135,10 @@ func (s *Status) logTroubles(l *Log) []Trouble {
 		t.Text = l.opening(s.At)
 	case LogFenced:
 		t.Text = l.shut("is fenced", firstText(l.Fenced, l.Problem))
+	case LogTaking:
+		if l.Taking != nil && l.Taking.Problem != "" {
+			t.Grave, t.Text = false, fmt.Sprintf("%s stands still while it takes over a stream: %s", l.Stream, l.Taking.Problem)
+		}
 	case LogConflict:
 		t.Grave, t.Text = true, l.shut("can't be used", l.Problem)
 	case LogHalted:

@@ -10,6 +10,7 @@ import (
 )
 
 func TestBothSidesCatchUpWithEverything(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("what is measured under a race detector says nothing")
 	}
@@ -65,6 +66,7 @@ func TestAMeasurementEndsWithItsContext(t *testing.T) {
 }
 
 func TestWhatCanNotBeMeasuredIsRefused(t *testing.T) {
+	t.Parallel()
 	good := Config{Events: 1, Rounds: 1, Delays: []time.Duration{0}}
 	for name, spoil := range map[string]func(*Config){
 		"no events": func(c *Config) { c.Events = 0 },
@@ -104,6 +106,7 @@ func TestARatioIsTheMedianOfPairs(t *testing.T) {
 }
 
 func TestPublishingCountsUntilTheLastAcknowledgement(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("what is measured under a race detector says nothing")
 	}

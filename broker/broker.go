@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"crypto/rand"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -13,6 +14,8 @@ import (
 
 	"geomq/broker/access"
 	"geomq/broker/appending"
+	"geomq/broker/archives"
+	"geomq/broker/buckets"
 	"geomq/broker/datafolder"
 	"geomq/broker/embedded"
 	"geomq/broker/gate"
@@ -20,8 +23,10 @@ import (
 	"geomq/broker/isolation"
 	"geomq/broker/jsapi"
 	"geomq/broker/leads"
+	"geomq/broker/logins"
 	"geomq/broker/members"
 	"geomq/broker/own"
+	"geomq/broker/teams"
 	"geomq/geo"
 )
 
@@ -43,8 +48,12 @@ type Broker struct {
 	spoilt  datafolder.Spoilt // what the next server starts without
 	owners  appending.Owners
 
+	inner   []byte           // what this process connects with to its own server
+	logins  *logins.Logins   // nil: everybody may connect
 	members *members.Waiting // where members of groups wait
-	own     *own.Streams     // of clients; since the first server runs
+	teams   *teams.Teams
+	own     *own.Streams    // of clients; since the first server runs
+	buckets buckets.Buckets // that all regions have; since then, too
 
 	closing sync.Once
 }
@@ -62,9 +71,12 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open broker %s: %w", cfg.Name, err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, jsapi.StartTimeout)
-	defer cancel()
-	b := &Broker{cfg: cfg, lock: lock}
+	b := &Broker{cfg: cfg, lock: lock, inner: cfg.Secret}
+	if len(cfg.Keys) > 0 { // else who has a key that was forgotten could derive it
+		b.inner = []byte(rand.Text())
+	}
+	b.teams = teams.New(b.server, cfg.Users.Teams())
+	b.openLogins()
 	b.engine = embedded.New(b.embedded())
 	b.openGate()
 	b.isolation, err = isolation.New(isolation.Config{
@@ -83,17 +95,25 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 // embedded says what each server of the Broker is to be like.
 func (b *Broker) embedded() embedded.Config {
 	c := b.cfg.embedded()
+	if len(b.cfg.Keys) > 0 {
+		c.Secret, c.Shown = b.inner, b.cfg.Keys[0]
+	}
+	c.Teams = b.teams.Accounts
 	c.Before = func(opts *server.Options) error {
 		if err := b.spoilt.Remove(); err != nil {
 			return fmt.Errorf("remove a copy that is to be renewed: %w", err)
 		}
+		if b.logins != nil {
+			b.logins.Before(opts)
+		}
 		return b.isolation.Hide(opts)
 	}
 	c.Install = func(s *server.Server, use func()) error {
-		return b.gate.Install(s, func() {
+		err := b.gate.Install(s, func() {
 			use()
 			b.isolation.Started()
 		})
+		return errors.Join(err, b.teams.Install(s))
 	}
 	return c
 }
@@ -106,7 +126,8 @@ func (b *Broker) start(ctx context.Context) error {
 	b.holdings = inventory.Of(b.cfg.Name, b.api, &b.spoilt)
 	b.own = own.New(b.api, b.infos.For, b.cfg.NoOwn)
 	b.own.Take(b.cfg.Shut)
-	if err := errors.Join(b.gate.Serve(b.api.Conn), b.own.Serve()); err != nil {
+	b.buckets = buckets.Buckets{API: b.api, Remove: b.removeBeside}
+	if err := errors.Join(b.gate.Serve(b.api.Conn), b.own.Serve(), b.teams.Serve(b.api.Conn, b.own)); err != nil {
 		return fmt.Errorf("%w: serve clients: %w", ErrStart, err)
 	}
 	if !b.cfg.clustered() {
@@ -121,7 +142,17 @@ func (b *Broker) start(ctx context.Context) error {
 	if again {
 		err = b.engine.Restart(ctx)
 	}
+	if err == nil {
+		b.settleTeams()
+	}
 	return err
+}
+
+// settleTeams gives teams their room. What they lack keeps no log from opening.
+func (b *Broker) settleTeams() {
+	if err := b.teams.Settle(); err != nil {
+		b.cfg.Log.Error("teams lack something at this broker", "error", err)
+	}
 }
 
 // server is the one that runs now; nil before the first.
@@ -132,13 +163,31 @@ func (b *Broker) server() *server.Server { return b.engine.Running() }
 // stays as it is until Restart. It costs nothing to ask often.
 func (b *Broker) Failing() error { return b.engine.Failing() }
 
+// Await repeats what fails temporarily while brokers start together. A cluster has as long as ctx lets it, and
+// the log says what is waited for.
+func (b *Broker) Await(ctx context.Context, what string, attempt func() error) error {
+	return b.api.Await(ctx, what, func() error {
+		err := attempt()
+		if failing := b.Failing(); err != nil && failing != nil {
+			return failing
+		}
+		return err
+	})
+}
+
 // Restart stops the server and starts another one in this process, with the same
 // name, ports and data. The Broker's own connections come back by themselves,
 // clients' as their libraries do it; Readers and Appenders end with an error;
 // ServerID is another. It returns when JetStream answers. After an error, which
 // is one of Open's, no server runs: try again once the reason is gone. Close
 // ends a Restart (ErrClosed).
-func (b *Broker) Restart(ctx context.Context) error { return b.engine.Restart(ctx) }
+func (b *Broker) Restart(ctx context.Context) error {
+	if err := b.engine.Restart(ctx); err != nil {
+		return err
+	}
+	b.settleTeams()
+	return nil
+}
 
 // LocalURL is where this process reaches the server, whatever is advertised: an
 // advertised address may be a proxy's, or one that leads in from outside only.
@@ -190,6 +239,11 @@ func (b *Broker) EvenOut(ctx context.Context, fit func(broker string) bool) (mov
 // TakeLead has this broker lead a log of several copies, instead of whoever does.
 func (b *Broker) TakeLead(ctx context.Context, id geo.CommitLog) error {
 	return b.leads().TakeLead(ctx, id)
+}
+
+// Archives are the streams that lie at this broker, as backups take and give them back.
+func (b *Broker) Archives() *archives.Archives {
+	return &archives.Archives{API: b.api, Server: b.server, Teams: b.teams.Names, Connect: b.engine.Connect, Secret: b.cfg.Secret}
 }
 
 func (b *Broker) leads() *leads.Leads { return leads.Of(b.cfg.Name, b.api) }

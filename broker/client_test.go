@@ -21,7 +21,12 @@ import (
 // region is a broker with an origin of its own and a replica, both filled.
 func region(t *testing.T) (b *Broker, origin, replica *CommitLog) {
 	t.Helper()
-	b = openBroker(t, testConfig(t, "us-east"))
+	return regionOf(t, testConfig(t, "us-east"))
+}
+
+func regionOf(t *testing.T, cfg Config) (b *Broker, origin, replica *CommitLog) {
+	t.Helper()
+	b = openBroker(t, cfg)
 	origin = openOrigin(t, b)
 	replica, err := b.OpenReplica(deadline(t), ReplicaConfig{ID: foreign})
 	if err != nil {
@@ -66,22 +71,7 @@ func TestClientsMayNotChangeLogs(t *testing.T) {
 	b, origin, replica := region(t)
 	c, errs := plainClient(t, b)
 	for _, prefix := range []string{"$JS.API.", "$JS.us-east.API."} {
-		for _, endpoint := range []string{
-			"STREAM.UPDATE.ORDERS@us-east", "STREAM.DELETE.ORDERS@us-east", "STREAM.PURGE.ORDERS@us-east", "STREAM.CREATE.GEOMQ-NEW",
-			"STREAM.MSG.DELETE.ORDERS@us-east", "STREAM.SNAPSHOT.ORDERS@us-east", "STREAM.RESTORE.NEW", "CONSUMER.PAUSE.ORDERS@us-east.C",
-			"STREAM.PEER.REMOVE.ORDERS@us-east", "STREAM.PEER.EVACUATE.ORDERS@us-east", "STREAM.LEADER.STEPDOWN.ORDERS@us-east",
-			"STREAM.CANCEL_MOVE.ORDERS@us-east", "CONSUMER.LEADER.STEPDOWN.ORDERS@us-east.C", "CONSUMER.PEER.REMOVE.ORDERS@us-east.C",
-			"META.LEADER.STEPDOWN", "META.RESCUE", "SERVER.REMOVE", "SERVER.EVACUATE", "ACCOUNT.PURGE.APP", "ACCOUNT.STREAM.MOVE.APP.S",
-		} {
-			answer, err := c.Request(prefix+endpoint, []byte("{}"), 5*time.Second)
-			if err != nil {
-				t.Fatalf("%s: %v", prefix+endpoint, err)
-			}
-			var said server.ApiResponse
-			if err := json.Unmarshal(answer.Data, &said); err != nil || said.Error == nil || said.Error.Code != 403 || !strings.Contains(said.Error.Description, "geomq ") {
-				t.Errorf("%s is answered by %s", prefix+endpoint, answer.Data)
-			}
-		}
+		ordersAreRefused(t, c, prefix)
 	}
 	for _, subject := range []string{
 		streams.IngestPrefix(replica.id, secret) + "x", seals.Subject(access.Token(secret, seals.Stream(replica.id)), 1), "geomq.inbox.x",
@@ -100,6 +90,27 @@ func TestClientsMayNotChangeLogs(t *testing.T) {
 	}
 	if o, r := extentOf(t, origin), extentOf(t, replica); o.Entries != 10 || r.Entries != 10 {
 		t.Fatalf("something changed: origin %+v, replica %+v", o, r)
+	}
+}
+
+// ordersAreRefused has a client ask for all that changes logs, and be told why not.
+func ordersAreRefused(t *testing.T, c *nats.Conn, prefix string) {
+	t.Helper()
+	for _, endpoint := range []string{
+		"STREAM.UPDATE.ORDERS@us-east", "STREAM.DELETE.ORDERS@us-east", "STREAM.PURGE.ORDERS@us-east", "STREAM.CREATE.GEOMQ-NEW",
+		"STREAM.MSG.DELETE.ORDERS@us-east", "STREAM.SNAPSHOT.ORDERS@us-east", "STREAM.RESTORE.NEW", "CONSUMER.PAUSE.ORDERS@us-east.C",
+		"STREAM.PEER.REMOVE.ORDERS@us-east", "STREAM.PEER.EVACUATE.ORDERS@us-east", "STREAM.LEADER.STEPDOWN.ORDERS@us-east",
+		"STREAM.CANCEL_MOVE.ORDERS@us-east", "CONSUMER.LEADER.STEPDOWN.ORDERS@us-east.C", "CONSUMER.PEER.REMOVE.ORDERS@us-east.C",
+		"META.LEADER.STEPDOWN", "META.RESCUE", "SERVER.REMOVE", "SERVER.EVACUATE", "ACCOUNT.PURGE.APP", "ACCOUNT.STREAM.MOVE.APP.S",
+	} {
+		answer, err := c.Request(prefix+endpoint, []byte("{}"), 5*time.Second)
+		if err != nil {
+			t.Fatalf("%s: %v", prefix+endpoint, err)
+		}
+		var said server.ApiResponse
+		if err := json.Unmarshal(answer.Data, &said); err != nil || said.Error == nil || said.Error.Code != 403 || !strings.Contains(said.Error.Description, "geomq ") {
+			t.Errorf("%s is answered by %s", prefix+endpoint, answer.Data)
+		}
 	}
 }
 

@@ -2,17 +2,28 @@ package broker
 
 import (
 	"context"
+	"crypto/x509"
+	"errors"
 	"fmt"
+	"net/http"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
 
 	"geomq/broker/access"
 	"geomq/broker/datafolder"
 	"geomq/broker/gate"
+	"geomq/broker/leafs"
+	"geomq/broker/logins"
 	"geomq/broker/members"
 	"geomq/broker/own"
+	"geomq/broker/private"
 	"geomq/broker/streams"
+	"geomq/broker/teams"
+	"geomq/broker/wire"
 	"geomq/geo"
+	"geomq/geo/later"
+	"geomq/geo/users"
 )
 
 // openGate makes what stands before all servers of the Broker.
@@ -43,23 +54,43 @@ func (b *Broker) Shut(topics []geo.Topic) error {
 	return b.gate.Shut(topics)
 }
 
+// Keep has clients' own streams leave topics alone that no log takes, and geomq hears.
+func (b *Broker) Keep(topics []geo.Topic) { b.own.Take(topics) }
+
 // OwnStream is a stream that a client has made for itself.
 type OwnStream = own.Stream
 
-// OwnStreams are clients' own, in this region alone.
-func (b *Broker) OwnStreams(ctx context.Context) ([]OwnStream, error) { return b.own.List(ctx) }
+// OwnStreams are clients' own, in this region alone, those of teams among them.
+func (b *Broker) OwnStreams(ctx context.Context) ([]OwnStream, error) {
+	all, err := b.own.List(ctx)
+	for _, team := range b.teams.Names() {
+		its, failed := b.own.ListOf(ctx, team, teams.Account(team))
+		all, err = append(all, its...), errors.Join(err, failed)
+	}
+	return all, err
+}
 
-// ShutOwn keeps clients from making streams of their own, and from publishing to topics of those that
-// are there; why is told to who tries to make one.
-func (b *Broker) ShutOwn(why string, topics []geo.Topic) error {
+// ShutOwn keeps clients from making streams of their own, and from publishing to those that are there; why is
+// told to who tries to make one.
+func (b *Broker) ShutOwn(why string, streams []OwnStream) error {
 	b.own.Shut(why)
-	return b.gate.Shut(topics)
+	topics := topicsOf(streams)
+	return errors.Join(b.gate.Shut(topics[""]), b.teams.Shut(topics))
 }
 
 // AdmitOwn lets them again.
-func (b *Broker) AdmitOwn(topics []geo.Topic) error {
+func (b *Broker) AdmitOwn(streams []OwnStream) error {
 	b.own.Shut("")
-	return b.gate.Admit(topics)
+	return errors.Join(b.gate.Admit(topicsOf(streams)[""]), b.teams.Shut(nil))
+}
+
+// topicsOf are those of streams, by team.
+func topicsOf(streams []OwnStream) map[string][]geo.Topic {
+	topics := map[string][]geo.Topic{}
+	for _, s := range streams {
+		topics[s.Team] = append(topics[s.Team], s.Subjects...)
+	}
+	return topics
 }
 
 // Admit lets clients publish to topics again. Topics that aren't shut stay as
@@ -102,19 +133,88 @@ func (b *Broker) Clients() (names []string) {
 	return names
 }
 
+// Reads tells whether a stream of a log may be read by who listens at inbox.
+func (b *Broker) Reads(inbox, stream string) bool { return b.teams.Reads(inbox, stream) }
+
+// Courier needs one of these streams to be at this broker.
+func (b *Broker) Courier(streams []string) (*Courier, error) {
+	app, err := b.server().LookupAccount(datafolder.AppAccount)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range streams {
+		var stream private.Stream
+		if stream, err = private.StreamOf(b.server(), datafolder.AppAccount, name); err != nil {
+			continue
+		}
+		var post private.Courier
+		if post, err = stream.Courier(); err == nil {
+			return &Courier{app, post}, nil
+		}
+	}
+	return nil, fmt.Errorf("this broker can't bring entries to clients: %w", err)
+}
+
 // About has clients that ask for a stream's info find in its metadata what of says of the
 // stream by then; nothing is added where that is nothing.
 func (b *Broker) About(of func(stream string) map[string]string) { b.infos.About(of) }
 
+// Monitoring is NATS's own, without what nobody is to know. While no server runs it tells of the last one.
+func (b *Broker) Monitoring() http.Handler { return access.Monitoring(b.server) }
+
+// Leaf is a NATS server that is attached as a leaf node.
+type Leaf = leafs.Leaf
+
+// Leafs are those that are attached to this broker. Topics are those of logs: which streams there take them,
+// too, is told.
+func (b *Broker) Leafs(ctx context.Context, topics []geo.Topic) ([]Leaf, error) {
+	texts := make([]string, len(topics))
+	for i, topic := range topics {
+		texts[i] = string(topic)
+	}
+	return leafs.Look(ctx, b.api.Conn, b.server(), texts)
+}
+
 // ConfirmSubject is where clients' requests for confirmations arrive, followed by a stream's
 // name. Whoever answers them does so by Conn.
 const ConfirmSubject = access.ConfirmSubject
+
+// AskProducer asks who calls himself so what is to become of a message to subject, wherever he is connected to this
+// broker's cluster: also in the accounts of those teams that may publish to it. It returns the first answer, and waits
+// for one until ctx ends, or nobody is called so; where there are teams that doesn't show.
+func (b *Broker) AskProducer(ctx context.Context, name, subject string, question []byte) (answer []byte, err error) {
+	inbox := nats.NewInbox()
+	answers, err := b.api.Conn.SubscribeSync(inbox)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = answers.Unsubscribe() }() // fails only on a connection that is gone
+	accounts := append(b.teams.Asks(name, subject), later.AskSubject(name))
+	for _, at := range accounts {
+		if err := b.api.Conn.PublishRequest(at, inbox, question); err != nil {
+			return nil, err
+		}
+	}
+	for {
+		m, err := answers.NextMsgWithContext(ctx)
+		if errors.Is(err, nats.ErrNoResponders) && len(accounts) > 1 { // in one of them
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		return m.Data, nil
+	}
+}
 
 // LinkUser is the user name that goes with LinkPassword.
 const LinkUser = access.Link
 
 // LinkPassword is what a sink of another region needs to connect as LinkUser.
 func LinkPassword(secret []byte) string { return access.Password(secret, access.Link) }
+
+// OwnLinkPassword is what this process connects with as LinkUser to its own broker.
+func (b *Broker) OwnLinkPassword() string { return access.Password(b.inner, access.Link) }
 
 // Snippet is what makes any NATS cluster spread a log as an embedded broker does.
 func Snippet(log geo.LogName, origin geo.Region, topics []geo.Topic, s geo.Spread, secret []byte) (string, error) {
@@ -132,4 +232,68 @@ func (b *Broker) TakenIn() (uint64, error) {
 		return 0, fmt.Errorf("the server of %s does not say what it has taken in", b.cfg.Name)
 	}
 	return uint64(told.Accounts[0].Received.Msgs), nil
+}
+
+// openLogins has all servers of the Broker ask who somebody is, if there are users, or keys that may change.
+func (b *Broker) openLogins() {
+	if b.cfg.Users == nil && len(b.cfg.Keys) == 0 {
+		return
+	}
+	b.logins = logins.New(logins.Config{
+		Server: b.server, Account: teams.Account, Plain: access.Password(b.inner, access.Client), Keys: b.keys(), Log: b.cfg.Log,
+	}, b.cfg.Users)
+}
+
+func (b *Broker) keys() [][]byte {
+	if len(b.cfg.Keys) == 0 {
+		return [][]byte{b.cfg.Secret}
+	}
+	return b.cfg.Keys
+}
+
+// SetKeys goes by other keys than Config.Keys, of which there were some, and cuts off who connected by one that is
+// gone. Links come back at once.
+func (b *Broker) SetKeys(keys [][]byte) {
+	if b.logins != nil {
+		b.logins.SetKeys(keys)
+	}
+}
+
+// SetUsers goes by another directory than Config.Users, which is not nil, and cuts off whom that concerns. A
+// Broker that was opened without users stays so. An error names teams that lack something; users count in any
+// case.
+func (b *Broker) SetUsers(directory *users.Directory) error {
+	if b.cfg.Users == nil {
+		return nil
+	}
+	err := b.teams.Set(directory.Teams()) // first, since who is cut off comes back at once
+	b.logins.Set(directory)
+	return err
+}
+
+// Plain is how geomq itself connects as clients do whom nobody has listed.
+func (b *Broker) Plain(name string) wire.Config {
+	cfg := b.engine.Wire()
+	cfg.Name, cfg.User, cfg.Password = name, "", ""
+	if b.cfg.Users != nil {
+		cfg.User, cfg.Password = access.Client, access.Password(b.inner, access.Client)
+	}
+	return cfg
+}
+
+// Shown is the certificate of the link of another region that listens to a subject, and where it comes
+// from; nil where that isn't known.
+func (b *Broker) Shown(subject string) (address string, shown *x509.Certificate) {
+	return b.engine.Shown(subject)
+}
+
+// Visitor is a program that came without being listed as a user.
+type Visitor = logins.Visitor
+
+// Visitors are those of the last day, the newest first.
+func (b *Broker) Visitors() []Visitor {
+	if b.cfg.Users == nil {
+		return nil
+	}
+	return b.logins.Seen()
 }

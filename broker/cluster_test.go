@@ -16,6 +16,7 @@ import (
 	"geomq/broker/private"
 	"geomq/geo"
 	"geomq/geo/certs"
+	"geomq/geo/users"
 	"geomq/geotest"
 )
 
@@ -80,13 +81,14 @@ func openBrokers(t *testing.T, cfgs []Config) []*Broker {
 	return brokers
 }
 
-// openCluster starts three brokers of one region. All that they say to each other is
+// openCluster starts three brokers of one region that has users. All that they say to each other is
 // encrypted.
 func openCluster(t *testing.T) []*Broker {
 	t.Helper()
 	identity, cfgs := brokersIdentity(t), clusterConfigs(t)
 	for i := range cfgs {
-		cfgs[i].Identity, cfgs[i].Verify = identity, true
+		cfgs[i].Identity, cfgs[i].Verify, cfgs[i].LeafListen = identity, true, geotest.FreePort(t)
+		cfgs[i].Users = listed(t, false, users.User{Name: "billing", Password: hashed(t, "pay me")})
 	}
 	return openBrokers(t, cfgs)
 }
@@ -121,6 +123,7 @@ func TestACluster(t *testing.T) {
 			t.Fatalf("the last entry is %s", printable(got[99]))
 		}
 	})
+	t.Run("users log in at any broker", func(t *testing.T) { usersAtAnyBroker(t, brokers) })
 	t.Run("who asks for some entries gets no more", func(t *testing.T) { asManyAsAskedFor(t, brokers) })
 	t.Run("each knows the subjects of its Raft groups", func(t *testing.T) { groupsAreHeard(t, brokers) })
 	for name, w := range writers {
@@ -146,7 +149,9 @@ func TestACluster(t *testing.T) {
 func TestBrokersOfAClusterStartAgain(t *testing.T) {
 	t.Parallel()
 	brokers := openCluster(t)
+	t.Run("leaf nodes", func(t *testing.T) { leafsOfACluster(t, brokers) })
 	t.Run("queues with one copy each", func(t *testing.T) { queuesAtHome(t, brokers, "HOMES", geo.Spread{Queues: 3, Key: 2}) })
+	t.Run("readers of a queue that moves", func(t *testing.T) { readersMoveAlong(t, brokers) })
 	t.Run("the same by a header", func(t *testing.T) {
 		queuesAtHome(t, brokers, "HEADS", geo.Spread{Queues: 3, Header: "Customer"})
 	})
@@ -196,9 +201,10 @@ func groupsAreHeard(t *testing.T, brokers []*Broker) {
 // A second broker of a name is refused before its server starts, though it is told of the
 // others only; one whose namesake has ended is not.
 func TestASecondBrokerOfOneName(t *testing.T) {
+	t.Parallel()
 	brokers := openCluster(t)
 	cfg := brokers[2].cfg
-	cfg.Data, cfg.Listen, cfg.ClusterListen, cfg.Routes = t.TempDir(), "127.0.0.1:0", "127.0.0.1:0", cfg.Routes[:2]
+	cfg.Data, cfg.Listen, cfg.LeafListen, cfg.ClusterListen, cfg.Routes = t.TempDir(), "127.0.0.1:0", "", "127.0.0.1:0", cfg.Routes[:2]
 	b, err := Open(deadline(t), cfg)
 	if !errors.Is(err, ErrNameInUse) {
 		t.Errorf("a second %s: %v", cfg.Name, err)
@@ -209,7 +215,7 @@ func TestASecondBrokerOfOneName(t *testing.T) {
 	if err := brokers[2].Close(); err != nil {
 		t.Fatal(err)
 	}
-	if cfg.embedded().HasNamesake(t.Context()) {
+	if named, _ := cfg.embedded().HasNamesake(t.Context()); named {
 		t.Errorf("%s has ended, and would have to wait all the same", cfg.Name)
 	}
 	if brokers[2], err = Open(deadline(t), cfg); err != nil {

@@ -38,7 +38,7 @@ func (l *CommitLog) compose(info *server.StreamInfo) {
 		ID: id, Replica: l.role == Replica, API: b.api, Secret: b.cfg.Secret, Info: ask, End: l.end, Change: l.change,
 	}
 	l.placed = placement.Of(placement.Config{
-		ID: id, Broker: b.cfg.Name, API: b.api, Placement: home, Change: l.change,
+		ID: id, Broker: b.cfg.Name, API: b.api, Neighbours: b.Neighbours, Placement: home, Change: l.change,
 		Replicas: func() int { return l.replicas }, OpenSeals: openSeals,
 	})
 	l.remembered = metadata.Of(id, metadata.Stream{

@@ -7,6 +7,7 @@ import (
 	"geomq/broker/streams"
 	"geomq/geo"
 	"geomq/geo/certs"
+	"geomq/geo/users"
 )
 
 // DefaultMaxPayload is the largest message of a Broker whose Config names none.
@@ -43,6 +44,10 @@ type Config struct {
 	ClusterAdvertise string
 	Routes           []string
 
+	// LeafListen is host:port for NATS servers that attach to this one as leaf nodes; empty: none may.
+	// LeafAdvertise is the address told to them, if it isn't LeafListen.
+	LeafListen, LeafAdvertise string
+
 	// MaxPayload is the largest message, headers and body together, in bytes;
 	// default DefaultMaxPayload.
 	MaxPayload int64
@@ -73,11 +78,16 @@ type Config struct {
 	Plain func(empty bool) bool
 	// NoOwn is why clients may have no streams of their own; empty: they may.
 	NoOwn string
+	// Users are who may connect; nil: everybody, with the same rights. See Broker.SetUsers.
+	Users *users.Directory
 	// Groups are consumer groups that take turns: see Broker.TakeTurns.
 	Groups []string
 	// Secret is what passwords and ingest subjects are derived from, the same in
 	// every server and region.
 	Secret []byte
+	// Keys are secrets, too: those by which other nodes may connect, of which this one shows the first. Broker.SetKeys
+	// changes them. None: that is Secret, for good.
+	Keys [][]byte
 	// Identity, if set, encrypts every connection to the server. Verify refuses clients, too,
 	// that show no certificate; the cluster's other servers have to in any case.
 	Identity *certs.Identity
@@ -105,7 +115,9 @@ func (c Config) embedded() embedded.Config {
 	return embedded.Config{
 		Name: c.Name, Cluster: c.Cluster, Data: c.Data, Listen: c.Listen, ClientAdvertise: c.ClientAdvertise,
 		Brokers: c.Brokers, ClusterListen: c.ClusterListen, ClusterAdvertise: c.ClusterAdvertise, Routes: c.Routes,
+		LeafListen: c.LeafListen, LeafAdvertise: c.LeafAdvertise,
 		MaxPayload: c.MaxPayload, MaxStore: c.MaxStore, SyncAlways: c.SyncAlways,
-		Secret: c.Secret, Identity: c.Identity, Verify: c.Verify, Optional: c.Optional, Log: c.Log,
+		Secret: c.Secret, Shared: c.Secret, Shown: c.Secret, Identity: c.Identity, Verify: c.Verify, Optional: c.Optional, Log: c.Log,
+		Users: c.Users != nil,
 	}
 }

@@ -265,7 +265,7 @@ func TestAPositionIsGivenExactly(t *testing.T) {
 	}
 	consuming, err := c.Consume(func(m jetstream.Msg) {
 		meta, err := m.Metadata()
-		if err != nil || m.DoubleAck(deadline(t)) != nil {
+		if err != nil || m.Ack() != nil {
 			t.Error("a member can't acknowledge")
 			return
 		}
@@ -309,6 +309,7 @@ func TestAPositionIsGivenExactly(t *testing.T) {
 	if err := log.ResumeConsumer(deadline(t), billing.Name); err != nil {
 		t.Fatal(err)
 	}
+	defer func() { t.Logf("%d of %d came", count(), want) }()
 	await(t, func() bool { return count() >= want })
 	mu.Lock()
 	defer mu.Unlock()

@@ -43,22 +43,7 @@ func TestJetStreamCarriesNoOrders(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, victim := range []string{"ORDERS@us-east", "ORDERS@eu-west", "GEOMQ-SEALS-ORDERS@us-east"} {
-		for _, order := range []string{"STREAM.PURGE." + victim, "STREAM.DELETE." + victim, "STREAM.MSG.DELETE." + victim, "STREAM.UPDATE." + victim,
-			"STREAM.CREATE.EVIL", "STREAM.RESTORE.EVIL", "CONSUMER.PAUSE." + victim + ".mine", "STREAM.LEADER.STEPDOWN." + victim} {
-			for _, prefix := range []string{"$JS.API.", "$JS.us-east.API.", "geomq.raw.", "geomq.judged."} {
-				reply := prefix + order
-				for _, stored := range []string{"orders.nothing", "orders.empty", "orders.config", "orders.pause"} {
-					ask("$JS.API.DIRECT.GET.ORDERS@us-east."+stored, reply, "")
-				}
-				ask("$JS.API.DIRECT.GET.ORDERS@us-east", reply, `{"multi_last":["orders.>"]}`)
-				ask("$JS.API.DIRECT.GET.ORDERS@us-east", reply, `{"seq":999999}`)
-				ask("$JS.API.CONSUMER.MSG.NEXT.ORDERS@us-east.mine", reply, `{"batch":20,"no_wait":true}`)
-				ask("$JS.API.STREAM.MSG.GET.ORDERS@us-east", reply, `{"seq":11}`)
-				ask("$JS.API.STREAM.INFO.ORDERS@us-east", reply, "")
-			}
-		}
-	}
+	askForCouriers(ask)
 	// What was asked for is answered in order: a last question tells when all is
 	// done, on the client's connection and in the API's queue behind it.
 	if _, err := js.GetMsg("ORDERS@us-east", 1); err != nil {
@@ -85,5 +70,25 @@ func TestJetStreamCarriesNoOrders(t *testing.T) {
 	var mine server.JSApiConsumerInfoResponse
 	if err := b.api.Call(deadline(t), "CONSUMER.INFO.ORDERS@us-east.mine", nil, &mine); err != nil || mine.Paused {
 		t.Errorf("the consumer is paused: %v", err)
+	}
+}
+
+// askForCouriers asks for whatever JetStream answers, each time with an order as the reply subject.
+func askForCouriers(ask func(subject, reply, body string)) {
+	for _, victim := range []string{"ORDERS@us-east", "ORDERS@eu-west", "GEOMQ-SEALS-ORDERS@us-east"} {
+		for _, order := range []string{"STREAM.PURGE." + victim, "STREAM.DELETE." + victim, "STREAM.MSG.DELETE." + victim, "STREAM.UPDATE." + victim,
+			"STREAM.CREATE.EVIL", "STREAM.RESTORE.EVIL", "CONSUMER.PAUSE." + victim + ".mine", "STREAM.LEADER.STEPDOWN." + victim} {
+			for _, prefix := range []string{"$JS.API.", "$JS.us-east.API.", "geomq.raw.", "geomq.judged."} {
+				reply := prefix + order
+				for _, stored := range []string{"orders.nothing", "orders.empty", "orders.config", "orders.pause"} {
+					ask("$JS.API.DIRECT.GET.ORDERS@us-east."+stored, reply, "")
+				}
+				ask("$JS.API.DIRECT.GET.ORDERS@us-east", reply, `{"multi_last":["orders.>"]}`)
+				ask("$JS.API.DIRECT.GET.ORDERS@us-east", reply, `{"seq":999999}`)
+				ask("$JS.API.CONSUMER.MSG.NEXT.ORDERS@us-east.mine", reply, `{"batch":20,"no_wait":true}`)
+				ask("$JS.API.STREAM.MSG.GET.ORDERS@us-east", reply, `{"seq":11}`)
+				ask("$JS.API.STREAM.INFO.ORDERS@us-east", reply, "")
+			}
+		}
 	}
 }

@@ -9,7 +9,7 @@
 // guarantees:
 //
 //	the server        embedded, datafolder, routes, private
-//	its clients       access, gate, keyed, members
+//	its clients       access, gate, keyed, logins, members
 //	its cluster       inventory, isolation, leads, placement
 //	a log's stream    streams, metadata, fence, ingest
 //	a log's entries   appending, reading, holes, seals
@@ -43,7 +43,7 @@
 // credentials is, and "geomq", the agent. Account LINK carries the traffic
 // between regions as plain messages, so that another region's agent never
 // touches a stream, and clients never see links. SYS is the system account.
-// Passwords follow from Config.Secret.
+// Passwords follow from Config.Secret. With Config.Users package logins decides who else may connect, and as whom.
 //
 // # Flow control and memory
 //

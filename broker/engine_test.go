@@ -143,6 +143,7 @@ func TestReadersAndAppendersEndAndGoOn(t *testing.T) {
 
 // TestARestartUnderAJournalsWriters: no record gets lost or stands twice.
 func TestARestartUnderAJournalsWriters(t *testing.T) {
+	t.Parallel()
 	b := openBroker(t, testConfig(t, "us-east"))
 	j := openJournal(t, b, JournalConfig{})
 	const many = 3000

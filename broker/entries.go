@@ -2,8 +2,10 @@ package broker
 
 import (
 	"context"
+	"fmt"
 
 	"geomq/broker/appending"
+	"geomq/broker/jsapi"
 	"geomq/broker/reading"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -42,6 +44,18 @@ func (l *CommitLog) Replay(ctx context.Context, from geo.Offset, window int) (*R
 // a Reader takes several. The error wraps ErrNoEntry where there is none.
 func (l *CommitLog) Entry(ctx context.Context, offset geo.Offset) (entry.Entry, error) {
 	return l.reading.Entry(ctx, offset)
+}
+
+// Newest is the offset of the newest entry that a topic takes, 0 if there is none.
+func (l *CommitLog) Newest(ctx context.Context, topic geo.Topic) (geo.Offset, error) {
+	found, err := l.broker.api.NewestAt(ctx, l.id.Stream(), string(topic))
+	switch {
+	case jsapi.HasCode(err, jsapi.CodeNoMessage):
+		return 0, nil
+	case err != nil:
+		return 0, fmt.Errorf("look for the newest entry of %s in %s: %w", topic, l.id, err)
+	}
+	return geo.Offset(found.Sequence), nil
 }
 
 // Appender opens a writer for a replica, or for a fenced origin where

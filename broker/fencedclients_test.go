@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/access"
+	"geomq/broker/fence"
 	"geomq/broker/holes"
 	"geomq/broker/streams"
 	"geomq/geo"
@@ -144,6 +145,9 @@ func TestEpochsOfAnOriginSurviveEverything(t *testing.T) {
 	b = openBroker(t, cfg)
 	l = openOrigin(t, b)
 	check("after a restart")
+	if err := l.Unfence(deadline(t), []geo.Topic{"orders.>"}); !errors.Is(err, fence.ErrHoles) {
+		t.Errorf("producers are let in in front of the new epoch: %v", err)
+	}
 	skip(t, l, 5, 1000)
 	if err := l.Unfence(deadline(t), []geo.Topic{"orders.>"}); err != nil {
 		t.Fatal(err)

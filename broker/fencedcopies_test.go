@@ -2,13 +2,13 @@ package broker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/jsapi"
 	"geomq/geo"
 )
 
@@ -37,8 +37,12 @@ func fencedCopiesAgree(t *testing.T, brokers []*Broker) {
 	go func() { written <- publishKeyed(ctx, js) }()
 	for range 15 {
 		for _, l := range queues {
-			_, err := l.Fence(deadline(t))
-			if err = errors.Join(err, l.Unfence(deadline(t), topics)); err != nil {
+			ctx := deadline(t) // on a busy machine the brokers may elect meanwhile
+			err := jsapi.Retry(ctx, func() error { _, err := l.Fence(ctx); return err })
+			if err == nil {
+				err = jsapi.Retry(ctx, func() error { return l.Unfence(ctx, topics) })
+			}
+			if err != nil {
 				t.Error(err)
 			}
 		}

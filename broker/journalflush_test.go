@@ -9,8 +9,8 @@ import (
 	"sync"
 	"testing"
 
-	"geomq/broker/datafolder"
 	"geomq/broker/journals"
+	"geomq/geo/files"
 )
 
 // syncs counts a journal's fsyncs, by the last part of the path.
@@ -26,7 +26,7 @@ func countSyncs(j *Journal) *syncs {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.count[filepath.Base(path)]++
-		return errors.Join(s.fail, datafolder.Sync(path))
+		return errors.Join(s.fail, files.Sync(path))
 	}
 	return s
 }

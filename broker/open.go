@@ -169,6 +169,9 @@ func (b *Broker) Lookup(ctx context.Context, id geo.CommitLog) (*CommitLog, erro
 	if role != Origin && role != Replica {
 		return nil, fmt.Errorf("look up %s: %w", id, &ConflictError{Stream: id.Stream(), Differences: []string{"it wasn't opened as a log"}})
 	}
+	if err := b.teams.Has(id.Stream()); err != nil {
+		return nil, fmt.Errorf("have teams read %s: %w", id, err)
+	}
 	b.relax(id)
 	l := &CommitLog{broker: b, id: id, role: role, replicas: info.Config.Replicas}
 	l.compose(info)

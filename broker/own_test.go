@@ -52,9 +52,19 @@ func useOwn(t *testing.T, js jetstream.JetStream, replicas int) {
 		}
 	}
 	bucket := jetstream.KeyValueConfig{Bucket: "conf", History: 3, TTL: time.Hour, LimitMarkerTTL: time.Minute, Replicas: replicas}
-	kv, err := js.CreateKeyValue(ctx, bucket)
+	var kv jetstream.KeyValue
+	var err error
+	await(t, func() bool { // brokers that have just started may take each other for offline
+		kv, err = js.CreateKeyValue(ctx, bucket)
+		var refused *jetstream.APIError
+		return !errors.As(err, &refused) || refused.Code != 503 && !strings.Contains(refused.Description, "peer offline")
+	})
 	must("create a bucket", err)
-	revision, err := kv.Create(ctx, "color", []byte("red"))
+	var revision uint64
+	await(t, func() bool { // this broker may hear a moment later that another one has the bucket
+		revision, err = kv.Create(ctx, "color", []byte("red"))
+		return !errors.Is(err, jetstream.ErrNoStreamResponse)
+	})
 	must("create a key", err)
 	_, err = kv.Update(ctx, "color", []byte("blue"), revision)
 	must("update it", err)
@@ -84,7 +94,12 @@ func useOwn(t *testing.T, js jetstream.JetStream, replicas int) {
 	must("create an object store", err)
 	_, err = files.PutBytes(ctx, "large", make([]byte, 300_000))
 	must("put an object", err)
-	if got, err := files.GetBytes(ctx, "large"); err != nil || len(got) != 300_000 {
+	var got []byte
+	await(t, func() bool { // the copy that JetStream reads may lack its end for a moment
+		got, err = files.GetBytes(ctx, "large")
+		return !errors.Is(err, jetstream.ErrDigestMismatch)
+	})
+	if err != nil || len(got) != 300_000 {
 		t.Errorf("the object has %d bytes, %v", len(got), err)
 	}
 	must("delete it", files.Delete(ctx, "large"))
@@ -122,6 +137,23 @@ func TestNoStreamOfAClientTouchesALog(t *testing.T) {
 	if err := b.Shut([]geo.Topic{"later.>"}); err != nil { // of a log that has yet to be opened
 		t.Fatal(err)
 	}
+	logsAreUntouched(t, js)
+	all, err := js.CreateStream(deadline(t), jetstream.StreamConfig{Name: "ALL", Sources: []*jetstream.StreamSource{{Name: "ORDERS@us-east"}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	await(t, func() bool {
+		info, err := all.Info(deadline(t))
+		return err == nil && info.State.Msgs == 10
+	})
+	if o, r := extentOf(t, origin), extentOf(t, replica); o.Entries != 10 || r.Entries != 10 {
+		t.Errorf("something changed: origin %+v, replica %+v", o, r)
+	}
+}
+
+// logsAreUntouched tries to make streams of a client's own that take what lies in the log ORDERS, or publish there.
+func logsAreUntouched(t *testing.T, js jetstream.JetStream) {
+	t.Helper()
 	external := &jetstream.ExternalStream{APIPrefix: "$JS.other.API", DeliverPrefix: "deliver"}
 	for what, c := range map[string]struct {
 		cfg  jetstream.StreamConfig
@@ -145,17 +177,6 @@ func TestNoStreamOfAClientTouchesALog(t *testing.T) {
 		if _, err := js.CreateStream(deadline(t), c.cfg); !errors.As(err, &refused) || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: %v", what, err)
 		}
-	}
-	all, err := js.CreateStream(deadline(t), jetstream.StreamConfig{Name: "ALL", Sources: []*jetstream.StreamSource{{Name: "ORDERS@us-east"}}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	await(t, func() bool {
-		info, err := all.Info(deadline(t))
-		return err == nil && info.State.Msgs == 10
-	})
-	if o, r := extentOf(t, origin), extentOf(t, replica); o.Entries != 10 || r.Entries != 10 {
-		t.Errorf("something changed: origin %+v, replica %+v", o, r)
 	}
 }
 

@@ -86,6 +86,22 @@ func (b *Broker) finishRemoval(ctx context.Context, id geo.CommitLog) error {
 	return nil
 }
 
+// removeBeside removes a stream that stands beside logs.
+func (b *Broker) removeBeside(ctx context.Context, stream string) error {
+	ctx, cancel := context.WithTimeout(ctx, jsapi.StartTimeout)
+	defer cancel()
+	defer b.configs.Lock(stream)()
+	if !b.cfg.clustered() {
+		if err := datafolder.NoteRemoval(b.cfg.Data, stream); err != nil {
+			return fmt.Errorf("remove %s: %w", stream, err)
+		}
+	}
+	if err := b.removeStream(ctx, stream); err != nil {
+		return fmt.Errorf("remove %s: %w", stream, err)
+	}
+	return nil
+}
+
 func (b *Broker) removeStream(ctx context.Context, stream string) error {
 	// An older removal in the way would make the server leave the files.
 	if err := datafolder.AwaitGone(ctx, datafolder.Removed(b.cfg.Data, stream)); err != nil {

@@ -19,7 +19,7 @@ const deadline = 30 * time.Second
 // testBroker is a NATS server with JetStream that can be stopped and started
 // again on the same port and store.
 type testBroker struct {
-	t      *testing.T
+	t      testing.TB
 	dir    string
 	port   int
 	server *server.Server
@@ -27,7 +27,7 @@ type testBroker struct {
 	own []*nats.Conn
 }
 
-func newBroker(t *testing.T) *testBroker {
+func newBroker(t testing.TB) *testBroker {
 	t.Helper()
 	b := &testBroker{t: t, dir: filepath.Join(t.TempDir(), "store")}
 	var err error
@@ -66,7 +66,7 @@ func (b *testBroker) url() string { return b.server.ClientURL() }
 
 // region is what a test sees of a broker's streams.
 type region struct {
-	t  *testing.T
+	t  testing.TB
 	nc *nats.Conn
 	js jetstream.JetStream
 }

@@ -39,6 +39,22 @@ func (p *Producer) Confirm(ctx context.Context, ack Ack, k int) (confirm.Answer,
 	}
 }
 
+// ConfirmAll is Confirm for many messages, with one question for each log: a region that has an entry has all before it.
+func (p *Producer) ConfirmAll(ctx context.Context, acks []Ack, k int) error {
+	last := map[string]Ack{}
+	for _, ack := range acks {
+		if ack.Offset >= last[ack.Stream].Offset {
+			last[ack.Stream] = ack
+		}
+	}
+	for _, ack := range last {
+		if _, err := p.Confirm(ctx, ack, k); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // confirmOne waits for the confirmation of one message, over one connection.
 func confirmOne(ctx context.Context, nc *nats.Conn, ack *Ack, cfg *PublishConfig) error {
 	timeout := cfg.ConfirmTimeout

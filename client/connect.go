@@ -27,6 +27,9 @@ const (
 	addressPatience = time.Second
 )
 
+// Options are how connections are made.
+type Options = []nats.Option
+
 // Secure are the options by which connections speak TLS; none where cfg is nil, since those
 // to servers that want it do so by themselves, and trust the system's authorities.
 func Secure(cfg *tls.Config) []nats.Option {
@@ -34,6 +37,15 @@ func Secure(cfg *tls.Config) []nats.Option {
 		return nil
 	}
 	return []nats.Option{nats.Secure(cfg)}
+}
+
+// Login are the options by which connections log in as a user with a password; none where name is empty. A
+// URL's own user comes first.
+func Login(name, password string) []nats.Option {
+	if name == "" {
+		return nil
+	}
+	return []nats.Option{nats.UserInfo(name, password)}
 }
 
 // Connect opens a connection the way geomq's tools use them: it comes back for
@@ -56,15 +68,32 @@ func Connect(url, name string, options ...nats.Option) (*nats.Conn, error) {
 	}, options...)
 	nc, err := nats.Connect(url, all...)
 	if err != nil {
+		if strings.Contains(err.Error(), "Authorization Violation: ") {
+			err = refusedLogin{err}
+		}
 		return nil, fmt.Errorf("%w at %s: %w; %s", ErrUnreachable, shown(url), err, whyNot(err))
 	}
 	return nc, nil
 }
 
+// refusedLogin is nats.ErrAuthorization with the reason that a broker has given, which nats.go doesn't take for one.
+type refusedLogin struct{ error }
+
+// Refused tells whether a broker did not let in who connected as that user, or as none.
+func Refused(err error) bool { return errors.Is(err, nats.ErrAuthorization) }
+
+// Is matches nats.ErrAuthorization.
+func (refusedLogin) Is(target error) bool { return target == nats.ErrAuthorization }
+
+// SpeaksNoTLS tells whether a broker has no certificate, and the program insists on one.
+func SpeaksNoTLS(err error) bool { return errors.Is(err, nats.ErrSecureConnWanted) }
+
 // whyNot is what to look at where nobody answers, or nobody lets the program in.
 func whyNot(err error) string {
 	switch {
-	case certs.Refused(err), errors.Is(err, nats.ErrSecureConnRequired), errors.Is(err, nats.ErrSecureConnWanted):
+	case SpeaksNoTLS(err):
+		return "the broker speaks no TLS: connect without a certificate and an authority"
+	case certs.Refused(err), errors.Is(err, nats.ErrSecureConnRequired):
 		return "broker and program don't trust each other: check the certificate and the authority that the program was given"
 	case errors.Is(err, nats.ErrAuthorization), errors.Is(err, nats.ErrAuthExpired), errors.Is(err, nats.ErrAuthRevoked), errors.Is(err, nats.ErrAccountAuthExpired):
 		return "check the user and the password, or the credentials"

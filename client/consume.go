@@ -55,6 +55,9 @@ type FollowConfig struct {
 	Logger *slog.Logger
 	// Options are added to the connection's.
 	Options []nats.Option
+
+	// rest, if it isn't nil, is called before anything is waited for. Its error ends the following.
+	rest func() error
 }
 
 // source is one stream that is followed.
@@ -136,6 +139,9 @@ func Follow(ctx context.Context, cfg FollowConfig, each func(Received) error) er
 		case !f.began && why == nil:
 			return err
 		}
+		if err := f.rest(); err != nil {
+			return err
+		}
 		noteLoss(f.cfg.Logger, err, "log", string(cfg.Log))
 		select {
 		case <-ctx.Done():
@@ -157,6 +163,14 @@ func newFollower(cfg FollowConfig) (*follower, error) {
 		f.horizon = dedupe.NewHorizon(dedupe.HorizonConfig{})
 	}
 	return f, f.resume(cfg.Cursor)
+}
+
+// rest tells the caller that something is waited for.
+func (f *follower) rest() error {
+	if f.cfg.rest == nil {
+		return nil
+	}
+	return f.cfg.rest()
 }
 
 // start is where to begin with a stream that nothing was read of yet.

@@ -131,6 +131,7 @@ func TestFollowFindsALogThatAppearsLater(t *testing.T) {
 }
 
 func TestFollowGoesOnAfterARestartOfTheBroker(t *testing.T) {
+	t.Parallel()
 	b, r := twoOrigins(t)
 	var offsets []geo.Offset
 	cfg := FollowConfig{URL: b.url(), Log: "ORDERS", Origins: []geo.Region{"us-east"}, Max: 8}
@@ -179,7 +180,7 @@ func consumers(r *region, c geo.CommitLog) int {
 	return stream.CachedInfo().State.Consumers
 }
 
-func until(t *testing.T, what string, met func() bool) {
+func until(t testing.TB, what string, met func() bool) {
 	t.Helper()
 	for end := time.Now().Add(deadline); !met(); runtime.Gosched() {
 		if time.Now().After(end) {

@@ -1,6 +1,32 @@
 // Package client is how programs and geomq's own commands talk to regions as
-// ordinary NATS clients: produce with an idempotency key, consume a log of every
-// origin with each key once, import files (package importer).
+// ordinary NATS clients. This sends an order and receives one, in whatever region answers:
+//
+//	producer, err := client.NewProducer(ctx, client.ProducerConfig{URL: urls})
+//	if err != nil {
+//		return err
+//	}
+//	defer producer.Close()
+//	if _, err := producer.Produce(ctx, client.Message{Subject: "orders.created", Body: []byte("12 apples")}); err != nil {
+//		return err
+//	}
+//	return client.Consume(ctx, client.FollowConfig{URL: urls, Log: "ORDERS", Max: 1},
+//		func(order client.Received) error { return eat(order.Body) })
+//
+// # Which one to take
+//
+//	Producer.Produce       sends a message and returns when a log has it, in another region if need be
+//	Producer.ProduceAsync  the same without waiting for each message; Flush waits for all of them
+//	Publish                sends to one region, and tries once: for tools such as geomq pub
+//
+//	Consume                reads what all regions have written, each key once; who reads keeps a Cursor
+//	Entries, Batches       the same for a loop: for order, err := range client.Entries(ctx, cfg)
+//	Follow                 the same with every copy that a producer sent again: for tools such as geomq sub
+//	Work                   shares the entries with other members of a consumer group, which geomq remembers
+//
+//	Producer.Confirm       waits until other regions have a message; ConfirmAll until they have many
+//	Producer.Commit        lets a message come that waits for its producer's word (Terms); Drop has it never come
+//
+// Files are imported by package importer.
 //
 // # Guarantees
 //
@@ -8,7 +34,10 @@
 // has acknowledged it. While none does, it sends the message again under the same
 // key, to one address after the other; inside a log's duplicate window the log
 // recognises it, and Consume does in any case. Publish is the same for one address
-// and one try.
+// and one try. ProduceAsync is Produce for who doesn't wait; Flush and Close wait until all is acknowledged or has failed.
+//
+// A message may wait for its time, or for Commit, before it comes into its log (Terms). Drop recalls it, in any
+// region. Answer tells regions that ask what is to become of messages whose producer has died.
 //
 // Consume delivers each key once, over all origins and queues. Its Cursor, saved
 // with the work, makes that hold through crashes, and is good in every region.
@@ -30,7 +59,7 @@
 //
 // Each call opens its own connection and closes it again, a Producer keeps one per
 // address; callbacks run on the goroutine that made the call, one at a time, but for
-// those of Work, of which each CommitLog has one of its own. Every
+// those of Work, of which each CommitLog has one of its own, and of ProduceAsync, of which a Producer has one. Every
 // function may be called from any number of goroutines.
 //
 // # Failure

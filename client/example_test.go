@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
+	"testing"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -14,6 +16,43 @@ import (
 
 	"geomq/client"
 )
+
+func Example() {
+	usEast, euWest, stop := twoRegions()
+	defer stop()
+
+	urls := usEast + "," + euWest
+	eat := func(order []byte) error { _, err := fmt.Println("received", string(order)); return err }
+	err := func(ctx context.Context) error {
+		producer, err := client.NewProducer(ctx, client.ProducerConfig{URL: urls})
+		if err != nil {
+			return err
+		}
+		defer producer.Close()
+		if _, err := producer.Produce(ctx, client.Message{Subject: "orders.created", Body: []byte("12 apples")}); err != nil {
+			return err
+		}
+		return client.Consume(ctx, client.FollowConfig{URL: urls, Log: "ORDERS", Max: 1},
+			func(order client.Received) error { return eat(order.Body) })
+	}(context.Background())
+	fmt.Println(err)
+	// Output:
+	// received 12 apples
+	// <nil>
+}
+
+// TestThePageBeginsWithWhatRuns holds the first lines of code in doc.go against Example.
+func TestThePageBeginsWithWhatRuns(t *testing.T) {
+	page, err := os.ReadFile("doc.go")
+	must(err)
+	tests, err := os.ReadFile("example_test.go")
+	must(err)
+	_, code, _ := strings.Cut(string(page), "//\n//\t")
+	code, _, _ = strings.Cut(code, "\n//\n")
+	if lines := strings.Split(code, "\n//\t"); len(lines) != 10 || !strings.Contains(string(tests), strings.Join(lines, "\n\t\t")) {
+		t.Errorf("Example doesn't run these %d lines:\n%s", len(lines), code)
+	}
+}
 
 // An order is published with a key of its own. If the first region doesn't answer,
 // the same message goes to the second.
@@ -40,6 +79,41 @@ func ExampleProducer() {
 		fmt.Println(ack.Stream, ack.Offset)
 	}
 	// Output: ORDERS@us-east 1
+}
+
+// Many orders are published without waiting for each; then all of them are known to be in a log, or why not.
+func ExampleProducer_ProduceAsync() {
+	usEast, euWest, stop := twoRegions()
+	defer stop()
+
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	defer cancel()
+	producer, err := client.NewProducer(ctx, client.ProducerConfig{URL: usEast + "," + euWest})
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer producer.Close()
+
+	var acks []client.Ack
+	for n := range 1000 {
+		order := client.Message{Subject: "orders.created", Body: fmt.Appendf(nil, `{"total": %d}`, n)}
+		err := producer.ProduceAsync(ctx, order, func(ack client.Ack, err error) {
+			if err != nil {
+				fmt.Println("order", n, "has failed:", err)
+				return
+			}
+			acks = append(acks, ack) // from one goroutine
+		})
+		if err != nil {
+			fmt.Println(err)
+		}
+	}
+	if err := producer.Flush(ctx); err != nil {
+		fmt.Println(err)
+	}
+	fmt.Println(len(acks), "orders, the last at", acks[len(acks)-1].Offset)
+	// Output: 1000 orders, the last at 1000
 }
 
 // Each order is worked on once, though the program ends in between: the cursor is
@@ -79,6 +153,28 @@ func ExampleConsume() {
 	}
 	fmt.Println(database.orders)
 	// Output: [one two three four]
+}
+
+// Orders go into the database by the hundred: each transaction has them and the cursor behind the last one.
+func ExampleBatches() {
+	usEast, euWest, stop := twoRegions()
+	defer stop()
+	publish(usEast, "one", "two", "three", "four")
+
+	var orders []string
+	cfg := client.FollowConfig{URL: usEast + "," + euWest, Log: "ORDERS", Max: 4}
+	for batch, err := range client.Batches(context.Background(), cfg, 100) {
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
+		for _, order := range batch {
+			orders = append(orders, string(order.Body))
+		}
+		cfg.Cursor = batch[len(batch)-1].Cursor() // saved with the orders, it goes on behind them
+	}
+	fmt.Println(orders, cfg.Cursor["ORDERS@us-east"].Offset)
+	// Output: [one two three four] 4
 }
 
 // A member of the group BILLING works on orders until it is told to stop. Another one,

@@ -44,6 +44,7 @@ func (r *region) skip(stream string) {
 // entries in the order in which they were published, from wherever it begins, also
 // where a queue has nothing to show.
 func TestGenerationsAreReadOneAfterTheOther(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t)
 	r := b.region()
 	n := 0

@@ -144,6 +144,7 @@ func TestAFirstCopyThatSurfacesLate(t *testing.T) {
 
 // TestAFollowerMovesToAnotherRegion where what was an origin is a replica.
 func TestAFollowerMovesToAnotherRegion(t *testing.T) {
+	t.Parallel()
 	home, _ := twoOrigins(t)
 	away := newBroker(t)
 	there := away.region()

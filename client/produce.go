@@ -34,6 +34,8 @@ type PublishConfig struct {
 	// Header holds further headers. A Nats-Msg-Id among them is kept, which
 	// makes sense for one message only.
 	Header map[string][]string
+	// Terms have the messages come later.
+	Terms Terms
 	// Count is how many messages to publish, 1 if 0; Interval is the time from
 	// the beginning of one to the beginning of the next.
 	Count    int
@@ -71,6 +73,7 @@ type Ack struct {
 // knows whether the log has the message; sending it again with the id that the
 // error names is safe) or ErrUnconfirmed, or are the log's refusal.
 func Publish(ctx context.Context, cfg PublishConfig, each func(Ack) error) error {
+	cfg.Subject, cfg.Header = cfg.Terms.of(cfg.Subject, cfg.Header)
 	subject, err := cfg.subject()
 	if err != nil {
 		return err

@@ -91,6 +91,7 @@ const (
 // What is refused for a moment is sent again; whoever gives up on a message that is in
 // process is told that it may be stored.
 func TestRefusalsThatPassBy(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t)
 	r := b.region()
 	r.refusing("soon.x", busy, inProcess, busy)
@@ -118,6 +119,7 @@ func TestRefusalsThatPassBy(t *testing.T) {
 }
 
 func TestWhatIsWrongWithPublishing(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t)
 	r := b.region()
 	if _, err := r.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "SMALL@us-east", Subjects: []string{"small.>"}, MaxMsgSize: 10}); err != nil {

@@ -26,6 +26,8 @@ type ProducerConfig struct {
 	// that is sent again by the next one, 5 s if 0. One that gives no sign of life for
 	// 3 s is given up before.
 	AckTimeout time.Duration
+	// UnderWay is how many messages of ProduceAsync may be under way, 4,000 if 0.
+	UnderWay int
 	// Logger is told when an address is lost, and where producing goes on; nil is silent.
 	Logger *slog.Logger
 	// Options are added to the connections'.
@@ -41,6 +43,8 @@ type Message struct {
 	// Header holds further headers. A Nats-Msg-Id among them is the message's
 	// idempotency key; without one it gets a UUIDv7.
 	Header map[string][]string
+	// Terms have it come later.
+	Terms Terms
 }
 
 // Producer publishes messages through outages of a broker and of a region. Any
@@ -51,6 +55,8 @@ type Producer struct {
 	doors []*door
 	// first is the door to begin with, and used the one that took a message last.
 	first, used atomic.Int64
+	// flow is what ProduceAsync has under way.
+	flow flow
 }
 
 // NewProducer connects to the first address that answers. The error wraps
@@ -66,6 +72,7 @@ func NewProducer(ctx context.Context, cfg ProducerConfig) (*Producer, error) {
 	for i, address := range addresses(cfg.URL) {
 		p.doors = append(p.doors, newDoor(address, &p.cfg, func() { p.passBy(i) }))
 	}
+	p.flow.start(p)
 	err := p.enter(ctx, addressPatience) // who takes longer is passed by
 	if err != nil {
 		err = p.enter(ctx, time.Hour) // nats.go gives up before
@@ -101,14 +108,6 @@ func (p *Producer) passBy(at int) {
 	}
 }
 
-// Close ends the Producer; a Produce that waits returns an error. Calling it again
-// does nothing.
-func (p *Producer) Close() {
-	for _, d := range p.doors {
-		d.close()
-	}
-}
-
 // Produce publishes m and returns once a log has acknowledged it. As long as none
 // has, and ctx lives, it sends m again under the same key, by one address after
 // the other: so m may come to stand in the logs of two regions, where Consume and
@@ -119,18 +118,30 @@ func (p *Producer) Close() {
 // calling Produce again with the Nats-Msg-Id of the Ack is safe; or are a log's refusal,
 // which would be the same again.
 func (p *Producer) Produce(ctx context.Context, m Message) (Ack, error) {
-	cfg := PublishConfig{Subject: m.Subject, Key: m.Key, Body: m.Body, Header: maps.Clone(m.Header), AckTimeout: p.cfg.AckTimeout}
-	subject, err := cfg.subject()
+	cfg, ack, err := p.ready(m)
 	if err != nil {
-		return Ack{}, err
-	}
-	ack := Ack{Subject: subject}
-	if ack.MsgID, err = cfg.identify(); err != nil {
 		return ack, err
 	}
-	doubt := false
+	return p.deliver(ctx, &cfg, ack, false)
+}
+
+// ready is a message with its key, under which it may be sent any number of times. The Ack says what is known of it so far.
+func (p *Producer) ready(m Message) (cfg PublishConfig, ack Ack, err error) {
+	cfg = PublishConfig{Key: m.Key, Body: m.Body, AckTimeout: p.cfg.AckTimeout}
+	cfg.Subject, cfg.Header = m.Terms.of(m.Subject, maps.Clone(m.Header))
+	subject, err := cfg.subject()
+	if err != nil {
+		return cfg, ack, err
+	}
+	ack.Subject = subject
+	ack.MsgID, err = cfg.identify()
+	return cfg, ack, err
+}
+
+// deliver sends a message to one address after the other. doubt says that it may be in a log already.
+func (p *Producer) deliver(ctx context.Context, cfg *PublishConfig, ack Ack, doubt bool) (Ack, error) {
 	for at, tries := p.first.Load(), 1; ; at, tries = at+1, tries+1 {
-		got, err := p.publish(ctx, int(at)%len(p.doors), subject, &cfg)
+		got, err := p.publish(ctx, int(at)%len(p.doors), ack.Subject, cfg)
 		if err == nil {
 			return got, nil
 		}
@@ -139,12 +150,17 @@ func (p *Producer) Produce(ctx context.Context, m Message) (Ack, error) {
 		case refusalOf(err) == refusals.Final:
 			return ack, err
 		case errors.Is(err, ErrClosed) || ctx.Err() != nil || tries%len(p.doors) == 0 && !sleep.For(ctx, sessionPause):
-			if doubt && !errors.Is(err, ErrNoAck) {
-				err = fmt.Errorf("%w for message %s to %s: %w", ErrNoAck, ack.MsgID, subject, err)
-			}
-			return ack, err
+			return ack, doubtful(err, ack, doubt)
 		}
 	}
+}
+
+// doubtful is err, which says that the message may be in a log if that is so.
+func doubtful(err error, ack Ack, doubt bool) error {
+	if doubt && !errors.Is(err, ErrNoAck) {
+		return fmt.Errorf("%w for message %s to %s: %w", ErrNoAck, ack.MsgID, ack.Subject, err)
+	}
+	return err
 }
 
 // publish sends a message to one address, which is the first from now on if it has it.
@@ -153,11 +169,16 @@ func (p *Producer) publish(ctx context.Context, at int, subject string, cfg *Pub
 	if err != nil {
 		return ack, err
 	}
+	p.taken(at, ack)
+	return ack, nil
+}
+
+// taken notes which address took a message.
+func (p *Producer) taken(at int, ack Ack) {
 	p.first.Store(int64(at))
 	if p.used.Swap(int64(at)) != int64(at) {
 		p.cfg.Logger.Info("producing goes on at another address", "address", shown(p.doors[at].address), "log", ack.Stream)
 	}
-	return ack, nil
 }
 
 // identify gives every message of c the same id, unless it has one.

@@ -122,6 +122,7 @@ func TestALostAcknowledgement(t *testing.T) {
 func second[T any](_ T, err error) error { return err }
 
 func TestWhatAProducerGivesUp(t *testing.T) {
+	t.Parallel()
 	home, _ := twoRegions(t)
 	p := producer(t, ProducerConfig{URL: home.url()})
 	for name, c := range map[string]struct {

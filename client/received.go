@@ -48,7 +48,7 @@ func (r Received) Age() time.Duration { return r.Arrived.Sub(r.Time) }
 // Cursor says how far everything was read when r was handed over, r included:
 // FollowConfig.Cursor goes on behind it. It has a few kilobytes per CommitLog
 // where each key is wanted once, and is only for the function that r was handed
-// to, while that runs.
+// to, or the turn of the loop, while that runs.
 func (r Received) Cursor() Cursor {
 	if r.cursor == nil {
 		return nil

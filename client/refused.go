@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/geo/later"
 	"geomq/geo/refusals"
 )
 
@@ -63,5 +64,8 @@ func explainPublish(ctx context.Context, nc *nats.Conn, err error, ack Ack) erro
 
 // NoLogFor is the error for a subject that nothing captures; it wraps ErrNoLog.
 func NoLogFor(subject string) error {
+	if topic, waits := strings.CutPrefix(subject, later.Before); waits {
+		return fmt.Errorf("%w has messages to %q wait, or the one that does is closed to producers for now: that takes the option later of the log; see topics and states with: geomq log ls", ErrNoLog, topic)
+	}
 	return fmt.Errorf("%w captures subject %q, or the log that does is closed to producers for now; see topics and states with: geomq log ls", ErrNoLog, subject)
 }

@@ -91,6 +91,11 @@ func (s *session) deliver(ctx context.Context, nc *nats.Conn, each func(Received
 		return false, lostFrom(nc)
 	}
 	for {
+		if len(s.received) == 0 {
+			if err := s.rest(); err != nil {
+				return true, err
+			}
+		}
 		select {
 		case <-ctx.Done():
 			return true, ctx.Err()

@@ -16,6 +16,16 @@ type address struct {
 	port int        // 0 to 65535
 }
 
+// ParseAddress takes the host:port of a field apart. The host comes in lower case, an IP address as it is
+// usually written.
+func ParseAddress(text string) (host string, port int, err error) {
+	a, err := parseAddress(text)
+	if a.ip.IsValid() {
+		a.host = a.ip.String()
+	}
+	return a.host, a.port, err
+}
+
 // parseAddress judges the form of text only; nothing is looked up.
 func parseAddress(text string) (address, error) {
 	host, port, err := net.SplitHostPort(text)

@@ -25,6 +25,9 @@ func (c *Config) CheckCertificate() (read bool, ps Problems) {
 	for _, fault := range id.Faults(c.hosts()...) {
 		ps.add("tls", "%v", fault)
 	}
+	if err := id.Speaks(c.Region); err != nil {
+		ps.add("tls", "%v", err)
+	}
 	return true, ps
 }
 
@@ -37,7 +40,7 @@ func isThere(file string) bool {
 // are on this machine.
 func (c *Config) hosts() []string {
 	var hosts []string
-	for _, text := range []string{cmp.Or(c.Advertise.NATS, c.Listen.NATS), cmp.Or(c.Advertise.Admin, c.Listen.Admin)} {
+	for _, text := range []string{cmp.Or(c.Advertise.NATS, c.Listen.NATS), cmp.Or(c.Advertise.Admin, c.Listen.Admin), cmp.Or(c.Advertise.Leaf, c.Listen.Leaf)} {
 		a, err := parseAddress(text)
 		if err != nil || a.unspecified() || a.loopback() && !c.Listen.onLoopback() {
 			continue

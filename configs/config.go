@@ -1,6 +1,7 @@
 package configs
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -25,7 +26,10 @@ type Config struct {
 	// from the working directory of the process.
 	Data string
 	// Insecure allows listeners beyond loopback at which anybody may connect.
-	Insecure  bool
+	Insecure bool
+	// UsersFile lists who may do what, see LoadUsers; empty: anybody who connects has the same
+	// rights. Load makes its name count from the folder of the configuration.
+	UsersFile string
 	TLS       TLS
 	Listen    Listen
 	Advertise Advertise
@@ -104,6 +108,10 @@ type Listen struct {
 	// Gateway is for clients that are to be taken to whichever broker of the region
 	// serves; empty starts no gateway.
 	Gateway string
+	// Leaf is for other NATS servers, which attach as leaf nodes; empty: none may.
+	Leaf string
+	// Monitor is for NATS's own monitoring of the broker, over HTTP; empty: there is none.
+	Monitor string
 }
 
 // Way says where the node's gateway takes clients while their own region doesn't
@@ -126,6 +134,7 @@ type Advertise struct {
 	NATS   string
 	Gossip string
 	Admin  string
+	Leaf   string
 }
 
 // Gossip says how nodes find each other.
@@ -137,6 +146,22 @@ type Gossip struct {
 	// KeyFile is where Load reads Key from. Load then empties it, so at most one
 	// of the two is set.
 	KeyFile string
+	// OtherKeys are understood, too, while the key is changed on one node after the other.
+	OtherKeys []GossipKey
+}
+
+// Keys are all that are understood; the first one is Key. There are none without it.
+func (g *Gossip) Keys() (keys [][]byte, err error) {
+	for i, k := range append([]GossipKey{g.Key}, g.OtherKeys...) {
+		key, err := k.Bytes()
+		if err != nil {
+			return nil, fmt.Errorf("gossip key %d: %w", i+1, err)
+		}
+		if key != nil {
+			keys = append(keys, key)
+		}
+	}
+	return keys, nil
 }
 
 // Broker describes the brokers of the node's region.
@@ -258,6 +283,8 @@ type Log struct {
 	Retention Retention
 	// DedupeWindow is how long a broker remembers Nats-Msg-Id values.
 	DedupeWindow time.Duration
+	// Later is how long messages may wait for their time before they come into the log; 0: none does.
+	Later time.Duration
 	// View merges all origins into NAME@all, each key once, in every region.
 	View bool
 	// SlaveReads lets clients read the log at a region's slaves, too.
@@ -267,6 +294,18 @@ type Log struct {
 	Queues int
 	// Key says which of them an entry goes to.
 	Key Key
+	// Home is the only region that writes the log, and History how many of the newest entries of each
+	// subject it keeps. Only logs of KV buckets have them, which orders make and no file.
+	Home    geo.Region
+	History int
+}
+
+// Origins are the regions that write the log.
+func (l *Log) Origins() []geo.Region {
+	if l.Home != "" {
+		return []geo.Region{l.Home}
+	}
+	return l.Regions
 }
 
 // Key is what entries have in common that stay in one queue, and so in order.

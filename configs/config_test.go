@@ -202,6 +202,8 @@ func TestTheKeyStaysOutOfSight(t *testing.T) {
 func TestEveryFieldIsInTheReference(t *testing.T) {
 	want := map[string]bool{}
 	paths(reflect.TypeFor[Config](), "", want)
+	delete(want, "logs[].home") // of buckets, which orders make and no file
+	delete(want, "logs[].history")
 	got := map[string]bool{}
 	for _, f := range Reference() {
 		got[f.Path] = true
@@ -247,6 +249,24 @@ func TestTheReferenceTellsTheRealDefaults(t *testing.T) {
 	for _, f := range Reference() {
 		if d, ok := want[f.Path]; ok && d != f.Default {
 			t.Errorf("%s: the reference says %q, the default is %q", f.Path, f.Default, d)
+		}
+	}
+}
+
+// TestLeafNodesFindANodeAgain: their address is told, stays, and leads to who writes.
+func TestLeafNodesFindANodeAgain(t *testing.T) {
+	for text, says := range map[string]string{
+		"listen: {leaf: 127.0.0.1:7422}": "",
+		"listen: {leaf: 127.0.0.1:0}":    "a port that changes",
+		"listen: {leaf: 127.0.0.1:4222}": "already taken by listen.nats",
+		"listen: {leaf: 0.0.0.0:7422}\ninsecure: true\ngossip: {key: MDEyMzQ1Njc4OWFiY2RlZg==}": "advertise.leaf",
+		"advertise: {leaf: 127.0.0.1:7422}":                                                     "without listen.leaf",
+		"listen: {monitor: 0.0.0.0:8222}":                                                       "can be reached from other machines",
+		"listen: {leaf: 127.0.0.1:7422}\nbroker: {nodes: [a-1, a-2]}\nnode: a-1":                "don't follow the master",
+	} {
+		_, err := Parse([]byte("region: a\ndata: /d\n" + text))
+		if says == "" && err != nil || says != "" && (err == nil || !strings.Contains(err.Error(), says)) {
+			t.Errorf("%s: %v", text, err)
 		}
 	}
 }

@@ -16,6 +16,18 @@ type decoder struct {
 	// failed are the paths whose values could not be read; what Validate would say
 	// about them follows from that.
 	failed map[string]bool
+	// expands has values refer to the environment and to files, see expand.go. The latter count from
+	// folder; empty: there are none.
+	expands bool
+	folder  string
+	files   []string // to which values refer
+}
+
+// newExpander is a decoder for configurations, which may refer to what stands elsewhere.
+func newExpander(folder string) *decoder {
+	d := newDecoder()
+	d.expands, d.folder = true, folder
+	return d
 }
 
 func newDecoder() *decoder {
@@ -31,7 +43,9 @@ func (d *decoder) read(path string, line int, n *yaml.Node, v value) {
 	case n.ShortTag() == "!!null":
 		d.fail(path, "has no value; give it one or leave the field out")
 	default:
-		v.decode(d, path, n)
+		if n = d.expanded(path, n, v); n != nil {
+			v.decode(d, path, n)
+		}
 	}
 }
 

@@ -72,6 +72,7 @@ func (c *Config) FillDefaults() {
 	c.Advertise.NATS = cmp.Or(c.Advertise.NATS, dialable(c.Listen.NATS))
 	c.Advertise.Gossip = cmp.Or(c.Advertise.Gossip, dialable(c.Listen.Gossip))
 	c.Advertise.Admin = cmp.Or(c.Advertise.Admin, dialable(c.Listen.Admin))
+	c.Advertise.Leaf = cmp.Or(c.Advertise.Leaf, dialable(c.Listen.Leaf))
 	for i := range c.Logs {
 		c.fillLog(&c.Logs[i])
 	}

@@ -13,7 +13,9 @@
 //     FillDefaults for what follows from other fields. Reference prints both from
 //     the table that also drives reading and writing, so they can't disagree.
 //   - Validate is pure: it looks at the values and touches neither disk nor
-//     network. Only Load reads files: the configuration and gossip.key_file.
+//     network. Only Load reads files: the configuration, and those that hold secrets.
+//   - Secrets can stand elsewhere: in any value ${NAME} is a variable of the environment, and ${file:PATH}
+//     the text of a file. What they give is never taken for YAML.
 //   - What Marshal writes, Parse reads back equal.
 //
 // # How it is made

@@ -25,6 +25,7 @@ func (c *Config) fields() section {
 		{"witnesses", textsOf(&c.Witnesses), "none", "Places of nodes that only vote, the same list on every node."},
 		{"data", textOf(&c.Data), "required", "Folder of everything the node keeps."},
 		{"insecure", flagOf(&c.Insecure), "", "Allow listeners beyond loopback at which anybody may connect."},
+		{"users_file", textOf(&c.UsersFile), "none", "File that lists users, teams and their rights; read again whenever it changes. Counts from the folder of this file."},
 		{"tls", c.TLS.fields(), "", ""},
 		{"listen", c.Listen.fields(), "", ""},
 		{"advertise", c.Advertise.fields(), "", ""},
@@ -65,6 +66,8 @@ func (l *Listen) fields() section {
 		{"gossip", textOf(&l.Gossip), "", "Where nodes of all regions gossip, over TCP and UDP."},
 		{"admin", textOf(&l.Admin), "", "Where the HTTP API, metrics and health checks are."},
 		{"gateway", textOf(&l.Gateway), "none", "Where a gateway takes clients to whichever broker of the region serves."},
+		{"leaf", textOf(&l.Leaf), "none", "Where other NATS servers attach as leaf nodes, e.g. 0.0.0.0:7422."},
+		{"monitor", textOf(&l.Monitor), "none", "Where NATS's own monitoring of the broker is, for nats top and exporters."},
 	}
 }
 
@@ -83,6 +86,7 @@ func (a *Advertise) fields() section {
 		{"nats", textOf(&a.NATS), derived, "What others dial for listen.nats; required behind 0.0.0.0 or [::]."},
 		{"gossip", textOf(&a.Gossip), derived, "What others dial for listen.gossip; required behind 0.0.0.0 or [::]."},
 		{"admin", textOf(&a.Admin), derived, "What others dial for listen.admin; required behind 0.0.0.0 or [::]."},
+		{"leaf", textOf(&a.Leaf), derived, "What leaf nodes dial for listen.leaf; required behind 0.0.0.0 or [::]."},
 	}
 }
 
@@ -91,6 +95,7 @@ func (g *Gossip) fields() section {
 		{"join", textsOf(&g.Join), "none", "Members of any region to join by; one that answers is enough."},
 		{"key", textOf(&g.Key), "none", "Base64 of 16, 24 or 32 bytes, the same on every node; needed beyond loopback."},
 		{"key_file", textOf(&g.KeyFile), "none", "File that holds the key, instead of key; counts from the folder of this file."},
+		{"other_keys", textsOf(&g.OtherKeys), "none", "Further keys that are understood while the key is changed on one node after the other."},
 	}
 }
 
@@ -140,7 +145,7 @@ func (l *Link) fields() section {
 	return section{
 		{"credit", sizeOf(&l.Credit), "", "What a link may hold in memory, 1MiB to 1GiB. Unless you change it, a long path takes up to three times as much."},
 		{"frame", sizeOf(&l.Frame), "", "What a frame holds before compression, 64KiB to 256KiB."},
-		{"compression", textOf(&l.Compression), "", "zstd, s2 or none. zstd packs strongly where the path limits a link."},
+		{"compression", textOf(&l.Compression), "", "zstd, s2 or none. zstd packs strongly unless producers are busy."},
 		{"heartbeat", spanOf(&l.Heartbeat), "", "How often an idle link reports, 100ms to 10s."},
 		{"via", detoursOf(&l.Via), "none", "REGION: host:port to dial for a region's links instead of what its nodes advertise, such as a tunnel."},
 	}
@@ -156,6 +161,7 @@ func (l *Log) fields() section {
 		{"flush", textOf(&l.Flush), string(FlushAsync), "async: acknowledge from the page cache; sync: after fsync."},
 		{"retention", l.Retention.fields(), "", ""},
 		{"dedupe_window", positiveSpanOf(&l.DedupeWindow), "2m, or retention.max_age if less", "How long message ids are remembered, 100ms to 24h."},
+		{"later", positiveSpanOf(&l.Later), "none", "How long producers may have a message wait before it comes, 1s to 366d; allows transactions, too."},
 		{"view", flagOf(&l.View), "", "Whether each region has NAME@all, too: the entries of all origins, each key once."},
 		{"slave_reads", flagOf(&l.SlaveReads), "", "For mode async: whether clients may read the log at slaves, too, which are a little behind."},
 		{"max_unreplicated", l.MaxUnreplicated.fields(), "", ""},

@@ -2,6 +2,7 @@ package configs
 
 import (
 	"fmt"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -167,7 +168,7 @@ func LoadGateway(path string) (*Gateway, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the configuration: %w", err)
 	}
-	g, err := ParseGateway(data)
+	g, err := parseGateway(data, filepath.Dir(path))
 	if err != nil {
 		return nil, fmt.Errorf("%s is no valid configuration of a gateway:\n%w", path, err)
 	}
@@ -175,9 +176,11 @@ func LoadGateway(path string) (*Gateway, error) {
 }
 
 // ParseGateway reads the configuration of a gateway, fills in its defaults and
-// validates it. The error is Problems, with all of them.
-func ParseGateway(data []byte) (*Gateway, error) {
-	g, d := GatewayDefaults(), newDecoder()
+// validates it. The error is Problems, with all of them; ${file:PATH} is one.
+func ParseGateway(data []byte) (*Gateway, error) { return parseGateway(data, "") }
+
+func parseGateway(data []byte, folder string) (*Gateway, error) {
+	g, d := GatewayDefaults(), newExpander(folder)
 	if len(data) > maxFile {
 		d.report("", 0, "the file is larger than 1MiB")
 		return nil, d.problems

@@ -1,6 +1,8 @@
 package configs
 
 import (
+	"crypto/hmac"
+	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
 	"strings"
@@ -32,6 +34,18 @@ func (k GossipKey) Bytes() ([]byte, error) {
 		ErrGossipKey, len(raw))
 }
 
+// Derived is the secret from which all passwords of the deployment follow. Without a key, which the
+// configuration allows on loopback alone, it protects against mistakes, not against people.
+func (k GossipKey) Derived() ([]byte, error) {
+	key, err := k.Bytes()
+	if err != nil {
+		return nil, fmt.Errorf("gossip.key: %w", err)
+	}
+	mac := hmac.New(sha256.New, key)
+	mac.Write([]byte("geomq deployment"))
+	return mac.Sum(nil), nil
+}
+
 // String hides the key from logs; a key that is not set is empty.
 func (k GossipKey) String() string { return Secret(k).String() }
 
@@ -60,4 +74,14 @@ func keyIn(text string) (GossipKey, error) {
 	}
 	_, err := key.Bytes()
 	return key, err
+}
+
+// withoutComments is the key where k is the text of a key file, as ${file:PATH} gives it.
+func withoutComments(k GossipKey) GossipKey {
+	if strings.Contains(string(k), "\n") {
+		if key, err := keyIn(string(k)); err == nil {
+			return key
+		}
+	}
+	return k
 }

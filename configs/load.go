@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -14,8 +15,8 @@ import (
 )
 
 const (
-	maxFile    = 1 << 20
-	maxKeyFile = 4 << 10
+	maxFile   = 1 << 20
+	maxSecret = 4 << 10
 )
 
 // Load reads the configuration in a file of at most 1 MiB. Files that it names count from
@@ -29,8 +30,8 @@ func Load(path string) (*Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the configuration: %w", err)
 	}
-	c, d := decode(data)
-	for _, file := range []*string{&c.Gossip.KeyFile, &c.TLS.Cert, &c.TLS.Key, &c.TLS.CA} {
+	c, d := decode(data, filepath.Dir(path))
+	for _, file := range []*string{&c.Gossip.KeyFile, &c.TLS.Cert, &c.TLS.Key, &c.TLS.CA, &c.UsersFile} {
 		if *file != "" && !filepath.IsAbs(*file) {
 			*file = filepath.Join(filepath.Dir(path), *file)
 		}
@@ -51,9 +52,9 @@ func Load(path string) (*Config, error) {
 
 // Parse reads a configuration, fills in its defaults and validates it. The error
 // is Problems, with all of them. A gossip.key_file is left unread in
-// Gossip.KeyFile.
+// Gossip.KeyFile, and ${file:PATH} is refused.
 func Parse(data []byte) (*Config, error) {
-	c, d := decode(data)
+	c, d := decode(data, "")
 	if err := d.sorted().Err(); err != nil {
 		return nil, err
 	}
@@ -61,8 +62,8 @@ func Parse(data []byte) (*Config, error) {
 }
 
 // decode does all of Parse; the problems are in the decoder.
-func decode(data []byte) (*Config, *decoder) {
-	c, d := Defaults(), newDecoder()
+func decode(data []byte, folder string) (*Config, *decoder) {
+	c, d := Defaults(), newExpander(folder)
 	if len(data) > maxFile {
 		d.report("", 0, "the file is larger than 1MiB")
 		return &c, d
@@ -73,6 +74,10 @@ func decode(data []byte) (*Config, *decoder) {
 	}
 	if root != nil {
 		c.fields().decode(d, "", root)
+	}
+	c.Gossip.Key = withoutComments(c.Gossip.Key)
+	for i, key := range c.Gossip.OtherKeys {
+		c.Gossip.OtherKeys[i] = withoutComments(key)
 	}
 	c.FillDefaults()
 	if !d.failed[""] {
@@ -121,11 +126,13 @@ func (d *decoder) syntax(data []byte, err error) {
 }
 
 func readKey(path string) (GossipKey, error) {
-	data, err := readFile(path, maxKeyFile+1)
+	data, err := readFile(path, maxSecret+1)
 	switch {
+	case errors.Is(err, fs.ErrPermission):
+		return "", fmt.Errorf("can't be read: %w; give the file to the user who runs geomq, e.g. chown geomq %s", err, path)
 	case err != nil:
 		return "", fmt.Errorf("can't be read: %w", err)
-	case len(data) > maxKeyFile:
+	case len(data) > maxSecret:
 		return "", fmt.Errorf("%w: %s is larger than 4KiB", ErrGossipKey, path)
 	}
 	return keyIn(plainText(data))

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -21,11 +22,22 @@ func (c *Config) Marshal() ([]byte, error) {
 	var out bytes.Buffer
 	encoder := yaml.NewEncoder(&out)
 	encoder.SetIndent(2)
-	if err := encoder.Encode(filled.fields().encode()); err != nil {
+	if err := encoder.Encode(literal(filled.fields().encode())); err != nil {
 		return nil, fmt.Errorf("write the configuration: %w", err)
 	}
 	if err := encoder.Close(); err != nil {
 		return nil, fmt.Errorf("write the configuration: %w", err)
 	}
 	return out.Bytes(), nil
+}
+
+// literal is n, written so that its values refer to nothing.
+func literal(n *yaml.Node) *yaml.Node {
+	n.Value = strings.ReplaceAll(n.Value, "${", "$${")
+	for i, item := range n.Content {
+		if n.Kind != yaml.MappingNode || i%2 == 1 { // keys are taken as they are
+			literal(item)
+		}
+	}
+	return n
 }

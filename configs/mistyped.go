@@ -27,6 +27,7 @@ var slips = []slipped{
 	{regexp.MustCompile(`^(<<<<<<<|=======|>>>>>>>)`), "is left over from a merge; decide for one side"},
 	{regexp.MustCompile(`^\s*(//|;|/\*)`), "is no comment here; comments begin with #"},
 	{regexp.MustCompile(`^\s*[–—]`), "begins with a dash as texts have it; a list's items begin with a hyphen, \"- \""},
+	{regexp.MustCompile(`[\[{,]\s*(\w+:\s*)?[^"'\s,]*\$\{`), `holds ${…} between brackets or braces, where it has to stand in quotes: "${NAME}"`},
 	{regexp.MustCompile(`^\s*-\w+:`), "wants a space behind the hyphen"},
 	{regexp.MustCompile(`^\s*(- )?\w+\s*=`), "has = where YAML has a colon and a space: \"region: us-east\""},
 	{regexp.MustCompile(`^\s*(- )?\w+:[^\s/]`), "wants a space behind the colon"},
@@ -111,7 +112,7 @@ func (c *Config) judgeTyping(d *decoder) {
 	var found Problems
 	if _, err := os.Stat(c.Data); errors.Is(err, fs.ErrNotExist) { // one that is there is meant
 		if name := variable.FindString(c.Data); name != "" {
-			found.add("data", "names the variable %s, which nothing replaces; write the folder out", name)
+			found.add("data", "names the variable %s, which nothing replaces without braces; write ${%s}", name, name[1:])
 		}
 		found.addTyping("data", c.Data)
 	}
@@ -123,7 +124,7 @@ func (c *Config) judgeTyping(d *decoder) {
 	d.judge(found)
 }
 
-var variable = regexp.MustCompile(`\$(\w+|\{\w+\})`)
+var variable = regexp.MustCompile(`\$\w+`)
 
 func (ps *Problems) addTyping(path, value string) {
 	r := unseen(value)

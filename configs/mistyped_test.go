@@ -87,8 +87,9 @@ func TestSlipsOfTheKeyboard(t *testing.T) {
 		{"a folder", "un r\xe9pertoire", "", 2, "not in UTF-8 (byte 0xe9); save the file as UTF-8"},
 		{"a folder", "a\x00folder", "", 2, "a NUL"},
 		{"a folder", "a\afolder", "", 2, "control character U+0007"},
-		{"geomq-data", "$HOME/geomq", "data", 2, "names the variable $HOME, which nothing replaces"},
-		{"geomq-data", "${DATA}", "data", 2, "write the folder out"},
+		{"geomq-data", "$HOME/geomq", "data", 2, "names the variable $HOME, which nothing replaces without braces; write ${HOME}"},
+		{"geomq-data", "${GEOMQ_TEST_UNSET}", "data", 2, "names the variable GEOMQ_TEST_UNSET, which is not set"},
+		{"[orders.>]", "[${TOPIC}]", "", 5, "in quotes: \"${NAME}\""},
 		{"geomq-data", "“geomq-data”", "data", 2, "a typographic quote (“)"},
 		{"geomq-data", "geomq-data\u200b", "data", 2, "an invisible character (U+200B)"},
 		{"[orders.>]", "[“orders.>”]", "logs[0].topics[0]", 5, "a typographic quote (“)"},
@@ -106,11 +107,13 @@ func TestSlipsOfTheKeyboard(t *testing.T) {
 // found again.
 func TestAFolderWithADollar(t *testing.T) {
 	t.Chdir(t.TempDir())
-	if err := os.MkdirAll("$HOME/geomq", 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if c, problems := load(t, strings.Replace(typed, "geomq-data", "$HOME/geomq", 1)); problems != nil || c.Data != "$HOME/geomq" {
-		t.Errorf("%v, %v", c, problems)
+	for _, folder := range []string{"$HOME/geomq", "${HOME}/geomq"} {
+		if err := os.MkdirAll(folder, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if c, problems := load(t, strings.Replace(typed, "geomq-data", folder, 1)); problems != nil || c.Data != folder {
+			t.Errorf("%v, %v", c, problems)
+		}
 	}
 }
 

@@ -19,6 +19,11 @@ func Reference() []Field {
 	return c.fields().reference("")
 }
 
+// listed is a value that is a list of sections.
+type listed interface {
+	reference(path string) []Field
+}
+
 // GatewayReference is Reference for the configuration of a gateway that runs alone.
 func GatewayReference() []Field {
 	g := GatewayDefaults()
@@ -31,6 +36,8 @@ func (s section) reference(path string) []Field {
 		at := join(path, f.key)
 		switch v := f.value.(type) {
 		case section:
+			all = append(all, v.reference(at)...)
+		case listed:
 			all = append(all, v.reference(at)...)
 		case logs:
 			all = append(all, new(Log).fields().reference(at+"[]")...)

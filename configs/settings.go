@@ -31,6 +31,7 @@ var agreed = map[string]agreement{
 	"broker.max_payload":              {}, // links refuse an origin that takes more than the replica
 	"logs[].topics":                   {},
 	"logs[].regions":                  {},
+	"logs[].later":                    {},
 	"failover.takeover":               {free: true},
 	"failover.on_silence":             {free: true},
 	"failover.down_after":             {free: true},

@@ -47,6 +47,10 @@ func (c *Config) Validate() Problems {
 	c.TLS.validate(&ps)
 	c.Advertise.validate(&ps, c.Listen)
 	c.Gossip.validate(&ps, c.Listen)
+	if c.UsersFile != "" && c.Gossip.Key == "" && c.Gossip.KeyFile == "" {
+		ps.add("gossip.key", "is required with a users_file: nodes know each other by it, and anybody could say to be one; "+
+			"make one with: head -c 32 /dev/urandom | base64")
+	}
 	c.Broker.validate(&ps)
 	c.validateGateway(&ps)
 	c.validateNodes(&ps)

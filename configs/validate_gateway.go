@@ -147,7 +147,7 @@ func (g *Gateway) validateBackends(ps *Problems) {
 			continue
 		}
 		if g.leadsHere(made.NATS) {
-			ps.add(at+".server", "%s is where the gateway itself listens; name a NATS server", quote(b.Server))
+			ps.add(at+".server", "%s is where the gateway itself listens; name a NATS server", quote(made.NATS)) // Server may hold a password
 			continue
 		}
 		if first, ok := names[made.Name]; ok {

@@ -8,8 +8,10 @@ func (l Listen) listeners() []listener {
 		{"listen.gossip", l.Gossip},
 		{"listen.admin", l.Admin},
 	}
-	if l.Gateway != "" {
-		all = append(all, listener{"listen.gateway", l.Gateway})
+	for _, optional := range []listener{{"listen.gateway", l.Gateway}, {"listen.leaf", l.Leaf}, {"listen.monitor", l.Monitor}} {
+		if optional.text != "" {
+			all = append(all, optional)
+		}
 	}
 	return all
 }
@@ -66,6 +68,22 @@ func (a Advertise) validate(ps *Problems, l Listen) {
 	checkAdvertised(ps, listener{"advertise.nats", a.NATS}, listener{"listen.nats", l.NATS})
 	checkAdvertised(ps, listener{"advertise.gossip", a.Gossip}, listener{"listen.gossip", l.Gossip})
 	checkAdvertised(ps, listener{"advertise.admin", a.Admin}, listener{"listen.admin", l.Admin})
+	a.validateLeaf(ps, l)
+}
+
+// validateLeaf judges where NATS servers attach. They have to find it again after a start.
+func (a Advertise) validateLeaf(ps *Problems, l Listen) {
+	if l.Leaf == "" {
+		if a.Leaf != "" {
+			ps.add("advertise.leaf", "is of no use without listen.leaf; add that, or take this out")
+		}
+		return
+	}
+	if at, err := parseAddress(l.Leaf); err == nil && at.port == 0 {
+		ps.add("listen.leaf", "%s: leaf nodes can't find a port that changes with each start; write one, e.g. 7422", quote(l.Leaf))
+		return
+	}
+	checkAdvertised(ps, listener{"advertise.leaf", a.Leaf}, listener{"listen.leaf", l.Leaf})
 }
 
 func checkAdvertised(ps *Problems, advertised, listened listener) {
@@ -105,5 +123,13 @@ func (g *Gossip) validate(ps *Problems, l Listen) {
 	}
 	if _, err := g.Key.Bytes(); err != nil {
 		ps.add("gossip.key", "%v", err)
+	}
+	for i, key := range g.OtherKeys {
+		if _, err := key.Bytes(); err != nil {
+			ps.add(index("gossip.other_keys", i), "%v", err)
+		}
+	}
+	if len(g.OtherKeys) > 0 && g.Key == "" && g.KeyFile == "" {
+		ps.add("gossip.other_keys", "go beside a gossip.key; give one, or take them out")
 	}
 }

@@ -26,6 +26,7 @@ func (c *Config) validateLogs(ps *Problems) {
 		l.validateQueues(ps, at)
 	}
 	validateTopics(ps, c.Logs)
+	c.validateLater(ps)
 }
 
 func tooManyLogs(n int) string { return fmt.Sprintf("names %d logs, at most %d fit", n, maxLogs) }

@@ -31,6 +31,9 @@ func (c *Config) validateNodes(ps *Problems) {
 	case !slices.Contains(b.Nodes, c.Node):
 		ps.add("broker.nodes", "lacks this node, %s; give every node of the region the same list, and each its own name in node", quote(c.Node))
 	}
+	if c.Listen.Leaf != "" {
+		ps.add("listen.leaf", "goes with no broker.nodes: leaf nodes stay with the broker that they know, and don't follow the master; take one of them out")
+	}
 	if b.Brokers > 1 {
 		ps.add("broker.brokers", "is %d, a cluster, but each of broker.nodes has a broker of its own; leave brokers and routes out", b.Brokers)
 	}

@@ -11,6 +11,8 @@ var (
 	ErrLogName = errors.New("not a log name")
 	// ErrCommitLog says that a stream name is not that of a CommitLog.
 	ErrCommitLog = errors.New("not a CommitLog")
+	// ErrBucket says that a text is no name of a KV bucket.
+	ErrBucket = errors.New("not a bucket's name")
 	// ErrTopic says that a text is no NATS subject that a log can capture.
 	ErrTopic = errors.New("not a topic")
 	// ErrEpochs says that an epoch table contradicts itself.

@@ -102,6 +102,9 @@ func ParseCommitLog(stream string) (CommitLog, error) {
 	if stream == ControlLog(origin).Stream() {
 		return ControlLog(origin), nil
 	}
+	if _, _, bucket := LogName(name).Bucket(); bucket {
+		return CommitLog{Log: LogName(name), Queue: SoleQueue, Origin: origin}, nil
+	}
 	queue := SoleQueue
 	if base, number, numbered := cutQueue(name); numbered {
 		name, queue = base, number

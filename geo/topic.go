@@ -58,5 +58,22 @@ func (t Topic) Overlaps(u Topic) bool {
 	return moreA == moreB
 }
 
+// Covers tells whether t captures every subject that u does.
+func (t Topic) Covers(u Topic) bool {
+	a, b, moreA, moreB := string(t), string(u), true, true
+	for moreA && moreB {
+		var one, other string
+		one, a, moreA = strings.Cut(a, ".")
+		other, b, moreB = strings.Cut(b, ".")
+		switch {
+		case one == ">":
+			return true
+		case other == ">" || one != "*" && one != other:
+			return false
+		}
+	}
+	return moreA == moreB
+}
+
 // Matches tells whether t captures subject, which holds no wildcards.
 func (t Topic) Matches(subject string) bool { return t.Overlaps(Topic(subject)) }

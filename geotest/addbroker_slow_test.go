@@ -34,7 +34,6 @@ func addBroker(t *testing.T, mode configs.Mode, copies int) {
 			}
 		},
 	})
-	t.Cleanup(func() { r.tell(t) })
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	written := make(chan writtenKeys)

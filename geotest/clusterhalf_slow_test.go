@@ -31,7 +31,8 @@ func TestSlowTwoMachinesOfThreeLosePower(t *testing.T) {
 		t.Fatal(err)
 	}
 	reached(t, load, "eu-west", "us-east", end+5000) // longer than a power cut reaches back
-	load.Harmed("us-east", r.PowerCut(t, rand.New(rand.NewPCG(seed, 0)), lost...))
+	since := r.PowerCut(t, rand.New(rand.NewPCG(seed, 0)), lost...)
+	load.Harmed("us-east", since)
 	r.Continue(t, behind)
 	after(t, time.Second)
 	for _, name := range lost {
@@ -40,6 +41,7 @@ func TestSlowTwoMachinesOfThreeLosePower(t *testing.T) {
 	for _, name := range lost {
 		r.site(t, name).awaitReady(t)
 	}
+	load.Harmed("us-east", since) // what a broker showed before the log was opened may have been on its disk alone
 	progress(t, load)
 	settled(t, r, load)
 }

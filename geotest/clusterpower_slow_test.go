@@ -36,6 +36,9 @@ func allMachinesLosePower(t *testing.T, flush configs.Flush) {
 	for _, name := range nodes {
 		r.site(t, name).awaitReady(t)
 	}
+	if flush == configs.FlushAsync { // what a broker showed before the log was opened may have been on its disk alone
+		load.Harmed("us-east", since)
+	}
 	progress(t, load)
 	account := settled(t, r, load)
 	if lost := account.Nowhere.Len(); flush == configs.FlushSync && lost > 0 {

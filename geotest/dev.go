@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"geomq/geotest/sidebyside"
 )
 
 // Region says where one region of a Dev is reached.
@@ -34,6 +36,7 @@ type Dev struct {
 // returns when everything answers.
 func StartDev(t testing.TB, data string, args ...string) *Dev {
 	t.Helper()
+	sidebyside.Deploy(t, 3)
 	d := &Dev{data: data, args: append([]string{"dev", "--data", data, "--ports", "random"}, args...)}
 	d.Restart(t)
 	return d

@@ -222,6 +222,9 @@ func TestAProducerKnowsWhoHasItsMessage(t *testing.T) {
 	r.Heal(t, "us-east", "eu-west")
 	confirmed(ack, 1)
 	r.Heal(t, "us-east", "ap-south")
+	if err := p.ConfirmAll(t.Context(), []client.Ack{ack, publish(), publish()}, 2); err != nil {
+		t.Error(err)
+	}
 	confirmed(ack, 2)
 	r.Kill(t, "us-east")
 	confirmed(ack, 2)

@@ -40,7 +40,10 @@ type sight struct {
 }
 
 // String tells by whom and when.
-func (s sight) String() string { return s.region + " showed at " + s.at.UTC().Format("15:04:05.000") }
+func (s sight) String() string { return s.region + " showed at " + s.at.UTC().Format(clock) }
+
+// clock is how times are written, as in what nodes log.
+const clock = "15:04:05.000"
 
 // NewHistory returns an empty History.
 func NewHistory() *History {

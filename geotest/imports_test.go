@@ -12,6 +12,7 @@ import (
 // has to find its place first.
 var allowed = map[string][]string{
 	"geo":     {},
+	"backup":  {"geo", "mirror", "broker", "configs", "admin", "node"},
 	"dedupe":  {"geo"},
 	"mirror":  {"geo", "dedupe"},
 	"broker":  {"geo"},
@@ -20,14 +21,15 @@ var allowed = map[string][]string{
 	"admin":   {"geo", "mirror"},
 	"node":    {"geo", "dedupe", "mirror", "broker", "configs", "admin"},
 	"bench":   {"geo", "admin", "broker", "configs", "client", "node"},
-	"cmd":     {"geo", "mirror", "configs", "admin", "client", "node", "bench"},
+	"cmd":     {"geo", "mirror", "configs", "admin", "client", "node", "bench", "backup"},
 	"geotest": {"geo", "admin", "client", "bench", "configs"},
+	"deploy":  {},
 }
 
 // shared is what the jobs of a node are given. Each other folder under node holds one job: it knows
 // these, and never another job nor package node.
 var shared = []string{
-	"geomq/node/deletions", "geomq/node/ends", "geomq/node/gate", "geomq/node/lead", "geomq/node/logs", "geomq/node/marks", "geomq/node/room", "geomq/node/steps",
+	"geomq/node/deletions", "geomq/node/ends", "geomq/node/gate", "geomq/node/lead", "geomq/node/logs", "geomq/node/marks", "geomq/node/reach", "geomq/node/requests", "geomq/node/room", "geomq/node/steps",
 }
 
 // job is the folder of the job to which a package belongs, or nothing.
@@ -48,9 +50,11 @@ var foreign = map[string][]string{
 	"github.com/nats-io/nats-server":   {"broker"},
 	"github.com/nats-io/nats.go":       {"broker", "client", "node", "geotest", "bench"},
 	"github.com/hashicorp/memberlist":  {"geo"},
+	"github.com/minio/minio-go":        {"backup"},
+	"gopkg.in/ini":                     {"backup"},
 	"go.yaml.in/yaml":                  {"configs"},
 	"github.com/spf13/cobra":           {"cmd"},
-	"github.com/klauspost/compress":    {"mirror", "client", "geotest"},
+	"github.com/klauspost/compress":    {"mirror", "client", "geotest", "broker"},
 	"github.com/prometheus/client":     {"admin"},
 	"github.com/nats-io/nats.go/micro": {},
 }

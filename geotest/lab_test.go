@@ -5,9 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"path/filepath"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -211,32 +209,9 @@ func (l *lab) pairs() [][2]string {
 	return pairs
 }
 
-// tell shows what the regions have logged where the test failed.
+// tell shows what was done to the regions where the test failed.
 func (l *lab) tell() {
 	if l.t.Failed() {
 		l.t.Logf("faults so far: %s", l.result.told())
-		l.regions.tell(l.t)
-	}
-}
-
-// logsVariable names a folder for all that the regions of a failed test have
-// logged; without it only the end is shown.
-const logsVariable = "GEOMQ_LAB_LOGS"
-
-func (r *Regions) tell(t testing.TB) {
-	if !t.Failed() {
-		return
-	}
-	folder := os.Getenv(logsVariable)
-	for _, s := range r.sites {
-		out := s.process.Output()
-		if folder != "" {
-			path := filepath.Join(folder, fmt.Sprintf("%s-%d-%s.log", strings.ReplaceAll(t.Name(), "/", "-"), os.Getpid(), s.Name))
-			if err := os.WriteFile(path, []byte(out), 0o600); err != nil {
-				t.Error(err)
-			}
-			out = out[max(0, len(out)-400):]
-		}
-		t.Logf("%s has logged at last:\n%s", s.Name, out[max(0, len(out)-4000):])
 	}
 }

@@ -34,7 +34,6 @@ func TestSlowARegionIsLostAtFullRate(t *testing.T) {
 func lostAtFullRate(t *testing.T, o Options, lose, back func(*Regions, testing.TB, string)) {
 	o.Configure = func(c *configs.Config) { c.Broker.OpenWait = configs.Defaults().Broker.OpenWait }
 	r := StartRegions(t, o)
-	t.Cleanup(func() { r.tell(t) })
 	joined(t, r, "us-east", "eu-west", "ap-south")
 	l := boundedLabour(t, r, 30*time.Second, 500)
 	l.hands = 4

@@ -49,7 +49,8 @@ func (j *judgement) lacks(region, part, where string, offsets []uint64) {
 // excused tells whether an acknowledged entry may be missing: its region lost it
 // before any other one had shown it, or a ledger keeps it.
 func (j *judgement) excused(offset uint64, anywhere map[uint64]bool) bool {
-	return !anywhere[offset] && (j.kept(offset) || !j.safe(offset))
+	_, safe := j.holder(offset)
+	return !anywhere[offset] && (j.kept(offset) || !safe)
 }
 
 // kept tells whether a ledger has what was at offset.
@@ -61,14 +62,15 @@ func (j *judgement) kept(offset uint64) bool {
 // shownOnly finds entries that were shown, were acknowledged or not, and must
 // still be somewhere.
 func (j *judgement) shownOnly(anywhere map[uint64]bool) {
-	var missing []uint64
+	missing := map[string][]uint64{}
 	for offset := range j.seen {
-		if !anywhere[offset] && !j.kept(offset) && j.safe(offset) {
-			missing = append(missing, offset)
+		if region, ok := j.holder(offset); ok && !anywhere[offset] && !j.kept(offset) {
+			missing[region] = append(missing[region], offset)
 		}
 	}
-	if len(missing) > 0 {
-		j.broken.add("I5 shown", "I5: nobody holds any more what was shown at offsets %s, although a region whose disk lives has shown it", spans(missing))
+	for region, offsets := range missing {
+		slices.Sort(offsets)
+		j.broken.add("I5 shown", "I5: nobody holds any more what was shown at offsets %s, although %s has shown it and its disk lives (at first %s)", spans(offsets), region, j.seen[offsets[0]])
 	}
 }
 

@@ -25,7 +25,6 @@ func (r *Regions) orders(t *testing.T, at string, order ...string) {
 // they agree who votes, and decide together.
 func TestSlowARegionIsTakenOutWhileAnotherDies(t *testing.T) {
 	r := StartRegions(t, Options{Configure: soonHome})
-	t.Cleanup(func() { r.tell(t) })
 	all := []string{"us-east", "eu-west", "ap-south"}
 	joined(t, r, all...)
 	r.Kill(t, "ap-south")

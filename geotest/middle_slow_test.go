@@ -99,7 +99,6 @@ const (
 func threeFilled(t *testing.T) (*Regions, *History) {
 	t.Helper()
 	r := StartRegions(t, Options{})
-	t.Cleanup(func() { r.tell(t) })
 	h := holeHistory()
 	fillWith(t, r, h, 1, 250, largeBody)
 	for _, region := range r.All() {

@@ -76,6 +76,18 @@ func TestSlowClientsInJavaScript(t *testing.T) {
 	t.Logf("%d entries, none skipped, %d worked on twice", entries, len(twice))
 }
 
+// TestSlowOwnStreamsInJavaScript: natsjs/own.mjs makes streams, buckets, object stores and services of its
+// own with nats.js, in a region of one broker and in one of three.
+func TestSlowOwnStreamsInJavaScript(t *testing.T) {
+	needsNATSJS(t)
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"eu-west": 3}})
+	for _, region := range r.All() {
+		if out, err := exec.CommandContext(t.Context(), "node", "natsjs/own.mjs", region.NATS, region.Name).CombinedOutput(); err != nil {
+			t.Errorf("in %s: %v\n%s", region.Name, err, out)
+		}
+	}
+}
+
 // needsNATSJS skips a test where there is no Node.js, or no nats.js.
 func needsNATSJS(t *testing.T) {
 	t.Helper()

@@ -130,7 +130,6 @@ func holeHistory() *History {
 func TestAnOriginWithAHoleIsMadeAnewFromItsReplicas(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Configure: smallBlocks})
-	t.Cleanup(func() { r.tell(t) })
 	h := holeHistory()
 	fill(t, r, h, 1, 240)
 	for _, region := range r.All() {
@@ -148,7 +147,6 @@ func TestAnOriginWithAHoleIsMadeAnewFromItsReplicas(t *testing.T) {
 func TestAnOriginMadeAnewKeepsWhatItHasAlone(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: smallBlocks})
-	t.Cleanup(func() { r.tell(t) })
 	h := holeHistory()
 	fill(t, r, h, 1, 150)
 	holds(t, r, h, "eu-west", 150)
@@ -168,7 +166,6 @@ func TestAnOriginMadeAnewKeepsWhatItHasAlone(t *testing.T) {
 func TestAHoleOfAnOriginThatNobodyCanFill(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: smallBlocks})
-	t.Cleanup(func() { r.tell(t) })
 	h := holeHistory()
 	fill(t, r, h, 1, 10)
 	holds(t, r, h, "eu-west", 10)
@@ -212,7 +209,6 @@ func TestAHoleOfAnOriginThatNobodyCanFill(t *testing.T) {
 func TestAnOriginIsKilledWhileItIsMadeAnew(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: smallBlocks})
-	t.Cleanup(func() { r.tell(t) })
 	h := holeHistory()
 	fill(t, r, h, 1, 180)
 	holds(t, r, h, "eu-west", 180)
@@ -254,7 +250,6 @@ func TestAnOriginIsKilledWhileItIsMadeAnew(t *testing.T) {
 func TestAHoleIsLeftWhileNobodyTells(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: smallBlocks})
-	t.Cleanup(func() { r.tell(t) })
 	h := holeHistory()
 	fill(t, r, h, 1, 240)
 	holds(t, r, h, "eu-west", 240)

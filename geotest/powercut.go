@@ -51,10 +51,15 @@ func (r *Regions) PowerCut(t testing.TB, rng *rand.Rand, regions ...string) (sin
 	for _, name := range regions {
 		r.Kill(t, name)
 	}
+	since = at
 	for _, name := range regions {
+		if s := r.site(t, name); s.recorder != nil {
+			since = slices.MinFunc([]time.Time{since, s.recorder.known(at.Add(-2 * recall))}, time.Time.Compare)
+		}
 		r.site(t, name).losePower(t, rng, at)
 	}
-	return at.Add(-2 * recall)
+	t.Logf("the power was cut at %s; what is older than %s was on the disks", at.UTC().Format(clock), since.UTC().Format(clock))
+	return since
 }
 
 func (s *site) losePower(t testing.TB, rng *rand.Rand, at time.Time) {

@@ -43,7 +43,6 @@ func after(t testing.TB, d time.Duration) {
 // and judges. It returns what became of what was acknowledged.
 func settled(t *testing.T, r *Regions, load *Workload) Account {
 	t.Helper()
-	t.Cleanup(func() { r.tell(t) })
 	load.Finish(t, healPatience)
 	var ends map[string]uint64
 	Await(t, healPatience, func(ctx context.Context) (err error) {

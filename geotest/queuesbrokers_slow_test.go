@@ -121,7 +121,6 @@ func TestSlowOneOfFiveBrokersLosesItsDisk(t *testing.T) {
 		Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": 5},
 		Configure: func(c *configs.Config) { c.Logs[0].Queues, c.Logs[0].Key.Token, c.Logs[0].Copies = 5, 3, 3 },
 	})
-	t.Cleanup(func() { r.tell(t) })
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	written := make(chan writtenKeys)

@@ -45,7 +45,6 @@ func TestSlowARegionOfSeveralBrokersIsRebuilt(t *testing.T) {
 // work comes home, and the group leaves nothing out and repeats nothing that it had finished.
 func rebuild(t *testing.T, brokers int, how func(*Regions)) {
 	r := StartRegions(t, Options{Brokers: map[string]int{"us-east": brokers}, Configure: soonHome})
-	t.Cleanup(func() { r.tell(t) })
 	all := []string{"us-east", "eu-west", "ap-south"}
 	joined(t, r, all...)
 	group := startLabour(t, r, 5*time.Second)

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -39,7 +40,9 @@ type recorder struct {
 	// synced is when something was last seen to have been fsynced: the names of
 	// that time are on disk, too.
 	synced time.Time
-	err    error
+	// looks is when it looked: on a busy machine that is more seldom than lookEvery.
+	looks []time.Time
+	err   error
 }
 
 // version is what stood at a path from then on.
@@ -95,6 +98,7 @@ func (r *recorder) end() error {
 func (r *recorder) look(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.looks = append(r.looks, now)
 	there := map[string]bool{}
 	err := filepath.WalkDir(r.data, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -178,10 +182,22 @@ func (r *recorder) link(path string) (inode uint64, size int64, err error) {
 // held is the link to the file of that inode.
 func (r *recorder) held(inode uint64) string { return filepath.Join(r.shadow, fmt.Sprint(inode)) }
 
+// known is the last look before a moment: what was written behind it isn't there in a
+// folder that is brought back to that moment.
+func (r *recorder) known(at time.Time) time.Time {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	i, _ := slices.BinarySearchFunc(r.looks, at, time.Time.Compare)
+	return r.looks[max(i-1, 0)]
+}
+
 // forget drops what was replaced or removed before horizon.
 func (r *recorder) forget(horizon time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	for len(r.looks) > 1 && r.looks[1].Before(horizon) {
+		r.looks = r.looks[1:]
+	}
 	wanted := map[uint64]bool{}
 	for path, versions := range r.files {
 		old := 0

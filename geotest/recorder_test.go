@@ -73,6 +73,9 @@ func TestAPowerCutTakesBackWhatNobodyFsynced(t *testing.T) {
 	if r.err != nil {
 		t.Fatal(r.err)
 	}
+	if last := r.known(began.Add(29 * time.Second)); !last.Equal(began.Add(20 * time.Second)) {
+		t.Errorf("what was written since %s is counted as kept, though nobody looked after 20 s", last.Sub(began))
+	}
 	s := &site{}
 	took, err := r.rollBack(rand.New(rand.NewPCG(1, 1)), began.Add(29*time.Second), s.durable)
 	if err != nil {

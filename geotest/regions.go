@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -104,6 +105,7 @@ func StartRegions(t testing.TB, o Options) *Regions {
 	if o.Regions == nil {
 		o.Regions = []string{"us-east", "eu-west", "ap-south"}
 	}
+	sidebyside.Deploy(t, len(o.Regions)+len(o.Brokers))
 	r := &Regions{paths: map[pull]*proxy.Proxy{}}
 	plans := make(map[string]*configs.Config, len(o.Regions))
 	relays := make(map[string]*relay, len(o.Regions))
@@ -136,6 +138,7 @@ func StartRegions(t testing.TB, o Options) *Regions {
 			r.sites = append(r.sites, s)
 		}
 	}
+	t.Cleanup(func() { r.tell(t) })
 	for _, s := range r.sites {
 		r.launch(t, s)
 	}
@@ -327,4 +330,27 @@ func (r *Regions) path(t testing.TB, sink, source string) *proxy.Proxy {
 		t.Fatalf("no path by which %s pulls from %s", sink, source)
 	}
 	return p
+}
+
+// logsVariable names a folder for all that the regions of a failed test have
+// logged; without it only the end is shown.
+const logsVariable = "GEOMQ_LAB_LOGS"
+
+// tell shows what the regions of a failed test have logged.
+func (r *Regions) tell(t testing.TB) {
+	if !t.Failed() {
+		return
+	}
+	folder := os.Getenv(logsVariable)
+	for _, s := range r.sites {
+		out := s.process.Output()
+		if folder != "" {
+			path := filepath.Join(folder, fmt.Sprintf("%s-%d-%s.log", strings.ReplaceAll(t.Name(), "/", "-"), os.Getpid(), s.Name))
+			if err := os.WriteFile(path, []byte(out), 0o600); err != nil {
+				t.Error(err)
+			}
+			out = out[max(0, len(out)-400):]
+		}
+		t.Logf("%s has logged at last:\n%s", s.Name, out[max(0, len(out)-4000):])
+	}
 }

@@ -45,7 +45,6 @@ func TestSlowClientsOfALostRegionPublishElsewhere(t *testing.T) {
 		}
 		lost, standIn := all[i%3], all[(i+1)%3]
 		ok := t.Run(fmt.Sprintf("%s is %s, loss %d", lost, how, i+1), func(t *testing.T) {
-			t.Cleanup(func() { r.tell(t) })
 			c := behindAGateway(t, r, lost)
 			c.until(t, lost)
 			keepUp(t, clients[i%3:i%3+1])

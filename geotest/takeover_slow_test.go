@@ -91,7 +91,6 @@ func TestSlowTakeoverIsLeftToAPerson(t *testing.T) {
 func twoSites(t *testing.T, configure func(*configs.Config)) (*Regions, *Workload, *labour) {
 	t.Helper()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: configure})
-	t.Cleanup(func() { r.tell(t) })
 	return r, StartWorkload(t, r, 100, seedOf(t)), atWork(t, r)
 }
 

@@ -24,6 +24,7 @@ var releases = []struct {
 }{
 	{"3ae2784", []string{"status", "own"}},
 	{"c7b992d", []string{"own"}},
+	{"e5fa6fb", nil},
 }
 
 // TestSlowNodesAreUpgradedOneByOne: nobody stops a deployment to upgrade it. Old and new nodes
@@ -45,14 +46,7 @@ func upgrade(t *testing.T, old string, later []string, brokers int) {
 	work := atWork(t, r)
 	var away []spell
 	for _, s := range r.sites {
-		progress(t, load)
-		stopped := time.Now().Add(-lately)
-		s.up = false
-		s.process.Interrupt()
-		s.run = Start
-		r.Restart(t, s.Name)
-		progress(t, load)
-		away = append(away, spell{from: stopped, to: time.Now().Add(known)})
+		away = append(away, r.change(t, load, s, Start))
 		for _, program := range []string{old, Binary(t)} {
 			for _, asked := range r.sites {
 				commandsAnswer(t, program, asked.Admin)
@@ -66,6 +60,19 @@ func upgrade(t *testing.T, old string, later []string, brokers int) {
 	if out, code := Run(t, "events", "--kind", "link.halted", "--admin", r.admin("us-east")); code != 0 || strings.Contains(out, "halted") {
 		t.Errorf("a link has halted (exit code %d):\n%s", code, out)
 	}
+}
+
+// change has a node go on with another program, and tells for how long groups may have missed it.
+func (r *Regions) change(t *testing.T, load *Workload, s *site, run program) spell {
+	t.Helper()
+	progress(t, load)
+	stopped := time.Now().Add(-lately)
+	s.up = false
+	s.process.Interrupt()
+	s.run = run
+	r.Restart(t, s.Name)
+	progress(t, load)
+	return spell{from: stopped, to: time.Now().Add(known)}
 }
 
 // runs starts nodes with an older program, which doesn't know some options.

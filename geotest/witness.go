@@ -84,15 +84,15 @@ func (h *History) Harmed(region string, since time.Time) {
 	}
 }
 
-// safe tells whether some region has shown offset and not been harmed since: then
+// holder is a region that has shown offset and not been harmed since, if there is one: then
 // it must still be somewhere.
-func (h *History) safe(offset uint64) bool {
-	for _, w := range h.shown {
+func (h *History) holder(offset uint64) (region string, ok bool) {
+	for region, w := range h.shown {
 		if w.shown.Contains(geo.Offset(offset)) {
-			return true
+			return region, true
 		}
 	}
-	return false
+	return "", false
 }
 
 // reads counts a reader of region until done is called.

@@ -17,7 +17,6 @@ import (
 func world(t *testing.T, configure func(*configs.Config)) (*Regions, *Workload, *labour, []string) {
 	t.Helper()
 	r := StartRegions(t, Options{Configure: configure})
-	t.Cleanup(func() { r.tell(t) })
 	all := []string{"us-east", "eu-west", "ap-south"}
 	work := atWork(t, r)
 	load := StartWorkload(t, r, 100, seedOf(t))

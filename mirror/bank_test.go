@@ -15,6 +15,7 @@ func longPath(w *world) {
 
 // TestALongWidePathTakesMoreThanItsCredit: what is borrowed for 24 MB is given back.
 func TestALongWidePathTakesMoreThanItsCredit(t *testing.T) {
+	t.Parallel()
 	caughtUp := func(bank *Bank) (took time.Duration) {
 		inWorld(t, longPath, func(w *world) {
 			w.link.Tune(Tuning{Credit: w.cfg.Credit, Frame: w.cfg.Frame, Codec: w.cfg.Codec, Bank: bank})

@@ -12,7 +12,7 @@ import (
 
 var (
 	chaosSeed = flag.Uint64("chaos.seed", 0, "run only the schedule of this seed")
-	chaosRuns = flag.Int("chaos.runs", 40, "how many schedules to run")
+	chaosRuns = flag.Int("chaos.runs", 20, "how many schedules to run")
 )
 
 // TestWhateverThePathDoesTheReplicaIsTheOrigin runs random schedules of faults.

@@ -16,7 +16,7 @@
 //   - An offset that a replica has once shown never shows another entry. A
 //     replica is never rewritten, and leaves out no offset but those that it can
 //     prove to be holes: between two epochs, deleted by the origin, compacted in a
-//     control log, or given up by its operator.
+//     control log or a bucket's, or given up by its operator.
 //   - Entries that a new epoch leaves behind are in the ledger before they leave
 //     the replica.
 //   - A Link halts, and Status says why, where going on would lose entries or

@@ -80,6 +80,7 @@ func (o *observer) watch(length time.Duration, rate int, bounded bool) {
 }
 
 func TestLagIsTheAgeOfTheOldestEntryThatIsLacking(t *testing.T) {
+	t.Parallel()
 	o := &observer{trip: 80 * time.Millisecond}
 	inWorld(t, func(w *world) { o.world = w }, func(w *world) {
 		o.watch(10*time.Second, 0, true) // idle

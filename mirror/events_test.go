@@ -20,7 +20,7 @@ import (
 var events = flag.String("events", os.Getenv("GEOMQ_EVENTS"), "NDJSON file, gzip, of events with a field page")
 
 // wireGoals are bytes per real event.
-var wireGoals = map[Codec]float64{zstdStrong: 62, zstdStream: 70}
+var wireGoals = map[Codec]float64{zstdStrong: 61, zstdStream: 68}
 
 // realEvents are the file's lines as entries of a log, or nil without the file.
 func realEvents(t testing.TB) []entry.Entry {

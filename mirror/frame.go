@@ -145,7 +145,8 @@ func (p *Packer) pack(f *Frame) *Frame {
 func (p *Packer) PackFull(codec Codec) *Frame {
 	f := p.gather(codec)
 	if (codec == zstdStream || codec == zstdStrong) && len(p.raw) <= maxStreamed {
-		if streamed, packed, ok := p.stream.next(codec, p.raw); ok {
+		texts := len(p.raw) - len(p.texts)
+		if streamed, packed, ok := p.stream.next(codec, p.raw[:texts], p.raw[texts:]); ok {
 			f.Codec = streamed
 			return p.finish(f, packed)
 		}

@@ -410,6 +410,7 @@ func TestADeletionThatFailsIsToldAndTriedAgain(t *testing.T) {
 // deletions, new epochs and power cuts on a path with faults. -chaos.seed runs one
 // again.
 func TestWhateverHappensToTheLogTheReplicaIsTheOrigin(t *testing.T) {
+	t.Parallel()
 	ledgers := 0
 	for run := range max(*chaosRuns/2, 1) {
 		seed := uint64(run) + 1

@@ -166,7 +166,7 @@ type Why byte
 const (
 	WhyEpochs    Why = iota + 1 // a new epoch began behind it
 	WhyDeletion                 // the origin removed the entry on purpose
-	WhyCompacted                // a control log keeps the newest record of each key
+	WhyCompacted                // a control log or a bucket's keeps the newest entries of each key
 	WhyAccepted                 // the replica's operator has given it up
 )
 

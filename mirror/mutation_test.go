@@ -28,7 +28,7 @@ var mutations = []mutation{
 	{"overlap is applied again", "mirror/sinkflow.go", "Skip: skip, Without", "Skip: 0 * skip, Without", links, ""},
 	{"credit is not checked by the sink", "mirror/sinkflow.go", "return s.received+size <= s.granted || s.granted >= s.received+s.first", "return true", links, ""},
 	{"what is not paid may come again", "mirror/pace.go", "s.received-s.Unpaid()+s.window()", "s.received+s.window()", links, "ACapIsExact"},
-	{"credit is ignored by the source", "mirror/sourceflow.go", "return alone || s.bytes+size <= s.granted", "return alone || true", links, "WhateverThePathDoesTheReplicaIsTheOrigin"},
+	{"credit is ignored by the source", "mirror/sourceflow.go", "return alone || s.bytes+size <= s.granted", "return alone || true", links, "CreditBoundsWhatIsUnderWay"},
 	{"a frame is dropped", "mirror/sourceflow.go", "return append(actions, Send{f})", "if s.number%7 == 3 {\n\t\treturn actions\n\t}\n\treturn append(actions, Send{f})", links, "WhateverThePathDoesTheReplicaIsTheOrigin"},
 	{"a frame is dropped and its number too", "mirror/sourceflow.go", "return append(actions, Send{f})", "if f.Number == 3 {\n\t\ts.number--\n\t\treturn actions\n\t}\n\treturn append(actions, Send{f})", links, "AnotherDeletionAtTheSameNumber"},
 	{"a frame is sent twice", "mirror/sourceflow.go", "return append(actions, Send{f})", "if f.Number == 2 {\n\t\treturn append(actions, Send{f}, Send{f})\n\t}\n\treturn append(actions, Send{f})", links, "WhateverThePathDoesTheReplicaIsTheOrigin"},

@@ -29,7 +29,6 @@ type packing struct {
 	size   int
 	out    chan<- *Frame
 	sent   time.Time
-	effort effort
 }
 
 func (p *packing) run(ctx context.Context) error {
@@ -56,7 +55,6 @@ func (p *packing) emitBegun(ctx context.Context, more bool) error {
 	case p.packer.Count() == 0:
 		return nil
 	case !more:
-		defer p.effort.rest()
 		return p.emit(ctx, p.packer.Pack)
 	case time.Since(p.sent) >= lingerBehind:
 		return p.emit(ctx, p.packer.PackFull)
@@ -98,14 +96,21 @@ func (p *packing) add(ctx context.Context, e *entry.Entry) error {
 
 func (p *packing) emit(ctx context.Context, pack func(Codec) *Frame) error {
 	var frame *Frame
-	producers.First(func() { frame = pack(p.effort.choose(p.codec)) })
-	packed := time.Now()
+	producers.First(func() { frame = pack(p.effort()) })
 	select {
 	case p.out <- frame:
 		p.sent = time.Now() // not before: it may have waited for credit
-		p.effort.sent(p.sent, p.sent.Sub(packed))
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+}
+
+// effort is the codec of the next frame: what packs strongly takes a tenth fewer bytes, and half as much
+// work again, which producers need more.
+func (p *packing) effort() Codec {
+	if p.codec == zstdStrong && producers.Busy() {
+		return zstdStream
+	}
+	return p.codec
 }

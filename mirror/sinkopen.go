@@ -38,7 +38,7 @@ func (s *Sink) welcome(m *Welcome) []Action {
 	if !s.stand.Exists {
 		s.noted, s.trimmed = geo.BlockOf(m.From), m.From
 	}
-	s.known = holes{compacted: s.cfg.Log.Control(), skipped: m.Epochs.Skipped(), deleted: s.stand.Deleted, gaps: s.stand.Gaps}
+	s.known = holes{compacted: s.cfg.Log.Compacted(), skipped: m.Epochs.Skipped(), deleted: s.stand.Deleted, gaps: s.stand.Gaps}
 	s.head, s.headAt = m.Head, s.now
 	s.mark = mark{at: s.now, full: s.handed < s.head.Last, came: s.came}
 	// The source times the way by this side's first word, so that nothing precedes it.

@@ -15,7 +15,7 @@ func (s *Source) open(hello *Hello, held Held) []Action {
 		return s.refuse(nil, CauseVersion, fmt.Sprintf("%s speaks link protocol %d to %d, %s speaks %d to %d: upgrade the older one",
 			hello.To, hello.MinVersion, hello.MaxVersion, held.Region, MinVersion, MaxVersion))
 	}
-	s.known = holes{compacted: id.Control(), skipped: held.Extent.Epochs.Skipped(), deleted: held.Deleted, gaps: hello.Gaps}
+	s.known = holes{compacted: id.Compacted(), skipped: held.Extent.Epochs.Skipped(), deleted: held.Deleted, gaps: hello.Gaps}
 	if cause, text := s.objection(id); cause != "" {
 		return s.refuse(nil, cause, text)
 	}

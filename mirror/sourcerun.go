@@ -28,9 +28,7 @@ type sourceSession struct {
 	looks  chan Look
 	seeks  chan Seek
 	// brought is how often the log's reader has brought something.
-	brought atomic.Uint64
-	// trip is how long the sink took for its first word, in nanoseconds; 0 before.
-	trip     atomic.Int64
+	brought  atomic.Uint64
 	ended    bool
 	starving starving
 	group    sync.WaitGroup
@@ -69,7 +67,6 @@ func (s *sourceSession) run(ctx context.Context, opened Opened) {
 		case <-ctx.Done():
 			s.step(context.WithoutCancel(ctx), Failed{CauseDone, "the source's node is closing"})
 		case r := <-s.in:
-			s.trip.CompareAndSwap(0, int64(time.Since(s.start)))
 			s.step(ctx, r.event())
 		case f := <-frames:
 			s.step(ctx, Packed{f})
@@ -201,7 +198,7 @@ func (s *sourceSession) read(ctx context.Context, a Read) {
 		return
 	}
 	defer reader.Close()
-	p := &packing{reader: reader, next: a.From, codec: a.Codec, size: a.Frame, out: s.frames, effort: effort{trip: &s.trip}}
+	p := &packing{reader: reader, next: a.From, codec: a.Codec, size: a.Frame, out: s.frames}
 	defer p.packer.Close()
 	err = p.run(ctx)
 	if ctx.Err() == nil {

@@ -29,6 +29,9 @@ type Sources struct {
 	// Denies says why a region, or the node of one, gets no entries of a log, and what to
 	// do; nothing where it does. Without the function everybody does.
 	Denies func(log geo.CommitLog, to geo.Region) string
+	// Strange says why who opened conn isn't of the region that it says to be of, nothing where it may be;
+	// without the function everybody is believed.
+	Strange func(conn Conn, to geo.Region) string
 	// Heard is the last word of a log's origin, nil where none is known; without the
 	// function none is told.
 	Heard func(geo.CommitLog) *geo.LastWord
@@ -61,6 +64,12 @@ func (s *Sources) Serve(ctx context.Context, conn Conn, hello []byte) {
 	defer s.sessions.CompareAndDelete(feeding{h.Log, h.To}, session)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	if s.Strange != nil {
+		if why := s.Strange(conn, h.To); why != "" {
+			session.run(ctx, Opened{Hello: h, Held: Held{Region: s.Region, Denied: why}})
+			return
+		}
+	}
 	held, err := s.held(ctx, h, session)
 	if err != nil {
 		held = Held{Region: s.Region, Problem: err.Error()}
@@ -99,7 +108,7 @@ func (s *Sources) held(ctx context.Context, h *Hello, session *sourceSession) (H
 		return held, err
 	}
 	held.Exists = true
-	known := holes{compacted: id.Control(), skipped: held.Extent.Epochs.Skipped()}
+	known := holes{compacted: id.Compacted(), skipped: held.Extent.Epochs.Skipped()}
 	err = eachDeletion(ctx, log, 0, func(d *geo.Deletion) {
 		known.add(d)
 		held.LastDeletion = d.Number

@@ -29,7 +29,7 @@ func standOf(ctx context.Context, id geo.CommitLog, replica Replica) (Stand, err
 	if stand.Gaps, err = replica.Gaps(ctx); err != nil {
 		return stand, err
 	}
-	known := holes{compacted: id.Control(), skipped: extent.Epochs.Skipped(), gaps: stand.Gaps}
+	known := holes{compacted: id.Compacted(), skipped: extent.Epochs.Skipped(), gaps: stand.Gaps}
 	var last *geo.Deletion
 	err = eachDeletion(ctx, replica, 0, func(d *geo.Deletion) {
 		known.add(d)

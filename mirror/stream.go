@@ -14,16 +14,18 @@ import (
 
 // A link that is behind sends full frames one after the other, and what repeats
 // within one repeats in the next. So they are one stream of zstd that is flushed
-// at the end of each frame. Measured on 39,244 real events in frames of 256 KiB:
-// 68 bytes an event for 1.8 µs, packed strongly 61 for 2.8 µs, where frames of their
-// own take 79 for 1.6 µs (BenchmarkPack, TestRealEventsAreSmallOnTheWire).
+// at the end of each frame, and between its numbers and its texts: each of them gets
+// codes that suit it, which saves more than a byte an event. Measured on 39,244 real
+// events in frames of 256 KiB: 67 bytes an event for 1.8 µs, packed strongly 60 for
+// 2.8 µs, where frames of their own take 79 for 1.6 µs (BenchmarkPack,
+// TestRealEventsAreSmallOnTheWire).
 // Every other frame ends the stream, so a link that keeps up, or rests, holds no
 // window on either side.
 
 // Sink and source agree on zstdStrong, or on zstdStream where one of them knows no
 // strong streams. A sink that offers Zstd offers both; a source chooses the first
 // that it knows. Having agreed on zstdStrong it still packs each stream in either way
-// (effort.go).
+// (packing.effort).
 const (
 	zstdStream Codec = 3
 	zstdStrong Codec = 6
@@ -112,10 +114,10 @@ type packStream struct {
 	out     bytes.Buffer
 }
 
-// next returns raw as the next part of the stream, or of a new one if asked is
-// another codec than before, and tells which part that is. The result is valid until
-// the next call. ok is false where there is no stream and none can begin now.
-func (s *packStream) next(asked Codec, raw []byte) (part Codec, packed []byte, ok bool) {
+// next returns numbers and texts as the next part of the stream, or of a new one if
+// asked is another codec than before, and tells which part that is. The result is valid
+// until the next call. ok is false where there is no stream and none can begin now.
+func (s *packStream) next(asked Codec, numbers, texts []byte) (part Codec, packed []byte, ok bool) {
 	if asked != s.codec {
 		s.end()
 	}
@@ -127,9 +129,11 @@ func (s *packStream) next(asked Codec, raw []byte) (part Codec, packed []byte, o
 		}
 		part = zstdFirst
 	}
-	_, err := s.encoder.Write(raw)
-	if err = errors.Join(err, s.encoder.Flush()); err != nil {
-		panic(err) // a bytes.Buffer takes everything
+	for _, raw := range [...][]byte{numbers, texts} {
+		_, err := s.encoder.Write(raw)
+		if err = errors.Join(err, s.encoder.Flush()); err != nil {
+			panic(err) // a bytes.Buffer takes everything
+		}
 	}
 	return part, s.out.Bytes(), true
 }

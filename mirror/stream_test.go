@@ -5,9 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/geo/producers"
 )
 
 // filled packs entries of a busy log until n full frames are there.
@@ -120,6 +123,27 @@ func TestOnlySoManyStreamsAreSentAtOnce(t *testing.T) {
 	if f := last.PackFull(zstdStrong); f.Codec != zstdFirst {
 		t.Errorf("a slot is free, and the frame has %s", f.Codec)
 	}
+}
+
+// TestProducersHaveASourcePackQuickly while they are busy, and no longer.
+func TestProducersHaveASourcePackQuickly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := packing{codec: zstdStrong, out: make(chan *Frame, 3)}
+		defer p.packer.Close()
+		for i, strong := range []int32{1, 0, 1} {
+			if strong == 0 {
+				producers.Wrote(0)
+			}
+			p.packer.Add(&entry.Entry{Offset: geo.Offset(i + 1), Subject: []byte("s"), Body: make([]byte, 1000)})
+			if err := p.emit(t.Context(), p.packer.PackFull); err != nil {
+				t.Fatal(err)
+			}
+			if got := [...]int32{strongly.busy.Load(), quickly.busy.Load()}; got != [...]int32{strong, 1 - strong} {
+				t.Errorf("frame %d: %d strong streams and %d quick ones", i, got[0], got[1])
+			}
+			time.Sleep(time.Second)
+		}
+	})
 }
 
 // TestWhatIsOffered: an older source finds a name that it knows, and none is asked for

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"context"
+	"slices"
 	"time"
 
 	"geomq/admin"
@@ -9,6 +11,7 @@ import (
 	"geomq/node/events"
 	"geomq/node/identity"
 	"geomq/node/regions"
+	"geomq/node/settings"
 	"geomq/node/status"
 	"geomq/node/unreplicated"
 )
@@ -18,6 +21,8 @@ type backend struct {
 	*status.Keeper
 	events.Archive
 	admin.GroupKeeper
+	admin.BucketKeeper
+	admin.LaterKeeper
 	admin.QueueOperator
 	admin.ReplicaOperator
 	admin.Retirer
@@ -26,6 +31,10 @@ type backend struct {
 	*regions.Orders
 	entries.Ledger
 	unreplicated.Limits
+	admin.Taker
+	admin.Saver
+	admin.Reacher
+	admin.Tracer
 }
 
 // statusNode is a node as its status wants to know it.
@@ -39,11 +48,15 @@ func (s statusNode) show(to *admin.Status, held []broker.Held) {
 	to.Witnesses = n.regions.Witnesses()
 	to.Findings = s.findings()
 	to.Twins, to.Certificates = n.rivals.Twins(), n.identity.Show()
-	to.Configurations = []admin.Configuration{{Region: n.cfg.Region, Node: n.cfg.Node, AgeSeconds: time.Since(n.started).Seconds(), Settings: n.agreed}}
+	to.Configurations = []admin.Configuration{{Region: n.cfg.Region, Node: n.cfg.Node, AgeSeconds: time.Since(n.settings.Since()).Seconds(), Settings: settings.Agreed(n.now())}}
 	if since := n.handover.Drained(); !since.IsZero() {
 		to.Drains = []admin.Drain{{Region: n.cfg.Region, Node: n.cfg.Node, Since: since}}
 	}
-	to.Own = n.own.Show()
+	to.Own, to.Unlisted = n.own.Show(), s.unlisted()
+	to.Leafs = n.leafs.Show()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	to.Buckets = n.buckets.Show(ctx)
 	if disk := n.disk.Now(); disk.State != "" {
 		if failing := n.broker.Failing(); failing != nil && disk.State != admin.DiskFull { // which is why, then
 			disk.State, disk.Problem = admin.DiskFailing, failing.Error()
@@ -63,10 +76,30 @@ func (s statusNode) findings() (all []admin.Trouble) {
 		}
 	}
 	add(admin.TroubleLog, n.copies.Problems())
-	add(admin.TroubleLog, n.lead.Copies())
 	add(admin.TroubleRegion, n.lead.Problems())
 	add(admin.TroubleConfiguration, n.settings.Problems(n.cfg.Node))
+	add(admin.TroubleConfiguration, n.users.Problems(n.cfg.Node))
 	add(admin.TroubleConfiguration, identity.OtherKey(n.cfg.Node, n.members))
-	add(admin.TroubleConfiguration, n.alerts.Problems(n.cfg.Node))
-	return append(all, n.groups.Still()...)
+	for _, text := range n.alerts.Problems(n.cfg.Node) { // nobody is called of anything else
+		all = append(all, admin.Trouble{Kind: admin.TroubleConfiguration, Grave: true, Region: n.cfg.Region, Node: n.cfg.Node, Text: text})
+	}
+	return slices.Concat(all, n.lead.Copies(), n.groups.Still())
+}
+
+// unlisted is who came to the node's broker without being a user; nothing where there are no users.
+func (s statusNode) unlisted() []admin.Unlisted {
+	n := s.node
+	if n.users == nil {
+		return nil
+	}
+	all := admin.Unlisted{Region: n.cfg.Region, Node: n.cfg.Node, Refuses: n.users.Now().RefusesUnlisted(), Came: []admin.Visitor{}, Refused: []admin.Visitor{}}
+	for _, v := range n.broker.Visitors() {
+		visitor := admin.Visitor{Address: v.Address, Client: v.Client, User: v.User, Certificate: v.Certificate, Reason: v.Refused, Last: v.Last}
+		if v.Refused == "" {
+			all.Came = append(all.Came, visitor)
+		} else {
+			all.Refused = append(all.Refused, visitor)
+		}
+	}
+	return []admin.Unlisted{all}
 }

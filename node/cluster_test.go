@@ -15,6 +15,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geotest"
+	"geomq/geotest/sidebyside"
 )
 
 // newCluster is a region us-east of three brokers, which go by the names of
@@ -24,6 +25,7 @@ func newCluster(t *testing.T, changes ...func(*configs.Config)) (w *world, broke
 	if testing.Short() {
 		t.Skip("regions with brokers of their own are not what a short run is for")
 	}
+	sidebyside.Deploy(t, 4)
 	w = emptyWorld(t)
 	data, seed := t.TempDir(), geotest.FreePort(t)
 	routes := []string{geotest.FreePort(t), geotest.FreePort(t), geotest.FreePort(t)}
@@ -153,11 +155,12 @@ func TestAClusterWhoseNodesHaveTroubles(t *testing.T) {
 	w.holds("eu-west", orders.Stream(), next)
 }
 
-// TestLogsOfSeveralBrokers shares one cluster between two stories: it takes seconds to start.
+// TestLogsOfSeveralBrokers shares one cluster among its stories: it takes seconds to start.
 func TestLogsOfSeveralBrokers(t *testing.T) {
 	t.Parallel()
 	w, brokers := newCluster(t)
 	aLeadIsLostInTheMiddleOfAnEpoch(t, w, brokers)
+	anOpenLogGetsItsCopiesBack(t, w, brokers)
 	eachBrokerHasOtherRegionsControlLogs(t, w, brokers)
 }
 
@@ -188,28 +191,46 @@ func aLeadIsLostInTheMiddleOfAnEpoch(t *testing.T, w *world, brokers []geo.Regio
 	w.holds("eu-west", orders.Stream(), uint64(next.First))
 }
 
+// anOpenLogGetsItsCopiesBack: after a power cut they were given up, and a broker that had only lost
+// its connections to the others was not there to take one again. It doesn't start, and asks for none.
+func anOpenLogGetsItsCopiesBack(t *testing.T, w *world, brokers []geo.Region) {
+	t.Helper()
+	w.keptBy(brokers[0], orders, 3)
+	log, err := w.nodes[brokers[0]].Broker().Lookup(t.Context(), orders)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := log.KeepCopies(t.Context(), 1); err != nil {
+		t.Fatal(err)
+	}
+	w.keptBy(brokers[0], orders, 1)
+	w.keptBy(brokers[0], orders, 3)
+}
+
+// keptBy waits until so many of a region's brokers keep a log, and three or more each other one.
+func (w *world) keptBy(at geo.Region, id geo.CommitLog, want int) {
+	w.t.Helper()
+	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
+		held, err := w.nodes[at].Broker().CommitLogs(ctx)
+		if err == nil && !slices.ContainsFunc(held, func(h broker.Held) bool { return h.ID == id }) {
+			err = fmt.Errorf("%s is not there", id)
+		}
+		for _, h := range held {
+			behind := slices.ContainsFunc(h.Copies, func(c broker.Copy) bool { return !c.Leads && !c.InSync })
+			if len(h.Copies) != want && h.ID == id || len(h.Copies) < 3 && h.ID != id || behind {
+				err = fmt.Errorf("%s is kept by %+v", h.ID, h.Copies)
+			}
+		}
+		return err
+	})
+}
+
 // eachBrokerHasOtherRegionsControlLogs, also where an older version kept them once; nothing
 // of them is lost on the way.
 func eachBrokerHasOtherRegionsControlLogs(t *testing.T, w *world, brokers []geo.Region) {
 	t.Helper()
 	control := geo.ControlLog("eu-west")
-	copies := func(want int) {
-		t.Helper()
-		geotest.Await(t, startPatience, func(ctx context.Context) error {
-			held, err := w.nodes[brokers[0]].Broker().CommitLogs(ctx)
-			if err == nil && !slices.ContainsFunc(held, func(h broker.Held) bool { return h.ID == control }) {
-				err = fmt.Errorf("%s is not there", control)
-			}
-			for _, h := range held {
-				behind := slices.ContainsFunc(h.Copies, func(c broker.Copy) bool { return !c.Leads && !c.InSync })
-				if len(h.Copies) != want && h.ID == control || len(h.Copies) < 3 && h.ID != control || behind {
-					err = fmt.Errorf("%s is kept by %+v", h.ID, h.Copies)
-				}
-			}
-			return err
-		})
-	}
-	copies(3)
+	w.keptBy(brokers[0], control, 3)
 	log, err := w.nodes[brokers[0]].Broker().Lookup(t.Context(), control)
 	if err != nil {
 		t.Fatal(err)
@@ -221,10 +242,10 @@ func eachBrokerHasOtherRegionsControlLogs(t *testing.T, w *world, brokers []geo.
 	if err := log.KeepCopies(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
-	copies(1)
+	w.keptBy(brokers[0], control, 1)
 	w.nodes["eu-west"].Event(note("while it is copied", "while it is copied"))
 	w.awaitEvent(brokers[0], "eu-west", "while it is copied")
-	copies(3)
+	w.keptBy(brokers[0], control, 3)
 	if now, err := log.Extent(t.Context()); err != nil || now.Entries <= before.Entries {
 		t.Errorf("%+v was %+v: %v", now, before, err)
 	}

@@ -87,6 +87,7 @@ func TestOtherRegionsConfirmAMessage(t *testing.T) {
 // TestConfirmationsAddLittle measures what waiting for one other region costs a
 // producer on this machine.
 func TestConfirmationsAddLittle(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
 	js := w.client("us-east")
 	nc := js.Conn()

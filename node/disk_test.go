@@ -28,7 +28,8 @@ func (w *world) free(region geo.Region, percent uint64) { node.SetFree(w.cfgs[re
 func (w *world) publish(js jetstream.JetStream, n int) (last uint64) {
 	w.t.Helper()
 	for i := range n {
-		ack, err := js.Publish(w.t.Context(), fmt.Sprintf("orders.created.%d", i%7), fmt.Appendf(nil, "message %d", i))
+		ack, err := js.Publish(w.t.Context(), fmt.Sprintf("orders.created.%d", i%7), fmt.Appendf(nil, "message %d", i),
+			jetstream.WithRetryAttempts(40)) // nobody may lead for a moment
 		if err != nil {
 			w.t.Fatal(err)
 		}
@@ -37,14 +38,17 @@ func (w *world) publish(js jetstream.JetStream, n int) (last uint64) {
 	return last
 }
 
-// sent publishes a message under an id, and returns where the log has it.
+// sent publishes a message under an id until that is acknowledged, and returns where the log has it.
 func (w *world) sent(js jetstream.JetStream, id string) (offset uint64) {
 	w.t.Helper()
-	ack, err := js.Publish(w.t.Context(), "orders.created.0", nil, jetstream.WithMsgID(id))
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	return ack.Sequence
+	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
+		ack, err := js.Publish(ctx, "orders.created.0", nil, jetstream.WithMsgID(id))
+		if err == nil {
+			offset = ack.Sequence
+		}
+		return err
+	})
+	return offset
 }
 
 // refused waits until producers are told at once that nobody takes what they send,

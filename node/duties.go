@@ -12,7 +12,7 @@ import (
 )
 
 // duties lists what the node does for each CommitLog. Queues that a log gets while the
-// node runs are added; none is taken out.
+// node runs are added; of those that the node has, buckets' logs alone are taken out.
 type duties struct {
 	mu    sync.Mutex // guards what follows
 	list  []*duty    // is replaced, never changed
@@ -91,6 +91,19 @@ func (r *duties) add(more ...*duty) {
 		if r.begin != nil {
 			r.begin(d)
 		}
+	}
+}
+
+// drop has the node work no more on a log, and returns when it doesn't.
+func (r *duties) drop(id geo.CommitLog) {
+	r.mu.Lock()
+	d := r.byID[id]
+	delete(r.byID, id)
+	r.list = slices.DeleteFunc(slices.Clone(r.list), func(o *duty) bool { return o == d })
+	r.mu.Unlock()
+	if d != nil {
+		d.end()
+		d.running.Wait()
 	}
 }
 

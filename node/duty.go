@@ -31,6 +31,10 @@ type duty struct {
 
 	unreplicated *unreplicated.Log
 	shown        *status.Log
+
+	over    context.Context // ends when the node is to work on the log no more
+	end     func()
+	running sync.WaitGroup
 }
 
 // problem says why the log could not be opened or does not go on, or nothing.
@@ -61,6 +65,9 @@ func (d *duty) problem() string {
 
 // run does what there is to do for the log until ctx ends.
 func (d *duty) run(ctx context.Context) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(d.over, cancel)()
 	if d.node.cfg.Broker.Elects() && d.IsOwn() {
 		d.node.master.Work(ctx, d.Log)
 		return
@@ -94,14 +101,18 @@ func (d *duty) fulfil(ctx context.Context) {
 func (d *duty) originConfig() broker.LogConfig {
 	// Other brokers take a log without a fence for one that has been opened.
 	guarded := d.queue.Generation() > 0 || d.node.cfg.Broker.Clustered() && !d.ID.Control()
+	limits := d.Config
+	if now, named := d.node.logs.Named(d.ID.Log); named { // which may have changed
+		limits = now
+	}
 	largest := int32(0)
 	if groups.IsDead(&d.Config) {
 		largest = int32(min(groups.LargestLetter(d.node.cfg), 1<<30))
 	}
 	return broker.LogConfig{
 		ID: d.ID, MaxMsgSize: largest, Topics: d.Config.Topics, Spread: d.queue.Spread(), Guarded: guarded, Replicas: d.node.logs.CopiesOf(d.Config),
-		MaxAge: d.Config.Retention.MaxAge, MaxBytes: int64(d.Config.Retention.MaxBytes), MaxEntries: d.Config.Retention.MaxEntries,
-		DedupeWindow: d.Config.DedupeWindow, Fenced: d.node.cfg.Broker.Elects(),
+		MaxAge: limits.Retention.MaxAge, MaxBytes: int64(limits.Retention.MaxBytes), MaxEntries: limits.Retention.MaxEntries,
+		DedupeWindow: limits.DedupeWindow, History: d.Config.History, Fenced: d.node.cfg.Broker.Elects(),
 	}
 }
 
@@ -148,6 +159,8 @@ func (d *duty) work(ctx context.Context) {
 	if d.Config.MaxUnreplicated.Entries > 0 {
 		beside.Go(func() { d.unreplicated.Watch(ctx) })
 	}
+	beside.Go(func() { d.node.taking.Work(ctx, d.Log) })
+	beside.Go(func() { d.node.later.Work(ctx, d.Log) })
 	if err := d.queue.TakeOver(ctx); err != nil {
 		d.Logger.Error("could not take over a queue that was moved here", "error", err)
 	}

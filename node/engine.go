@@ -27,7 +27,13 @@ func (n *Node) fulfil(ctx context.Context) {
 	for n.rivals.AwaitAlone(ctx) {
 		working, stop := context.WithCancel(ctx)
 		var group sync.WaitGroup
-		n.duties.start(func(d *duty) { group.Go(func() { d.run(working) }) })
+		n.duties.start(func(d *duty) {
+			d.running.Add(1)
+			group.Go(func() {
+				defer d.running.Done()
+				d.run(working)
+			})
+		})
 		group.Go(func() { n.lead.Run(working) })
 		for _, region := range append(n.cfg.Parties(), n.places.Gone()...) { // what those decided still counts
 			group.Go(func() { n.newFollower(region).Run(working) })
@@ -42,6 +48,7 @@ func (n *Node) fulfil(ctx context.Context) {
 		group.Go(func() { n.groups.Run(working) })
 		group.Go(func() { n.handover.Share(working) })
 		group.Go(func() { n.copies.Run(working) })
+		group.Go(func() { n.buckets.Run(working) })
 		failing := n.awaitFailure(ctx)
 		n.duties.stop()
 		stop()

@@ -2,16 +2,20 @@ package node
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"sync"
 	"time"
 
 	"geomq/admin"
 	"geomq/broker"
 	"geomq/broker/disk"
+	"geomq/configs"
 	"geomq/dedupe/ledger"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/entry"
+	"geomq/geo/later"
 	"geomq/geo/states"
 	"geomq/mirror"
 	"geomq/node/controllog"
@@ -23,11 +27,12 @@ import (
 var disks sync.Map
 
 func init() {
+	later.AskAfter, later.AskPause = 300*time.Millisecond, 100*time.Millisecond
 	measureDisk = func(folder string) (disk.Usage, error) {
 		if said, ok := disks.Load(folder); ok {
 			return said.(disk.Usage), nil
 		}
-		return disk.Usage{Free: 1, Total: 1}, nil
+		return disk.Usage{Free: 1 << 40, Total: 1 << 40}, nil
 	}
 }
 
@@ -160,5 +165,31 @@ func (n *Node) Whole(id geo.CommitLog) (bool, string) { return n.folder.Mark.Tai
 // Forget drops what is kept beside a replica, as the first step of making it anew.
 func (n *Node) Forget(ctx context.Context, id geo.CommitLog) error { return n.records.Forget(ctx, id) }
 
+// HalfPause begins to pause a group's consumer: its members wait, and the broker has heard of nothing.
+func (n *Node) HalfPause(id geo.CommitLog, group string) error {
+	log, err := n.broker.Lookup(context.Background(), id)
+	if err != nil {
+		return err
+	}
+	over, cancel := context.WithCancel(context.Background())
+	cancel()
+	if err := log.PauseConsumer(over, group); !errors.Is(err, context.Canceled) {
+		return fmt.Errorf("the broker has heard of it: %w", err)
+	}
+	return nil
+}
+
 // Master is who is master of the region, as far as this node knows.
 func (n *Node) Master() geo.Region { return geo.Region(n.master.Master()) }
+
+// LinkPassword is that of the deployment's links.
+func (n *Node) LinkPassword() string { return broker.LinkPassword(n.secret()) }
+
+// LinkPasswordOf is what a link shows whose node has a gossip key.
+func LinkPasswordOf(key configs.GossipKey) string {
+	all, err := secrets(&configs.Config{Gossip: configs.Gossip{Key: key}})
+	if err != nil {
+		panic(err)
+	}
+	return broker.LinkPassword(all[0])
+}

@@ -8,21 +8,24 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geotest"
+	"geomq/geotest/sidebyside"
 )
 
-// through is a client with default reconnects at a gateway.
+// through is a client with default reconnects at a gateway, which may have yet to start.
 func through(t *testing.T, gateway string) (*nats.Conn, jetstream.JetStream) {
 	t.Helper()
-	nc, err := nats.Connect("nats://"+gateway, nats.MaxReconnects(-1))
+	nc, err := nats.Connect("nats://"+gateway, nats.MaxReconnects(-1), nats.RetryOnFailedConnect(true))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,6 +86,7 @@ func TestANodesGatewayTakesClientsToItsBrokerAndIsInItsMetrics(t *testing.T) {
 // brokerProcesses are a region of three brokers as processes, a gateway in each.
 func brokerProcesses(t *testing.T, adjust ...func(*configs.Config)) (processes map[string]*geotest.Process, cfgs map[string]*configs.Config) {
 	t.Helper()
+	sidebyside.Deploy(t, 3)
 	processes, cfgs = map[string]*geotest.Process{}, map[string]*configs.Config{}
 	seed, routes := geotest.FreePort(t), []string{geotest.FreePort(t), geotest.FreePort(t), geotest.FreePort(t)}
 	for i, cluster := range routes {
@@ -118,8 +122,8 @@ func brokerProcesses(t *testing.T, adjust ...func(*configs.Config)) (processes m
 	return processes, cfgs
 }
 
-// Three brokers, a gateway in each and one alone: a client goes on when the broker
-// it is at is killed.
+// Three brokers, a gateway in each and one alone: a client goes on when all brokers are killed at
+// once and start again, and when the one it is at is killed.
 func TestClientsOfGatewaysOutliveTheirBrokers(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
@@ -131,15 +135,17 @@ func TestClientsOfGatewaysOutliveTheirBrokers(t *testing.T) {
 		args = append(args, "--backend", fmt.Sprintf("us-east=nats://%s,admin=http://%s,name=%s", cfg.Listen.NATS, cfg.Listen.Admin, cfg.Node))
 	}
 	geotest.Start(t, append(args, "--listen", alone, "--admin", geotest.FreePort(t))...)
-	geotest.Await(t, startPatience, func(context.Context) error {
-		dialled, err := nats.Connect("nats://" + alone)
-		if err == nil {
-			dialled.Close()
-		}
-		return err
-	})
 	nc, js := through(t, alone)
 	acknowledged(t, js, startPatience)
+	dieTogether(t, processes, cfgs, js)
+	for _, cfg := range cfgs { // of three brokers one may die, not of two
+		client, err := admin.NewClient(cfg.Listen.Admin)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(client.Close)
+		geotest.Await(t, startPatience, client.Ready)
+	}
 
 	killed := nc.ConnectedServerName()
 	processes[killed].Kill()
@@ -153,4 +159,57 @@ func TestClientsOfGatewaysOutliveTheirBrokers(t *testing.T) {
 	}
 	_, beside := through(t, cfgs[left].Listen.Gateway)
 	acknowledged(t, beside, 40*time.Second)
+}
+
+// dieTogether kills all brokers of a region while they take messages, and starts them again. What
+// was acknowledged is there then, at its offset.
+func dieTogether(t *testing.T, processes map[string]*geotest.Process, cfgs map[string]*configs.Config, js jetstream.JetStream) {
+	t.Helper()
+	var sent []jetstream.PubAckFuture
+	for range 2000 {
+		future, err := js.PublishAsync("orders.x", nil, jetstream.WithMsgID(nats.NewInbox()))
+		if err != nil {
+			t.Fatal(err)
+		}
+		sent = append(sent, future)
+	}
+	first := <-sent[0].Ok()
+	var dying sync.WaitGroup
+	for _, p := range processes {
+		dying.Go(p.Kill)
+	}
+	dying.Wait()
+	ids := map[uint64]string{first.Sequence: sent[0].Msg().Header.Get(nats.MsgIdHdr)}
+	for _, future := range sent {
+		select {
+		case ack := <-future.Ok():
+			ids[ack.Sequence] = future.Msg().Header.Get(nats.MsgIdHdr)
+		default:
+		}
+	}
+	for name, cfg := range cfgs {
+		processes[name] = geotest.Start(t, "server", "-c", cfg.Data+"/geomq.yaml")
+	}
+	t.Logf("all brokers were killed behind %d acks; the next one came after %s", len(ids), acknowledged(t, js, startPatience))
+	var s jetstream.Stream
+	geotest.Await(t, startPatience, func(ctx context.Context) (err error) { // what is asked during an election stays unanswered
+		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+		defer cancel()
+		s, err = js.Stream(ctx, "ORDERS@us-east")
+		return err
+	})
+	for offset, id := range ids {
+		geotest.Await(t, startPatience, func(ctx context.Context) error { // whoever is asked may have yet to catch up
+			ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+			defer cancel()
+			m, err := s.GetMsg(ctx, offset)
+			if err == nil && m.Header.Get(nats.MsgIdHdr) != id {
+				t.Fatalf("at offset %d, where %s was acknowledged, is %+v", offset, id, m)
+			}
+			if err != nil {
+				err = fmt.Errorf("%s, which was acknowledged at offset %d, is not there: %w", id, offset, err)
+			}
+			return err
+		})
+	}
 }

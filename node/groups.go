@@ -14,6 +14,7 @@ type groupRegions struct{ node *Node }
 
 func (r groupRegions) Standings() (states.Table, <-chan struct{}) { return r.node.decisions.Now() }
 func (r groupRegions) Silent() []geo.Region                       { return r.node.regions.Silent() }
+func (r groupRegions) Learn(ctx context.Context)                  { r.node.regions.Learn(ctx) }
 
 // groupWriter are the orders that consumer groups need.
 type groupWriter struct{ node *Node }

@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"testing"
@@ -75,20 +76,32 @@ func (w *world) employ(region geo.Region, stream string, did *chores, leaves str
 	var working sync.WaitGroup
 	w.t.Cleanup(func() { cancel(); working.Wait() })
 	working.Go(func() {
-		for ctx.Err() == nil {
-			batch, err := c.Fetch(20, jetstream.FetchMaxWait(2*time.Second))
-			if err != nil {
-				time.Sleep(50 * time.Millisecond) // the region is away
-				continue
+		worksOn(ctx, c, func(m jetstream.Msg) {
+			meta, err := m.Metadata()
+			if err == nil && string(m.Data()) != leaves && m.DoubleAck(ctx) == nil {
+				did.note(string(m.Data()), fmt.Sprintf("%s/%d in %s", stream, meta.Sequence.Stream, region))
 			}
-			for m := range batch.Messages() {
-				meta, err := m.Metadata()
-				if err == nil && string(m.Data()) != leaves && m.DoubleAck(ctx) == nil {
-					did.note(string(m.Data()), fmt.Sprintf("%s/%d in %s", stream, meta.Sequence.Stream, region))
-				}
+		})
+	})
+}
+
+// worksOn gives a member all that comes until ctx ends, by one subscription: what came too late for
+// a fetch would be under way for all of AckWait.
+func worksOn(ctx context.Context, c jetstream.Consumer, work func(jetstream.Msg)) {
+	for ctx.Err() == nil {
+		all, err := c.Messages(jetstream.PullMaxMessages(20), jetstream.PullExpiry(2*time.Second))
+		if err != nil {
+			<-time.After(50 * time.Millisecond)
+			continue
+		}
+		for !errors.Is(err, jetstream.ErrMsgIteratorClosed) && ctx.Err() == nil {
+			var m jetstream.Msg
+			if m, err = all.Next(jetstream.NextContext(ctx)); err == nil { // else the region is away
+				work(m)
 			}
 		}
-	})
+		all.Stop()
+	}
 }
 
 // TestAGroupWorksOncePerKey: producers sent again in eu-west what us-east had taken before

@@ -176,12 +176,19 @@ func (w *world) sell(region geo.Region, n int) {
 	}
 }
 
-func (w *world) create(region geo.Region, order admin.CreateGroupOrder) error {
+func (w *world) create(region geo.Region, order admin.CreateGroupOrder) (err error) {
 	if order.AckWait == 0 {
 		order.AckWait = time.Minute
 	}
-	order.MaxAckPending = 100
-	_, err := w.nodes[region].Orders().CreateGroup(w.t.Context(), order, func(admin.Step) {})
+	if order.MaxAckPending = 100; order.Ordered {
+		order.MaxAckPending = 1
+	}
+	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
+		if _, err = w.nodes[region].Orders().CreateGroup(ctx, order, func(admin.Step) {}); errors.Is(err, admin.ErrNotReady) {
+			return err // the group is recorded, and gets its consumers when the machine has time
+		}
+		return nil
+	})
 	return err
 }
 
@@ -488,6 +495,7 @@ func TestDeadLetters(t *testing.T) {
 		}
 		return fmt.Errorf("%+v, %v", all, err)
 	})
+	w.traces("eu-west", id, "ORDERS@us-east/5 BILLING done in us-east", letters[0].Log+fmt.Sprintf("/%d", letters[0].Offset))
 	mu.Lock()
 	sick = false
 	mu.Unlock()
@@ -584,31 +592,37 @@ func TestManyGroupsBeginAtOnce(t *testing.T) {
 	t.Parallel()
 	const groups = 60
 	w := newWorld(t, nil, "us-east", "eu-west")
-	var making sync.WaitGroup
-	for i := range groups {
-		making.Go(func() {
-			if err := w.create("us-east", admin.CreateGroupOrder{Name: fmt.Sprint("G-", i), Topic: "orders.>", Scope: group.Once}); err != nil {
-				t.Error(err)
-			}
-		})
-	}
-	making.Wait()
 	orders, err := w.client("us-east").Stream(t.Context(), "ORDERS@us-east")
 	if err != nil {
 		t.Fatal(err)
 	}
-	geotest.Await(t, groups*time.Second/8, func(ctx context.Context) error {
-		working, all := 0, orders.ListConsumers(ctx)
-		for c := range all.Info() {
-			if !c.Paused {
-				working++
+	begin := func(from, to int, patience time.Duration) (took time.Duration) {
+		var making sync.WaitGroup
+		for i := from; i < to; i++ {
+			making.Go(func() {
+				if err := w.create("us-east", admin.CreateGroupOrder{Name: fmt.Sprint("G-", i), Topic: "orders.>", Scope: group.Once}); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		making.Wait()
+		made := time.Now()
+		geotest.Await(t, patience, func(ctx context.Context) error {
+			working, all := 0, orders.ListConsumers(ctx)
+			for c := range all.Info() {
+				if !c.Paused {
+					working++
+				}
 			}
-		}
-		if working < groups {
-			return fmt.Errorf("%d of %d groups may work, %v", working, groups, all.Err())
-		}
-		return nil
-	})
+			if working < to {
+				return fmt.Errorf("%d of %d groups may work, %v", working, to, all.Err())
+			}
+			return nil
+		})
+		return time.Since(made)
+	}
+	one := begin(0, 1, startPatience) // says how busy this machine is
+	begin(1, groups, max(groups*time.Second/8, 20*one))
 }
 
 // TestAGroupOnSeveralQueues: each queue has the group's consumer, and a position.
@@ -681,6 +695,36 @@ func TestAGroupIsMadeWhileARegionIsLost(t *testing.T) {
 		t.Errorf("%v, after %v: %+v", err, time.Since(began), last)
 	}
 	t.Log(time.Since(began), last.Note)
+}
+
+// TestMembersWaitNoLongerThanTheirConsumer: a busy broker takes so long over pausing a consumer, or letting it go
+// on, that this is broken off half way.
+func TestMembersWaitNoLongerThanTheirConsumer(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, nil, "us-east")
+	if err := w.create("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+		t.Fatal(err)
+	}
+	geotest.Await(t, startPatience, func(ctx context.Context) error {
+		c, err := w.client("us-east").Consumer(ctx, "ORDERS@us-east", "BILLING")
+		if err == nil && c.CachedInfo().Paused {
+			err = errors.New("the group does not work yet")
+		}
+		return err
+	})
+	if err := w.nodes["us-east"].HalfPause(geo.CommitLog{Log: "ORDERS", Origin: "us-east", Queue: geo.SoleQueue}, "BILLING"); err != nil {
+		t.Fatal(err)
+	}
+	w.publish(w.client("us-east"), 10)
+	did := &work{done: map[string][]geo.Region{}}
+	w.join("us-east", "BILLING", did)
+	geotest.Await(t, 20*time.Second, func(context.Context) error {
+		if n := did.count(); n < 10 {
+			return fmt.Errorf("%d of 10 entries are done", n)
+		}
+		return nil
+	})
+	did.check(t, []geo.Region{"us-east"}, 10, 1)
 }
 
 // TestAGroupStandsStillUntilItsMembersRegionIsBack: clients went home to us-east before its work

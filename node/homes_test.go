@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/admin"
+	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geotest"
@@ -157,6 +158,9 @@ func changesThroughAKill(t *testing.T, processes map[string]*geotest.Process, cf
 		t.Helper()
 		geotest.Await(t, startPatience, func(context.Context) error {
 			if out := ordered.Output(); !strings.Contains(out, text) {
+				if ordered.Ended() { // refused: who is paused was asked, before the others knew that it is silent
+					ordered = geotest.Start(t, queuesOrder(w.cfgs[names[0]], 2)...)
+				}
 				return fmt.Errorf("the order does not say %q, but %s", text, out)
 			}
 			return nil
@@ -238,11 +242,12 @@ func TestQueuesAreEvenedOut(t *testing.T) {
 	}
 	writer, reader := w.write("orders", brokers[1]), w.follow("eu-west", "ORDERS")
 	for _, id := range queues {
-		held, err := w.nodes[brokers[0]].Broker().Lookup(t.Context(), id)
-		if err == nil {
-			err = held.Move(t.Context(), string(brokers[2]))
-		}
-		if err != nil {
+		var held *broker.CommitLog
+		geotest.Await(t, startPatience, func(ctx context.Context) (err error) { // the brokers may be electing
+			held, err = w.nodes[brokers[0]].Broker().Lookup(ctx, id)
+			return err
+		})
+		if err := held.Move(t.Context(), string(brokers[2])); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -16,24 +16,30 @@ import (
 	"geomq/geo/gateway"
 	"geomq/geo/gossip"
 	"geomq/node/alerts"
+	"geomq/node/backups"
+	"geomq/node/buckets"
 	"geomq/node/copies"
 	"geomq/node/directory"
 	"geomq/node/entries"
 	"geomq/node/events"
 	"geomq/node/groups"
 	"geomq/node/handover"
+	"geomq/node/later"
 	"geomq/node/lead"
+	"geomq/node/leafs"
 	"geomq/node/logs"
 	"geomq/node/master"
 	"geomq/node/opening"
 	"geomq/node/own"
 	"geomq/node/queues"
+	"geomq/node/reach"
 	"geomq/node/regions"
 	"geomq/node/replicas"
 	"geomq/node/retired"
 	"geomq/node/rivals"
 	"geomq/node/room"
 	"geomq/node/status"
+	"geomq/node/taking"
 	"geomq/node/unreplicated"
 	"geomq/node/view"
 )
@@ -44,9 +50,28 @@ import (
 func (n *Node) backend() backend {
 	return backend{
 		n.status, events.Archive{Book: n.book, Log: n.log, Record: n.events.Record},
-		groups.Orders{Keeper: n.groups}, queues.Orders{Keeper: n.queues}, replicas.Orders{Keeper: n.replicas}, retired.Orders{Keeper: n.retired}, n.lead,
-		n.handover, n.regions.Orders(), n.ledger, n.newLimits(),
+		groups.Orders{Keeper: n.groups}, buckets.Orders{Keeper: n.buckets}, later.Orders{Keeper: n.later}, queues.Orders{Keeper: n.queues}, replicas.Orders{Keeper: n.replicas}, retired.Orders{Keeper: n.retired}, n.lead,
+		n.handover, n.regions.Orders(), n.ledger, n.newLimits(), taking.Orders{Keeper: n.taking},
+		backups.Saver{Config: n.now, Version: n.opts.Version, Secret: n.secret, Broker: n.broker, Lead: n.lead}, reacher{n}, tracer{n},
 	}
+}
+
+// reacher tries the ports of other nodes for the admin API, once the node's own are known.
+type reacher struct{ *Node }
+
+// Reach implements admin.Reacher.
+func (n reacher) Reach(ctx context.Context, to admin.Ports) admin.Reached {
+	now := n.now()
+	key, _ := now.Gossip.Key.Bytes() // validated
+	own := admin.Ports{Region: n.cfg.Region, Node: n.cfg.Node, Boot: n.boot, NATS: n.NATS(), Admin: n.Admin(), Gossip: n.cfg.Advertise.Gossip}
+	if members := n.gossip(); own.Gossip == "" && members != nil {
+		own.Gossip = members.Addr()
+	}
+	return (&reach.Prober{Own: own, TLS: n.identity.Towards(), Key: key, Secret: n.secret(), Via: now.Link.Via}).Reach(ctx, to)
+}
+
+func (n *Node) newTaking() *taking.Keeper {
+	return taking.New(taking.Deps{Config: n.cfg, Broker: n.broker, Lead: n.lead, Disk: n.disk, Node: takingNode{n}, MaxEntry: n.maxEntry()})
 }
 
 func (n *Node) newStatus() *status.Keeper {
@@ -60,7 +85,7 @@ func (n *Node) newStatus() *status.Keeper {
 
 func (n *Node) newOwn() *own.Keeper {
 	return own.New(own.Deps{
-		Config: n.cfg, Broker: n.broker, Gate: n.gate, Log: n.log, Record: n.events.Record,
+		Config: n.cfg, Now: n.now, Broker: n.broker, Gate: n.gate, Log: n.log, Record: n.events.Record,
 		Speaks: func(ctx context.Context) bool {
 			log := n.duties.logOf(geo.ControlLog(n.cfg.Region))
 			return log != nil && log.IsOrigin() && n.lead.Writes(ctx, log)
@@ -68,9 +93,20 @@ func (n *Node) newOwn() *own.Keeper {
 	})
 }
 
+func (n *Node) newBuckets() *buckets.Keeper {
+	return buckets.New(buckets.Deps{
+		Book: n.known, Config: n.cfg, Broker: n.broker, Lead: n.lead, Node: bucketNode{n}, Log: n.log, Put: n.dialer.Put,
+		Silent: func() []geo.Region { return n.regions.Silent() }, Status: n.peers.Status, Own: n.own.Show, Record: n.events.Record, Full: n.lead.Full,
+	})
+}
+
+func (n *Node) newLeafs() *leafs.Keeper {
+	return leafs.New(leafs.Deps{Config: n.cfg, Broker: n.broker, Topics: n.logs.Topics, Log: n.log})
+}
+
 func (n *Node) newHandover() *handover.Keeper {
 	return handover.New(handover.Deps{
-		Config: n.cfg, Broker: n.broker, Disk: n.disk, Log: n.log, TLS: n.identity.Towards, Unready: n.unready,
+		Config: n.cfg, Broker: n.broker, Disk: n.disk, Log: n.log, Ask: n.peers.Client, Unready: n.unready,
 		Nodes: func() []gossip.Node { return n.peers.Of(n.cfg.Region) },
 	})
 }
@@ -85,7 +121,7 @@ func (n *Node) newRivals() *rivals.Keeper {
 // newOpening opens the region's own logs. Gossip begins later.
 func (n *Node) newOpening() *opening.Keeper {
 	return opening.New(opening.Deps{
-		Config: n.cfg, Started: n.started, Broker: n.broker, Folder: n.folder, Lead: n.lead, Gate: n.gate, Unloaded: n.unloaded, Log: n.log,
+		Config: n.cfg, Now: n.now, Started: n.started, Broker: n.broker, Folder: n.folder, Lead: n.lead, Gate: n.gate, Unloaded: n.unloaded, Log: n.log,
 		Origins: n.duties.origins, Stream: func(log *logs.Log) broker.LogConfig { return n.duties.of(log.ID).originConfig() }, Link: n.linkConfig,
 		Opened: func(epoch uint64) { n.members.Opened(epoch) }, AwaitAnswer: n.regions.AwaitAnswer, Go: n.group.Go,
 		Advance: func(ctx context.Context) { n.queues.Advance(ctx) }, Waiting: func() bool { return n.queues.Waiting() },
@@ -94,7 +130,7 @@ func (n *Node) newOpening() *opening.Keeper {
 
 func (n *Node) newQueues() *queues.Keeper {
 	deps := queues.Deps{
-		Config: n.cfg, Started: n.started, Broker: n.broker, Journal: n.records.Generations, Lead: n.lead, Gate: n.gate, Control: n.control,
+		Config: n.cfg, Now: n.now, Started: n.started, Broker: n.broker, Journal: n.records.Generations, Lead: n.lead, Gate: n.gate, Control: n.control,
 		Node: queueNode{n}, Log: n.log, Logs: n.logs.All, LogNamed: n.logs.Named, Go: n.group.Go,
 	}
 	if n.master == nil {
@@ -109,7 +145,7 @@ func (n *Node) newQueues() *queues.Keeper {
 // newRegions is the node's part in decisions about regions. Gossip begins later.
 func (n *Node) newRegions() *regions.Keeper {
 	return regions.New(regions.Deps{
-		Config: n.cfg, Started: n.started, Decisions: &n.decisions, Places: n.places, Gate: n.gate, Disk: n.disk, Mark: n.folder.Mark, Lead: n.lead,
+		Config: n.cfg, Now: n.now, Started: n.started, Decisions: &n.decisions, Places: n.places, Gate: n.gate, Disk: n.disk, Mark: n.folder.Mark, Lead: n.lead,
 		Records: n.control, Network: n.dialer, Groups: n.groups, Log: n.log,
 		Logs: n.duties.logs, Former: func(l *logs.Log) bool { return n.duties.of(l.ID).queue.Former() }, Named: n.logs.Named, Record: n.events.Record,
 		Nodes: func() []gossip.Node { return n.members.Nodes() }, Address: func() string { return n.members.Addr() },
@@ -124,7 +160,7 @@ func (n *Node) newRegions() *regions.Keeper {
 
 func (n *Node) newReplicas() *replicas.Keeper {
 	return replicas.New(replicas.Deps{
-		Config: n.cfg, Started: n.started, Broker: n.broker, Disk: n.disk, Pace: n.pace, Dialer: n.dialer, Node: replicaNode{n}, Log: n.log,
+		Config: n.cfg, Now: n.now, Started: n.started, Broker: n.broker, Disk: n.disk, Pace: n.pace, Dialer: n.dialer, Node: replicaNode{n}, Log: n.log,
 		Members: func() []gossip.Node { return n.members.Nodes() }, Told: n.control.Last, Record: n.events.Record, Elsewhere: func() error { return n.lead.Elsewhere() }, Digests: n.ledger.Digests,
 		PassOver: func(ctx context.Context, log *logs.Log) error { return n.master.PassOver(ctx, log) },
 	})
@@ -156,7 +192,7 @@ func (n *Node) newRetired(shut []geo.Topic) *retired.Keeper {
 
 func (n *Node) newViews() *view.Keeper {
 	return view.New(view.Deps{
-		Logs: n.logs, Broker: n.broker, Lead: n.lead, Log: n.log, Held: n.duties.logs, Handle: n.newLog,
+		Logs: n.logs, Now: n.settings.Now, Broker: n.broker, Lead: n.lead, Log: n.log, Held: n.duties.logs, Handle: n.newLog,
 		Room: func() bool { room, _ := n.disk.Pulls(); return room },
 	})
 }
@@ -196,6 +232,12 @@ func (n *Node) newGroups() *groups.Keeper {
 	})
 }
 
+func (n *Node) newLater() *later.Keeper {
+	return later.New(later.Deps{
+		Region: n.cfg.Region, Broker: n.broker, Regions: groupRegions{n}, Named: n.logs.Named, Logs: n.duties.logs, Bury: n.groups.Lapse,
+	})
+}
+
 // newLead is this node's part among those of its region.
 func (n *Node) newLead() lead.Part {
 	switch {
@@ -227,7 +269,7 @@ func (n *Node) newAlerts() *alerts.Watcher {
 func (n *Node) newStore() *logs.Store {
 	return &logs.Store{
 		Broker: n.broker, Records: n.records, Tail: n.tailOf,
-		Window: int(min(n.cfg.Link.Credit/4, 4<<20)), Replicas: n.logs.Copies, Creatable: func(id geo.CommitLog) error { return n.opening.Creatable(id) },
+		Window: int(min(n.cfg.Link.Credit/4, 4<<20)), Replicas: n.logs.Copies, History: n.logs.History, Creatable: func(id geo.CommitLog) error { return n.opening.Creatable(id) },
 		Home: func(ctx context.Context, id geo.CommitLog) string { return n.queues.BrokerFor(ctx, id) },
 	}
 }
@@ -238,24 +280,30 @@ func (n *Node) newGateway() (*gateway.Gateway, error) {
 	if n.cfg.Listen.Gateway == "" {
 		return nil, nil
 	}
-	way, host := n.cfg.Gateway, ""
-	if n.identity.Identity != nil {
-		host = n.identity.Host()
-	}
 	g, err := gateway.New(gateway.Config{
-		Listen: n.cfg.Listen.Gateway,
-		Directory: &directory.Directory{
-			Config: n.cfg, Lead: n.lead, Log: n.log, Members: n.gossip, Standings: n.decisions.Now, URL: n.broker.LocalURL, Host: host,
-		},
-		Terms: gateway.Terms{
-			Region: n.cfg.Region, Prefer: way.Prefer, Stay: way.Failback == configs.FailbackManual, HomeAfter: way.HomeAfter,
-		},
+		Listen: n.cfg.Listen.Gateway, Directory: n.newDirectory(), Terms: gatewayTerms(n.now()),
 		TLS: n.identity.Gateway(), Log: n.log,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("listen.gateway: %w", err)
 	}
 	return g, nil
+}
+
+// newDirectory is where the gateway learns of brokers.
+func (n *Node) newDirectory() *directory.Directory {
+	host := ""
+	if n.identity.Identity != nil {
+		host = n.identity.Host()
+	}
+	return &directory.Directory{
+		Config: n.now(), Lead: n.lead, Log: n.log, Members: n.gossip, Standings: n.decisions.Now, URL: n.broker.LocalURL, Host: host,
+	}
+}
+
+func gatewayTerms(cfg *configs.Config) gateway.Terms {
+	way := cfg.Gateway
+	return gateway.Terms{Region: cfg.Region, Prefer: way.Prefer, Stay: way.Failback == configs.FailbackManual, HomeAfter: way.HomeAfter}
 }
 
 // measureDisk is how much room the data folder has; tests have it say otherwise.
@@ -304,6 +352,8 @@ func (n *Node) newFollower(region geo.Region) *events.Follower {
 				n.groups.Define(r)
 			case r.Kind == control.AlertTold:
 				n.alerts.Hear(r)
+			case r.Kind == control.BucketDefined:
+				n.buckets.Hear(r)
 			case r.Kind == control.OwnStreams:
 				n.own.Hear(r)
 			case (r.Kind == control.LinkPaused || r.Kind == control.LinkSet) && region == n.cfg.Region:

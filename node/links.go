@@ -3,12 +3,15 @@ package node
 import (
 	"context"
 	"encoding/json"
+	"slices"
 
 	"geomq/broker"
 	"geomq/geo"
+	"geomq/geo/certs"
 	"geomq/geo/entry"
 	"geomq/mirror"
 	"geomq/node/confirms"
+	"geomq/node/fetches"
 	"geomq/node/natslink"
 	"geomq/node/regions"
 )
@@ -69,11 +72,12 @@ func (n *Node) newLink(d *duty) *mirror.Link {
 
 // linkConfig has everything that is the same for all links of the node.
 func (n *Node) linkConfig(id geo.CommitLog, holders []geo.Region) mirror.LinkConfig {
-	codec, _ := mirror.ParseCodec(string(n.cfg.Link.Compression)) // validated
+	link := n.now().Link
+	codec, _ := mirror.ParseCodec(string(link.Compression)) // validated
 	return mirror.LinkConfig{
 		Log: id, Holders: holders, Asker: n.dialer, To: n.cfg.Region, Dialer: n.dialer, Replicas: n.store,
-		MaxEntry: n.maxEntry(), Credit: uint64(n.cfg.Link.Credit), Frame: int(n.cfg.Link.Frame), Codec: codec,
-		Heartbeat: n.cfg.Link.Heartbeat, Logger: n.log,
+		MaxEntry: n.maxEntry(), Credit: uint64(link.Credit), Frame: int(link.Frame), Codec: codec,
+		Heartbeat: link.Heartbeat, Logger: n.log,
 	}
 }
 
@@ -87,7 +91,7 @@ func (n *Node) listener() *natslink.Listener { return n.listenerAs(n.cfg.Region)
 // ownListener answers those that mean this node, and not whoever serves in its region.
 func (n *Node) ownListener() *natslink.Listener {
 	l := n.listenerAs(geo.Region(n.cfg.Node))
-	l.Node, l.Hear = n.cfg.Node, n.witness.Answer
+	l.Node, l.Hear, l.Put = n.cfg.Node, n.witness.Answer, nil
 	if n.master != nil {
 		l.Hear = n.hearAsVoter
 	}
@@ -98,17 +102,39 @@ func (n *Node) listenerAs(name geo.Region) *natslink.Listener {
 	sources := n.sources()
 	sources.Region = name
 	return &natslink.Listener{
-		URL: n.broker.LocalURL(), TLS: n.broker.LocalTLS(), User: broker.LinkUser, Password: broker.LinkPassword(n.secret),
+		URL: n.broker.LocalURL(), TLS: n.broker.LocalTLS(), User: broker.LinkUser, Password: n.broker.OwnLinkPassword(),
 		Name: n.cfg.Node, Serve: sources.Serve, Log: n.log,
-		Answer: sources.Answer, Hear: func(text []byte) []byte { return n.regions.Hear(text, n.hearOfGroups(text)) },
+		Answer: sources.Answer, Put: n.buckets.Store, Hear: func(text []byte) []byte { return n.regions.Hear(text, n.hearOfGroups(text)) },
 	}
 }
 
 // sources are this region's.
 func (n *Node) sources() *mirror.Sources {
 	return &mirror.Sources{
-		Region: n.cfg.Region, Holder: n.store, MaxEntry: n.maxEntry(), Ready: n.serves, Denies: n.regions.Denies, Heard: n.heard, Ended: n.replicas.Ended, Flushed: n.logs.Flushes, Log: n.log,
+		Region: n.cfg.Region, Holder: n.store, MaxEntry: n.maxEntry(), Ready: n.serves, Denies: n.regions.Denies, Strange: n.strange, Heard: n.heard, Ended: n.replicas.Ended, Flushed: n.logs.Flushes, Log: n.log,
 	}
+}
+
+// strange says why the sink of a session has no right to speak for a region: its certificate is for another.
+func (n *Node) strange(conn mirror.Conn, to geo.Region) string {
+	link, ok := conn.(interface{ Peer() string })
+	if !ok || n.identity.Identity == nil {
+		return ""
+	}
+	address, shown := n.broker.Shown(link.Peer())
+	if shown == nil {
+		return ""
+	}
+	region := (&natslink.Book{Config: n.cfg, Members: n.gossip}).RegionOf(to) // slaves go by their own names
+	if region == "" {
+		return ""
+	}
+	err := certs.Speaks(shown, region)
+	if err == nil {
+		return ""
+	}
+	n.identity.Refused(address, err)
+	return err.Error()
 }
 
 // serves tells whether links of other regions may have a log: one of this region
@@ -135,10 +161,11 @@ func (n *Node) heard(id geo.CommitLog) *geo.LastWord {
 
 // newDialer opens links into other regions, and to nodes by their names.
 func (n *Node) newDialer() *natslink.Dialer {
-	book := &natslink.Book{Config: n.cfg, Members: n.gossip}
+	book := &natslink.Book{Config: n.cfg, Via: func() map[geo.Region]string { return n.now().Link.Via }, Members: n.gossip}
 	return &natslink.Dialer{
-		Name: n.cfg.Node, User: broker.LinkUser, Password: broker.LinkPassword(n.secret),
+		Name: n.cfg.Node, User: broker.LinkUser, Password: func() string { return broker.LinkPassword(n.secret()) },
 		TLS: n.identity.Towards(), Clear: n.identity.Spoke(), Addresses: book.Of, Nodes: book.IsNode,
+		Region: book.RegionOf, Refused: n.identity.Refused,
 	}
 }
 
@@ -158,6 +185,25 @@ func (n *Node) confirm(ctx context.Context) error {
 				return entry.Entry{}, err
 			}
 			return held.Entry(ctx, offset)
+		},
+	})
+}
+
+// fetch brings members of groups entries that meet their conditions, until ctx ends.
+func (n *Node) fetch(ctx context.Context) error {
+	return fetches.Run(ctx, fetches.Config{
+		Conn: n.broker.Conn(), Subject: broker.FetchSubject,
+		Work: func(group, inbox string) fetches.Work {
+			g, here, elsewhere := n.groups.Streams(group)
+			hidden := func(stream string) bool { return !n.broker.Reads(inbox, stream) }
+			return fetches.Work{Here: slices.DeleteFunc(here, hidden), Elsewhere: slices.DeleteFunc(elsewhere, hidden), Group: g}
+		},
+		Courier: func() (fetches.Courier, error) {
+			var streams []string
+			for _, log := range n.duties.logs() {
+				streams = append(streams, log.ID.Stream())
+			}
+			return n.broker.Courier(streams)
 		},
 	})
 }

@@ -21,7 +21,7 @@ func Mapping(cfg *configs.Config, name geo.LogName) (string, error) {
 	if !log.Spread().Several() {
 		return "", fmt.Errorf("log %s has one queue, and needs no mapping: a stream takes its topics as they are", name)
 	}
-	key, err := secret(cfg)
+	key, err := cfg.Gossip.Key.Derived()
 	if err != nil {
 		return "", err
 	}

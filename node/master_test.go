@@ -17,15 +17,17 @@ import (
 	"geomq/geo/entry"
 	"geomq/geo/group"
 	"geomq/geotest"
+	"geomq/geotest/sidebyside"
 )
 
 // newPairedWorld is region us-east of two nodes with brokers of their own, and eu-west with
 // one that is their witness. Nodes go by their names.
-func newPairedWorld(t *testing.T) *world {
+func newPairedWorld(t *testing.T, changes ...func(*configs.Config)) *world {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("regions with brokers of their own are not what a short run is for")
 	}
+	sidebyside.Deploy(t, 3)
 	w := emptyWorld(t)
 	data, seed := t.TempDir(), geotest.FreePort(t)
 	for _, name := range []geo.Region{"eu-west-1", "us-east-1", "us-east-2"} {
@@ -40,6 +42,9 @@ func newPairedWorld(t *testing.T) *world {
 			cfg.Listen.Gossip = seed
 		} else {
 			cfg.Broker.Nodes, cfg.Broker.Witness = []string{"us-east-1", "us-east-2"}, "eu-west-1"
+		}
+		for _, change := range changes {
+			change(&cfg)
 		}
 		cfg.FillDefaults()
 		w.cfgs[name] = &cfg
@@ -87,8 +92,10 @@ func TestASlaveBecomesMasterInPlace(t *testing.T) {
 		}
 	}
 	_, js := through(t, w.cfgs[slave].Listen.Gateway)
-	acknowledged(t, js, 10*time.Second)
-	w.publish(js, 98)
+	acknowledged(t, js, startPatience)
+	for i := range 98 {
+		w.sent(js, fmt.Sprint("first", i))
+	}
 	sent := w.sent(js, "once")
 	ordered := make(chan error, 1)
 	go func() { ordered <- w.ordersWhileItOpens(slave) }()
@@ -117,7 +124,7 @@ func TestAMasterThatStopsSaysThatItTakesNothing(t *testing.T) {
 	w := newPairedWorld(t)
 	master, slave := w.master()
 	js := w.client(master)
-	acknowledged(t, js, 10*time.Second)
+	acknowledged(t, js, startPatience)
 	w.stops[slave]()
 	w.publish(js, 10) // the slave lacks these
 	at, stopped := w.nodes[master].Orders(), make(chan struct{})
@@ -351,10 +358,14 @@ func (w *world) succeeds(slave, master geo.Region) {
 func (w *world) diesOver(master geo.Region, letters int, nodes ...geo.Region) {
 	w.t.Helper()
 	w.sell(master, 1)
+	js := w.client(master)
 	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
-		c, err := w.client(master).Consumer(ctx, "ORDERS@us-east", "BILLING")
+		c, err := js.Consumer(ctx, "ORDERS@us-east", "BILLING")
 		if err != nil {
 			return err
+		}
+		if i := c.CachedInfo(); i.NumPending == 0 && !i.Paused && i.Delivered.Consumer > 0 {
+			return nil // it came when the member had given up waiting, and comes but once
 		}
 		_, err = c.Next(jetstream.FetchMaxWait(2 * time.Second))
 		return err

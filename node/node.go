@@ -21,10 +21,12 @@ import (
 	"geomq/geo/gateway"
 	"geomq/geo/gossip"
 	"geomq/geo/states"
+	"geomq/geo/users"
 	"geomq/geo/vote"
 	"geomq/mirror"
 	"geomq/mirror/scrub"
 	"geomq/node/alerts"
+	"geomq/node/buckets"
 	"geomq/node/controllog"
 	"geomq/node/copies"
 	"geomq/node/entries"
@@ -34,7 +36,9 @@ import (
 	"geomq/node/groups/positions"
 	"geomq/node/handover"
 	"geomq/node/identity"
+	"geomq/node/later"
 	"geomq/node/lead"
+	"geomq/node/leafs"
 	"geomq/node/logs"
 	"geomq/node/marks"
 	"geomq/node/master"
@@ -52,6 +56,7 @@ import (
 	"geomq/node/room"
 	"geomq/node/settings"
 	"geomq/node/status"
+	"geomq/node/taking"
 	"geomq/node/view"
 )
 
@@ -64,7 +69,6 @@ type Node struct {
 	logs     logs.Configured
 	opts     Options
 	log      *slog.Logger
-	secret   []byte
 	identity *identity.Keeper
 	boot     string
 	started  time.Time
@@ -72,6 +76,7 @@ type Node struct {
 	broker    *broker.Broker
 	members   *gossip.Members
 	admin     *admin.Server
+	monitor   *admin.Server    // nil: the node shows none of NATS's own
 	gateway   *gateway.Gateway // nil: the node has none
 	ready     chan struct{}
 	anew      chan struct{} // closed once the node is to begin anew
@@ -97,24 +102,29 @@ type Node struct {
 	queues    *queues.Keeper
 	replicas  *replicas.Keeper
 	views     *view.Keeper
+	taking    *taking.Keeper
 	ledger    entries.Ledger
 	status    *status.Keeper
 	decisions regions.Decisions
 	regions   *regions.Keeper
 	places    *places.Register
 	settings  *settings.File
-	agreed    []admin.Setting
+	users     *settings.Users // nil: there is no users file
 	handover  *handover.Keeper
 	copies    *copies.Keeper
 	gate      *gate.Gate
 	rivals    *rivals.Keeper
 	alerts    *alerts.Watcher
 	own       *own.Keeper
+	known     *buckets.Book
+	buckets   *buckets.Keeper
+	leafs     *leafs.Keeper
 	group     sync.WaitGroup
 
 	positions *positions.Table // of consumer groups
 	dead      *groups.DeadLogs
 	groups    *groups.Keeper
+	later     *later.Keeper
 }
 
 // New prepares a node. The error names everything that is wrong with cfg. Which regions
@@ -131,10 +141,6 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 	if problems := cfg.Validate(); len(problems) > 0 {
 		return nil, fmt.Errorf("with the regions that were added or taken out by order: %w", problems)
 	}
-	key, err := secret(cfg)
-	if err != nil {
-		return nil, err
-	}
 	if opts.Log == nil {
 		opts.Log = slog.New(slog.DiscardHandler)
 	}
@@ -148,7 +154,7 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 		}
 	}
 	n := &Node{
-		cfg: cfg, opts: opts, secret: key, boot: uuid.NewString(), started: time.Now(),
+		cfg: cfg, opts: opts, boot: uuid.NewString(), started: time.Now(),
 		log:   opts.Log.With("region", cfg.Region, "node", cfg.Node),
 		ready: make(chan struct{}), anew: make(chan struct{}), book: events.NewBook(events.Remembered),
 		positions: positions.New(cfg.Region), gate: gate.New(), lead: lead.Alone{},
@@ -158,18 +164,22 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 	if n.identity, err = identity.New(cfg, n.log); err != nil {
 		return nil, err
 	}
+	if n.users, err = settings.OpenUsers(cfg.UsersFile, n.log); err != nil {
+		return nil, err
+	}
 	n.events = events.Recorder{Region: cfg.Region, Node: cfg.Node, Put: n.control.Put}
-	n.peers = peers.Peers{Region: cfg.Region, Boot: n.boot, Members: n.gossip, TLS: n.identity.Towards}
+	n.peers = peers.Peers{Region: cfg.Region, Boot: n.boot, Members: n.gossip, TLS: n.identity.Towards, Secret: n.secret}
 	if file := known.File().Regions; !slices.Equal(file, cfg.Regions) {
 		n.log.Warn("the configuration names other regions than there are by order, which counts; geomq region add and remove change it", "named", file, "are", cfg.Regions)
 	}
-	n.dead, n.alerts = groups.NewDeadLogs(cfg, n.log), n.newAlerts()
-	n.logs = logs.Configured{Config: cfg, Dead: n.dead.All}
+	n.dead, n.alerts = groups.NewDeadLogs(n.now, n.log), n.newAlerts()
+	n.known = buckets.NewBook(cfg, n.log)
+	n.logs = logs.Configured{Config: cfg, Logs: func() []configs.Log { return n.now().Logs }, Made: func() []configs.Log { return slices.Concat(n.dead.All(), n.now().LaterLogs(), n.known.Logs()) }}
 	n.disk = n.newRoom()
 	if n.cfg.Scrub.Rate > 0 {
 		n.pace = scrub.NewPace(int64(n.cfg.Scrub.Rate))
 	}
-	n.settings, n.agreed = settings.New(known.File(), n.disk, n.pace, n.log), settings.Agreed(cfg)
+	n.settings = settings.New(settings.Deps{Disk: n.disk, Pace: n.pace, Log: n.log, Regions: known.With, Record: n.events.Record}, known.File())
 	return n, nil
 }
 
@@ -205,7 +215,7 @@ func (n *Node) Run(ctx context.Context) error {
 	answers, stopAnswers := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopAnswers()
 	defer stopLinks()
-	failed := make(chan error, 5)
+	failed := make(chan error, 6)
 	var serving sync.WaitGroup
 	if n.master == nil {
 		serving.Go(func() { report(failed, n.listener().Run(answers)) })
@@ -214,19 +224,26 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	serving.Go(func() { report(failed, n.ownListener().Run(answers)) })
 	serving.Go(func() { report(failed, n.admin.Run(answers)) })
+	if n.monitor != nil {
+		serving.Go(func() { report(failed, n.monitor.Run(answers)) })
+	}
 	if n.gateway != nil {
 		n.group.Go(func() { report(failed, n.gateway.Run(links)) })
 	}
 	n.group.Go(func() { report(failed, n.confirm(links)) })
+	n.group.Go(func() { report(failed, n.fetch(links)) })
 	n.group.Go(func() { n.fulfil(links) })
 	n.group.Go(func() { n.regions.Run(links) })
 	n.group.Go(func() { n.announce(links) })
 	n.group.Go(func() { n.ledger.ForgetOld(links) })
 	n.group.Go(func() { n.replicas.WatchLag(links) })
 	n.group.Go(func() { n.rivals.Watch(links) })
-	n.group.Go(func() { n.identity.Watch(links, n.events.Record) })
+	n.group.Go(func() { n.identity.Watch(links, n.gossip, n.events.Record) })
 	n.group.Go(func() { n.alerts.Run(links) })
 	n.group.Go(func() { n.own.Run(links) })
+	n.group.Go(func() { n.users.Watch(links, n.broker.SetUsers) })
+	n.group.Go(func() { n.leafs.Run(links) })
+	n.group.Go(func() { changes{n}.follow(links) })
 	var err error
 	select {
 	case <-ctx.Done():
@@ -281,12 +298,17 @@ func (n *Node) openStore(ctx context.Context) (shut []geo.Topic, err error) {
 		return nil, err
 	}
 	taking := n.loadGroups()
+	n.known.Load()
 	shut, err = n.retiredRule().Topics(n.cfg.Data, n.logs.Topics())
 	if err != nil {
 		return nil, err
 	}
-	cfg := brokerConfig(n.cfg, n.secret, n.identity.Identity, slices.Concat(n.logs.Topics(), shut), n.opts.BrokerLog)
-	cfg.NoOwn = own.Refusal(n.cfg)
+	inner, keys, err := brokerSecrets(n.now())
+	if err != nil {
+		return nil, err
+	}
+	cfg := brokerConfig(n.cfg, inner, keys, n.identity.Identity, slices.Concat(n.logs.Topics(), shut), n.opts.BrokerLog)
+	cfg.NoOwn, cfg.Users = own.Refusal(n.cfg), n.users.Now()
 	cfg.SyncAlways, cfg.Groups, cfg.Permit = n.logs.SomeFlushed(), taking, func() error { return n.lead.Permit() }
 	cfg.Plain, cfg.Lazy = func(empty bool) bool { return n.replicas.Plain(empty) }, func(id geo.CommitLog) bool { return !n.logs.Flushes(id) }
 	if n.cfg.Broker.Clustered() && n.folder.Mark.Strange() {
@@ -317,15 +339,17 @@ func (n *Node) openJobs(ctx context.Context, shut []geo.Topic) (err error) {
 	}
 	n.lead = n.newLead()
 	n.status = n.newStatus()
-	n.own = n.newOwn()
+	n.own, n.leafs = n.newOwn(), n.newLeafs()
 	n.groups = n.newGroups()
+	n.later = n.newLater()
+	n.buckets = n.newBuckets()
 	n.regions = n.newRegions()
 	n.opening = n.newOpening()
 	n.witness = &election.Witness{
 		Self: vote.Party(n.cfg.Node), Folder: filepath.Join(n.cfg.Data, "votes"), Forgetful: n.folder.Mark.Previous().Restored, Log: n.log,
 	}
 	n.queues, n.ledger = n.newQueues(), n.newLedger()
-	n.replicas, n.retired, n.views = n.newReplicas(), n.newRetired(shut), n.newViews()
+	n.replicas, n.retired, n.views, n.taking = n.newReplicas(), n.newRetired(shut), n.newViews(), n.newTaking()
 	held, err := n.queues.Start(ctx)
 	if err != nil {
 		return err
@@ -343,23 +367,32 @@ func (n *Node) openDoors() (err error) {
 	if n.gateway, err = n.newGateway(); err != nil {
 		return err
 	}
-	n.admin, err = admin.New(admin.Config{
-		Listen: n.cfg.Listen.Admin, Names: hostNames(n.cfg.Advertise.Admin), Backend: n.backend(), Version: n.opts.Version, Log: n.log,
+	var listed func() *users.Directory
+	if n.users != nil {
+		listed = n.users.Now
+	}
+	reached := admin.Config{
+		Listen: n.cfg.Listen.Admin, Names: hostNames(n.cfg.Advertise.Admin), Backend: n.backend(), Version: n.opts.Version, Log: n.log, Users: listed, Secrets: n.secrets,
 		Insecure: n.cfg.Insecure, Identity: n.identity.Identity, Verify: n.cfg.TLS.Proves(), Optional: n.cfg.TLS.Optional, Collectors: gatewayhttp.Collectors(n.gateway),
-	})
-	if err != nil {
+	}
+	if n.admin, err = admin.New(reached); err != nil {
 		return err
 	}
-	key, err := n.cfg.Gossip.Key.Bytes()
+	if reached.Listen = n.cfg.Listen.Monitor; reached.Listen != "" {
+		if n.monitor, err = admin.NewMonitor(reached, n.broker.Monitoring()); err != nil {
+			return fmt.Errorf("listen.monitor: %w", err)
+		}
+	}
+	keys, err := n.now().Gossip.Keys()
 	if err != nil {
-		return fmt.Errorf("gossip.key: %w", err)
+		return err
 	}
 	n.members, err = gossip.Open(gossip.Config{
 		Self: gossip.Node{
 			Region: n.cfg.Region, Name: n.cfg.Node, Boot: n.boot, Started: n.started,
 			NATS: n.NATS(), Admin: n.Admin(), Protocol: mirror.MaxVersion, Version: n.opts.Version,
 		},
-		Listen: n.cfg.Listen.Gossip, Advertise: n.cfg.Advertise.Gossip, Join: n.cfg.Gossip.Join, Key: key,
+		Listen: n.cfg.Listen.Gossip, Advertise: n.cfg.Advertise.Gossip, Join: n.cfg.Gossip.Join, Keys: keys,
 		PeersFile: filepath.Join(n.cfg.Data, "peers.json"), Log: n.log, Timing: n.opts.Timing,
 	})
 	return err
@@ -376,6 +409,9 @@ func (n *Node) close() error {
 	}
 	if n.admin != nil {
 		errs = append(errs, n.admin.Close())
+	}
+	if n.monitor != nil {
+		errs = append(errs, n.monitor.Close())
 	}
 	if n.gateway != nil {
 		n.gateway.Close()
@@ -437,10 +473,25 @@ func (n *Node) Gateway() string {
 	return n.gateway.Addr()
 }
 
+// gossip are the nodes that gossip sees; nil before it begins.
+func (n *Node) gossip() *gossip.Members { return n.members }
+
 // Reload has the node go by its file as it is now: cfg, or err where it can't be used. What
-// can't change while the node runs counts from its next start on; the log and the status name
+// can't change while the node runs counts from its next start on; the log, an event and the status name
 // it. An error changes nothing.
 func (n *Node) Reload(cfg *configs.Config, err error) { n.settings.Reload(cfg, err) }
 
-// gossip are the nodes that gossip sees; nil before it begins.
-func (n *Node) gossip() *gossip.Members { return n.members }
+// now is the configuration that the node began with, as far as it has changed since.
+func (n *Node) now() *configs.Config {
+	now, _ := n.settings.Now()
+	return now
+}
+
+// secrets are those that count by now.
+func (n *Node) secrets() [][]byte {
+	all, _ := secrets(n.now()) // validated
+	return all
+}
+
+// secret is the one in use.
+func (n *Node) secret() []byte { return n.secrets()[0] }

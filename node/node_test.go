@@ -17,6 +17,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geotest"
+	"geomq/geotest/sidebyside"
 	"geomq/node"
 )
 
@@ -56,6 +57,7 @@ func newWorld(t *testing.T, adjust func(*configs.Config), regions ...geo.Region)
 	if testing.Short() {
 		t.Skip("regions with brokers of their own are not what a short run is for")
 	}
+	sidebyside.Deploy(t, len(regions))
 	w := emptyWorld(t)
 	data := t.TempDir()
 	seed := geotest.FreePort(t)

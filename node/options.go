@@ -2,9 +2,6 @@ package node
 
 import (
 	"cmp"
-	"crypto/hmac"
-	"crypto/sha256"
-	"fmt"
 	"log/slog"
 	"net"
 	"net/url"
@@ -28,27 +25,15 @@ type Options struct {
 	Timing gossip.Timing
 }
 
-// secret is what all passwords of the deployment are derived from. Without a
-// gossip key, which the configuration allows on loopback alone, it protects
-// against mistakes, not against people.
-func secret(cfg *configs.Config) ([]byte, error) {
-	key, err := cfg.Gossip.Key.Bytes()
-	if err != nil {
-		return nil, fmt.Errorf("gossip.key: %w", err)
-	}
-	mac := hmac.New(sha256.New, key)
-	mac.Write([]byte("geomq deployment"))
-	return mac.Sum(nil), nil
-}
-
 // brokerConfig is the part of cfg that concerns the broker.
-func brokerConfig(cfg *configs.Config, secret []byte, identity *certs.Identity, shut []geo.Topic, log *slog.Logger) broker.Config {
+func brokerConfig(cfg *configs.Config, inner []byte, keys [][]byte, identity *certs.Identity, shut []geo.Topic, log *slog.Logger) broker.Config {
 	return broker.Config{
 		Name: cfg.Node, Cluster: string(cfg.Region), Data: cfg.Data,
 		Listen: cfg.Listen.NATS, ClientAdvertise: cfg.Advertise.NATS,
 		Brokers: cfg.Broker.Brokers, ClusterListen: cfg.Listen.Cluster, Routes: cfg.Broker.Routes,
+		LeafListen: cfg.Listen.Leaf, LeafAdvertise: cfg.Advertise.Leaf,
 		MaxPayload: int64(cfg.Broker.MaxPayload), MaxStore: int64(cfg.Broker.MaxStore),
-		Secret: secret, Identity: identity, Verify: cfg.TLS.Verify, Optional: cfg.TLS.Optional, Shut: shut, Log: log,
+		Secret: inner, Keys: keys, Identity: identity, Verify: cfg.TLS.Verify, Optional: cfg.TLS.Optional, Shut: shut, Log: log,
 	}
 }
 

@@ -17,9 +17,7 @@ import (
 
 // publishes tells whether a region takes entries from producers.
 func (w *world) publishes(region geo.Region) error {
-	ctx, cancel := context.WithTimeout(w.t.Context(), time.Second)
-	defer cancel()
-	_, err := w.client(region).Publish(ctx, "orders.x", []byte("x"), jetstream.WithRetryAttempts(0))
+	_, err := w.client(region).Publish(w.t.Context(), "orders.x", []byte("x"), jetstream.WithRetryAttempts(0))
 	return err
 }
 

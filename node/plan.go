@@ -1,8 +1,11 @@
 package node
 
 import (
+	"cmp"
+	"context"
 	"slices"
 
+	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
@@ -34,7 +37,7 @@ func (n *Node) plan(held []broker.Held) []*duty {
 // queuesOf lists the log's CommitLogs as far as they are known here, the closed ones of
 // an origin first. Control logs tell of the others.
 func (n *Node) queuesOf(log *configs.Log, held []broker.Held) (all []geo.CommitLog) {
-	for _, origin := range log.Regions {
+	for _, origin := range log.Origins() {
 		now := n.queues.SpreadOf(*log, origin).CommitLogs(log.Name, origin)
 		for _, h := range held {
 			if h.ID.Log == log.Name && h.ID.Origin == origin && !slices.Contains(now, h.ID) {
@@ -68,8 +71,10 @@ func (n *Node) bareDuty(id geo.CommitLog, config configs.Log) *duty {
 	log := n.newLog(id, config)
 	queue := n.queues.Queue(log)
 	d := &duty{node: n, Log: log, queue: queue, origin: n.opening.Origin(log, queue), copy: n.replicas.Copy(log), unreplicated: unreplicated.New(log, queue)}
+	d.over, d.end = context.WithCancel(context.Background())
 	d.shown = &status.Log{
-		Log: log, Queue: queue, Copy: d.copy, Tuner: d.copy.Tuner(), Problem: d.problem, Undone: func() string { return n.groups.Undone(log) }, Note: func() string { return n.queues.Outdated(config) },
+		Log: log, Queue: queue, Copy: d.copy, Tuner: d.copy.Tuner(), Problem: d.problem, Undone: func() string { return cmp.Or(n.groups.Undone(log), n.later.Undone(log)) },
+		Waiting: func() *admin.Waiting { return n.later.Show(log) }, Note: func() string { return n.queues.Outdated(config) },
 		Late: d.origin.Late.Load,
 	}
 	return d

@@ -12,13 +12,18 @@ import (
 	"geomq/geotest"
 )
 
-// standing waits until all running nodes say the same of a region.
+// standing waits until all running nodes say the same of a region. To one that has just begun all
+// are up, whether or not they have joined: that says nothing yet.
 func (w *world) standing(region geo.Region, state geostates.State, standIn geo.Region) (took time.Duration) {
 	w.t.Helper()
 	began := time.Now()
 	geotest.Await(w.t, startPatience, func(context.Context) error {
 		for at, n := range w.nodes {
-			if s := n.States().Of(region); s.State != state || s.StandIn != standIn {
+			s, judged := n.States()[region]
+			if !judged {
+				return fmt.Errorf("%s has yet to judge %s", at, region)
+			}
+			if s.State != state || s.StandIn != standIn {
 				return fmt.Errorf("%s says: %s", at, s)
 			}
 		}

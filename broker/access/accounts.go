@@ -9,8 +9,9 @@ import (
 )
 
 // Accounts is the part of the server's configuration that keeps clients and links apart: what
-// travels between regions is neither seen by clients nor can its users touch a stream.
-func Accounts(secret []byte) string {
+// travels between regions is neither seen by clients nor can its users touch a stream. Teams have accounts of
+// these names, and geomq is in each as a user of the same name. Leaf nodes without credentials are let in as Client.
+func Accounts(secret []byte, domain string, teams []string) string {
 	user := func(name string) string {
 		return fmt.Sprintf("{user: %q, password: %q}", name, Password(secret, name))
 	}
@@ -21,8 +22,11 @@ func Accounts(secret []byte) string {
 	}
 	fmt.Fprintf(&b, "    }\n    users: [\n      %s\n", user(Agent))
 	fmt.Fprintf(&b, "      {user: %q, permissions: {\n        publish: {deny: %s}\n        subscribe: {deny: %s}\n      }}\n    ]\n  }\n",
-		Client, Quoted(clientNeverPublishes()), Quoted(clientNeverSubscribes()))
-	fmt.Fprintf(&b, "  LINK {users: [%s]}\n", user(Link))
+		Client, Quoted(clientNeverPublishes()), Quoted(clientNeverSubscribes(domain)))
+	for _, team := range teams {
+		fmt.Fprintf(&b, "  %q {jetstream: enabled, users: [%s]}\n", team, user(team))
+	}
+	fmt.Fprintf(&b, "  %s {users: [%s]}\n", LinkAccount, user(Link))
 	fmt.Fprintf(&b, "  SYS {\n    mappings {\n")
 	for _, m := range systemMappings() {
 		fmt.Fprintf(&b, "      %q: %q\n", m[0], m[1])

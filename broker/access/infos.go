@@ -1,6 +1,7 @@
 package access
 
 import (
+	"bytes"
 	"encoding/json"
 	"maps"
 	"regexp"
@@ -9,6 +10,8 @@ import (
 
 	"geomq/broker/gate"
 	"geomq/broker/jsapi"
+	"geomq/geo/confirm"
+	"geomq/geo/group"
 )
 
 // Ordinary clients ask for stream infos all the time, and a stream info names the subjects that the
@@ -19,11 +22,12 @@ import (
 // can't publish there by themselves.
 const publicAPI = "GEOMQ.API."
 
-// ConfirmSubject is where clients' requests to confirmSubject arrive, followed by a
+// ConfirmSubject is where clients' requests to confirm.Subject arrive, followed by a
 // stream's name. Whoever answers them does so by Conn.
 const (
 	ConfirmSubject = publicAPI + "CONFIRM."
-	confirmSubject = "geomq.confirm."
+	// FetchSubject is where requests for entries with a condition arrive, followed by a group's name.
+	FetchSubject = publicAPI + "FETCH."
 )
 
 // appMappings are pairs of the subject that is published to and the one meant. They
@@ -31,7 +35,8 @@ const (
 func appMappings() [][2]string {
 	return [][2]string{
 		{jsapi.RawPrefix + ">", jsapi.Prefix + ">"},
-		{confirmSubject + "*", ConfirmSubject + "{{wildcard(1)}}"},
+		{confirm.Subject("*"), ConfirmSubject + "{{wildcard(1)}}"},
+		{group.FetchSubject("*"), FetchSubject + "{{wildcard(1)}}"},
 		{gate.QueueSubject + ">", gate.ShutSubject + ">"},
 	}
 }
@@ -57,10 +62,32 @@ const infoEndpoint = "STREAM.INFO."
 
 // For is what a client gets of an endpoint's answer.
 func (i *Infos) For(endpoint string, answer []byte) []byte {
-	answer = withoutTokens(answer)
+	answer = withoutMirrors(withoutTokens(answer))
 	if about := i.about.Load(); about != nil {
 		answer = withMore(answer, (*about)(strings.TrimPrefix(endpoint, infoEndpoint)))
 	}
+	return answer
+}
+
+// withoutMirrors leaves out that a bucket which all regions have mirrors its log: clients would put into a
+// bucket of the log's name.
+func withoutMirrors(answer []byte) []byte {
+	var info, config map[string]json.RawMessage
+	if !bytes.Contains(answer, []byte(jsapi.MetaBucket)) || json.Unmarshal(answer, &info) != nil {
+		return answer
+	}
+	var streams []json.RawMessage
+	if json.Unmarshal(info["streams"], &streams) == nil {
+		for i := range streams {
+			streams[i] = withoutMirrors(streams[i])
+		}
+		info["streams"], _ = json.Marshal(streams) // here and below, what was JSON: can't fail
+	} else if json.Unmarshal(info["config"], &config) == nil {
+		delete(info, "mirror")
+		delete(config, "mirror")
+		info["config"], _ = json.Marshal(config)
+	}
+	answer, _ = json.Marshal(info)
 	return answer
 }
 

@@ -26,6 +26,9 @@ const resetsConsumers = "CONSUMER.RESET.>"
 // JudgedAPI is where requests for jsapi.Judged end. Package own answers them there.
 const JudgedAPI = "geomq.judged."
 
+// TeamsAPI is where all requests of teams' accounts end but those for entries. Package teams answers them there.
+const TeamsAPI = "geomq.teams."
+
 // systemMappings are the system account's, as pairs of the subject that is
 // published to and the one meant.
 func systemMappings() [][2]string {
@@ -46,6 +49,7 @@ func clientNeverPublishes() []string {
 	return append(deny, jsapi.Prefix+resetsConsumers, "$JS.*.API."+resetsConsumers)
 }
 
-func clientNeverSubscribes() []string {
-	return []string{ownSubjects, publicAPI + ">", members.Subject + ">", gate.ShutSubject + ">", gate.QueueSubject + ">", "$JS.API.>", "$JS.*.API.>", "$JS.EVENT.ADVISORY.API", "$JS.SNAPSHOT.>"}
+// clientNeverSubscribes leaves out the JetStream of other domains: those of leaf nodes are asked there.
+func clientNeverSubscribes(domain string) []string {
+	return []string{ownSubjects, publicAPI + ">", members.Subject + ">", gate.ShutSubject + ">", gate.QueueSubject + ">", "$JS.API.>", "$JS." + domain + ".API.>", "$JS.EVENT.ADVISORY.API", "$JS.SNAPSHOT.>"}
 }

@@ -6,11 +6,17 @@ import (
 	"encoding/hex"
 )
 
+// SystemAccount is where all accounts' requests to JetStream come together.
+const SystemAccount = "SYS"
+
+// LinkAccount carries what travels between regions.
+const LinkAccount = "LINK"
+
 // Users of the embedded server.
 const (
 	Agent  = "geomq"  // ourselves, in account APP with full rights
 	Client = "client" // everybody without credentials, in account APP
-	Link   = "link"   // sinks of other regions, in account LINK
+	Link   = "link"   // sinks of other regions, in account LinkAccount
 	System = "sys"    // the system account
 	Route  = "route"  // the cluster's servers among each other
 )

@@ -69,6 +69,9 @@ type Consumer struct {
 	Name   string
 	Marks  Marks
 	Paused bool
+	// Shut says that its members are kept waiting, as at a paused one. Where it isn't, pausing it or
+	// letting it go on was broken off half way.
+	Shut bool
 	// New ones have delivered nothing since they were made or given a position.
 	New bool
 	// Open is how many entries are delivered and not acknowledged, Waiting how many
@@ -120,7 +123,7 @@ func (l *Log) groupConsumer(info *server.ConsumerInfo) (c Consumer, ok bool) {
 		return c, false
 	}
 	c = Consumer{
-		Name: info.Name, Paused: info.Paused, New: info.Delivered.Consumer == 0,
+		Name: info.Name, Paused: info.Paused, Shut: l.members.Keeps(l.consumer(info.Name)), New: info.Delivered.Consumer == 0,
 		Open: info.NumAckPending, Inside: info.NumWaiting, Pending: info.NumPending,
 		Waiting: info.NumWaiting + l.members.Present(members.Consumer{Stream: l.id.Stream(), Name: info.Name}),
 	}

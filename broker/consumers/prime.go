@@ -28,8 +28,8 @@ const (
 
 // PrimeConsumer gives a paused consumer a position: done, and nothing else, counts as
 // acknowledged. It returns how many offsets of done will be delivered again: none, unless
-// somebody waits at the consumer itself, the way is too long, or JetStream would take
-// what is open for delivered too often. A floor beyond the log's end is refused with
+// somebody waits at the consumer itself, the way is too long, JetStream would take
+// what is open for delivered too often, or it delivers one entry after the other. A floor beyond the log's end is refused with
 // ErrBeyondEnd. Broken off anywhere, it is done again.
 func (l *Log) PrimeConsumer(ctx context.Context, name string, done geo.Ranges) (again uint64, err error) {
 	floor := geo.Offset(0)
@@ -69,7 +69,7 @@ func (l *Log) aloneAt(ctx context.Context, name string) (bool, error) {
 			return false, err
 		}
 		if err == nil && info.NumWaiting == 0 {
-			return info.Config.MaxDeliver != 1, nil
+			return info.Config.MaxDeliver != 1 && info.Config.MaxAckPending != 1, nil
 		}
 		select {
 		case <-ctx.Done():

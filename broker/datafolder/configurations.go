@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"geomq/geo/files"
+
 	"github.com/nats-io/nats-server/v2/server"
 )
 
@@ -35,7 +37,7 @@ func CopyConfiguration(data, stream string) error {
 	if err := os.MkdirAll(copies(data), 0o700); err != nil {
 		return err
 	}
-	return replaceFile(path, meta)
+	return files.ReplaceSafely(path, meta)
 }
 
 // HasCopy tells whether the copy of a stream's configuration is as the server has it now.
@@ -64,8 +66,8 @@ func restoreMeta(data, stream, folder string) (bool, error) {
 	}
 	// The configuration comes first: a checksum alone that fits nothing is mended at
 	// the next start, one that fits an empty file would not be.
-	if err := replaceFile(filepath.Join(folder, server.JetStreamMetaFile), meta); err != nil {
+	if err := files.ReplaceSafely(filepath.Join(folder, server.JetStreamMetaFile), meta); err != nil {
 		return false, err
 	}
-	return true, replaceFile(filepath.Join(folder, server.JetStreamMetaFileSum), []byte(sum))
+	return true, files.ReplaceSafely(filepath.Join(folder, server.JetStreamMetaFileSum), []byte(sum))
 }

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"geomq/geo/files"
+
 	"github.com/nats-io/nats-server/v2/server"
 )
 
@@ -40,7 +42,7 @@ type Flusher struct {
 func NewFlusher(data string, info *server.StreamInfo) *Flusher {
 	f := &Flusher{
 		folders: []string{filepath.Join(Stream(data, info.Config.Name), "msgs")},
-		top:     data, Sync: Sync, closed: map[string]int{},
+		top:     data, Sync: files.Sync, closed: map[string]int{},
 	}
 	if info.Cluster != nil && info.Cluster.RaftGroup != "" {
 		f.elsewhere = info.Config.Replicas > 1

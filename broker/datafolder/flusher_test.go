@@ -4,11 +4,13 @@ import (
 	"errors"
 	"path/filepath"
 	"testing"
+
+	"geomq/geo/files"
 )
 
 // TestAStreamWithoutACopyHere: another server of the cluster has it.
 func TestAStreamWithoutACopyHere(t *testing.T) {
-	f := &Flusher{folders: []string{filepath.Join(t.TempDir(), "msgs")}, Sync: Sync, closed: map[string]int{}}
+	f := &Flusher{folders: []string{filepath.Join(t.TempDir(), "msgs")}, Sync: files.Sync, closed: map[string]int{}}
 	if err := f.To(1); !errors.Is(err, ErrNoCopy) {
 		t.Errorf("got %v", err)
 	}

@@ -3,8 +3,9 @@ package datafolder
 import (
 	"errors"
 	"io/fs"
-	"os"
 	"path/filepath"
+
+	"geomq/geo/files"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -33,18 +34,9 @@ func Group(data, group string) string {
 func SyncConfiguration(data, stream string) error {
 	folder := Stream(data, stream)
 	for _, path := range []string{filepath.Join(folder, server.JetStreamMetaFile), filepath.Join(folder, server.JetStreamMetaFileSum), folder} {
-		if err := Sync(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := files.Sync(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
 	return nil
-}
-
-// Sync waits until a file or folder is on the disk.
-func Sync(path string) error {
-	file, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(file.Sync(), file.Close())
 }

@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"geomq/geo/files"
+
 	"github.com/minio/highwayhash"
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -113,7 +115,7 @@ func mendStream(data, stream string) (torn *Unloaded, mended bool, err error) {
 	case string(there) == sum && len(meta) > 0:
 		return nil, false, nil // whatever it says, the server judges it
 	case whyNot == "":
-		return nil, true, replaceFile(sumFile, []byte(sum))
+		return nil, true, files.ReplaceSafely(sumFile, []byte(sum))
 	case !holdsMessages(folder):
 		return nil, false, nil
 	}
@@ -162,22 +164,4 @@ func holdsMessages(folder string) bool {
 		}
 	}
 	return false
-}
-
-// replaceFile writes a file as a whole and to the disk.
-func replaceFile(path string, data []byte) error {
-	temporary := path + ".new"
-	file, err := os.OpenFile(temporary, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = file.Write(data)
-	if err = errors.Join(err, file.Sync(), file.Close()); err == nil {
-		err = os.Rename(temporary, path)
-	}
-	if err != nil {
-		os.Remove(temporary)
-		return err
-	}
-	return Sync(filepath.Dir(path))
 }

@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"geomq/geo/files"
 )
 
 // A stream that is deleted and made again under its name may show its old
@@ -34,13 +36,13 @@ func NoteRemoval(data, stream string) error {
 		return err
 	}
 	note := filepath.Join(removals(data), stream)
-	return errors.Join(os.WriteFile(note, nil, 0o600), Sync(note), Sync(removals(data)))
+	return errors.Join(os.WriteFile(note, nil, 0o600), files.Sync(note), files.Sync(removals(data)))
 }
 
 // ForgetRemoval comes when nothing is left of the stream.
 func ForgetRemoval(data, stream string) error {
 	// That the files are gone must be on the disk before that nobody asked for it.
-	if err := Sync(Streams(data)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := files.Sync(Streams(data)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	err := os.Remove(filepath.Join(removals(data), stream))

@@ -22,14 +22,20 @@ type Config struct {
 	Brokers                         int
 	ClusterListen, ClusterAdvertise string
 	Routes                          []string
+	LeafListen, LeafAdvertise       string
 
 	MaxPayload, MaxStore int64
 	SyncAlways           bool
-	Secret               []byte
-	Identity             *certs.Identity
-	Verify, Optional     bool
-	Log                  *slog.Logger
+	// Passwords follow from secrets: from Secret those of this process, from Shared those of the cluster's servers
+	// among each other, and from Shown what others are asked with.
+	Secret, Shared, Shown []byte
+	Identity              *certs.Identity
+	Verify, Optional      bool
+	Users                 bool // clients may be users, who can show certificates in any case
+	Log                   *slog.Logger
 
+	// Teams are accounts that have a JetStream of their own.
+	Teams func() []string
 	// Before may change the options of each server before it is made.
 	Before func(*server.Options) error
 	// Install brings to each server, before it starts, what stands before clients, and calls use
@@ -61,6 +67,11 @@ func (c Config) Validate() error {
 	}
 	if _, _, err := hostPort(c.Listen); err != nil {
 		complain("client address: %w", err)
+	}
+	if c.LeafListen != "" {
+		if _, _, err := hostPort(c.LeafListen); err != nil {
+			complain("address for leaf nodes: %w", err)
+		}
 	}
 	if c.Clustered() {
 		if _, _, err := hostPort(c.ClusterListen); err != nil {

@@ -12,11 +12,12 @@ import (
 	"geomq/broker/wire"
 )
 
-// connect opens a connection of our own that is kept for good.
-func (e *Server) connect(user string) (*nats.Conn, error) {
+// Connect opens a connection as one of our own users, which comes back until whoever asked for it closes it.
+func (e *Server) Connect(user string) (*nats.Conn, error) {
 	conn, err := nats.Connect(e.LocalURL(), Secure(e.LocalTLS()), nats.IgnoreDiscoveredServers(),
 		nats.UserInfo(user, access.Password(e.cfg.Secret, user)), nats.Name("geomq "+user+" "+e.cfg.Name),
 		nats.CustomInboxPrefix(jsapi.InboxPrefix), nats.MaxReconnects(-1), nats.ReconnectWait(100*time.Millisecond),
+		nats.Timeout(jsapi.StartTimeout), // it is in this process, and as slow as that on a busy machine
 		nats.ReconnectJitter(0, 0), nats.PingInterval(5*time.Second), nats.ErrorHandler(e.connectionError))
 	if err != nil {
 		return nil, fmt.Errorf("%w: connect to it as %s: %w", ErrStart, user, err)

@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+
+	"geomq/geo/certs"
 )
 
 // writeError is in every line with which the server says that it gave up writing
@@ -18,6 +20,8 @@ const writeError = "critical write error"
 // all one learns about a start that failed. It remembers write errors, too.
 type serverLog struct {
 	log *slog.Logger
+	// identity hears of clients that were refused for their certificates; nil: there are none.
+	identity *certs.Identity
 
 	mu      sync.Mutex // guards what follows
 	last    string     // complaint
@@ -39,6 +43,9 @@ func (l *serverLog) Warnf(format string, args ...any) {
 
 func (l *serverLog) Errorf(format string, args ...any) {
 	text := l.remember(fmt.Sprintf(format, args...))
+	if l.identity.Hears(text) {
+		return // it is told once, and not at each attempt
+	}
 	l.log.Error(text)
 	if strings.Contains(strings.ToLower(text), writeError) {
 		l.note(text)

@@ -24,11 +24,22 @@ func (c Config) secure(opts *server.Options) {
 	if c.Identity == nil {
 		return
 	}
-	opts.TLSConfig, opts.TLSTimeout = c.Identity.Server(certs.Clientele(c.Verify)), handshakePatience
+	opts.TLSConfig, opts.TLSTimeout = c.Identity.Server(c.clientele()), handshakePatience
 	opts.AllowNonTLS = c.Optional
+	if c.LeafListen != "" { // where the server knows no such choice
+		opts.LeafNode.TLSConfig, opts.LeafNode.TLSTimeout = c.Identity.Server(c.clientele()), handshakePatience
+	}
 	if c.Clustered() && !c.Optional { // see openRoutes
 		opts.Cluster.TLSConfig, opts.Cluster.TLSTimeout = c.Identity.Peers(), handshakePatience
 	}
+}
+
+// clientele is of whom the server wants a certificate.
+func (c Config) clientele() certs.Clients {
+	if c.Users && !c.Verify {
+		return certs.Known
+	}
+	return certs.Clientele(c.Verify)
 }
 
 // Secure is cfg as an option of a NATS connection, none where cfg is nil.
@@ -89,6 +100,9 @@ func (e *Server) checkPorts() error {
 	addresses := []string{e.cfg.Listen}
 	if e.cfg.Clustered() {
 		addresses = append(addresses, e.cfg.ClusterListen)
+	}
+	if e.cfg.LeafListen != "" {
+		addresses = append(addresses, e.cfg.LeafListen)
 	}
 	for _, address := range addresses {
 		listener, err := net.Listen("tcp", address)

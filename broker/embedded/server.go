@@ -61,11 +61,11 @@ func (e *Server) Start(ctx context.Context) error {
 	if err := e.launch(ctx); err != nil {
 		return err
 	}
-	conn, err := e.connect(access.Agent)
+	conn, err := e.Connect(access.Agent)
 	if err != nil {
 		return err
 	}
-	system, err := e.connect(access.System)
+	system, err := e.Connect(access.System)
 	if err != nil {
 		conn.Close()
 		return err
@@ -79,7 +79,7 @@ func (e *Server) Start(ctx context.Context) error {
 
 // Ready returns when JetStream answers, which in a cluster takes a meta leader.
 func (e *Server) Ready(ctx context.Context) error {
-	return jsapi.Retry(ctx, func() error { return e.api.Ready(ctx) })
+	return e.api.Await(ctx, "a leader of the brokers", func() error { return e.api.Ready(ctx) })
 }
 
 // use makes s, which logs into log, the server that runs now.
@@ -116,7 +116,7 @@ func (e *Server) Failing() error {
 func (e *Server) Restart(ctx context.Context) error {
 	e.restarting.Lock()
 	defer e.restarting.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, jsapi.StartTimeout)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	err := e.restarts(cancel)
 	if err == nil {
@@ -147,9 +147,9 @@ func (e *Server) restart(ctx context.Context) error {
 	return e.Ready(ctx)
 }
 
-// again repeats what fails with that error, until ctx ends.
+// again repeats what fails with that error, for StartTimeout at most.
 func again(ctx context.Context, with error, attempt func() error) error {
-	ticker := time.NewTicker(20 * time.Millisecond)
+	ticker, late := time.NewTicker(20*time.Millisecond), time.After(jsapi.StartTimeout)
 	defer ticker.Stop()
 	for {
 		err := attempt()
@@ -158,6 +158,8 @@ func again(ctx context.Context, with error, attempt func() error) error {
 		}
 		select {
 		case <-ctx.Done():
+			return err
+		case <-late:
 			return err
 		case <-ticker.C:
 		}
@@ -239,14 +241,15 @@ func (e *Server) launch(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrStart, err)
 	}
-	log := &serverLog{log: e.cfg.Log.With("server", e.cfg.Name)}
+	log := &serverLog{log: e.cfg.Log.With("server", e.cfg.Name), identity: e.cfg.Identity}
 	s.SetLoggerV2(log, false, false, false)
 	if err := e.cfg.Install(s, func() { e.use(s, log) }); err != nil {
 		return fmt.Errorf("%w: %w", ErrStart, err)
 	}
-	s.Start()
+	s.Start() // returns when all streams are read, however long that takes
+	late := time.Now().Add(jsapi.StartTimeout)
 	for ready := false; !ready; ready = s.ReadyForConnections(100 * time.Millisecond) {
-		if ctx.Err() != nil || log.gaveUp() || !s.Running() {
+		if ctx.Err() != nil || time.Now().After(late) || log.gaveUp() || !s.Running() {
 			return e.startError(log.complaint())
 		}
 	}

@@ -2,12 +2,12 @@ package embedded
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 
 	"geomq/broker/access"
 	"geomq/broker/placement"
+	"geomq/geo/files"
 )
 
 // maxControlLine leaves room for a producer's longest subject with an ingest
@@ -48,7 +48,14 @@ func serverConfig(c Config) (string, error) {
 		line("  sync_interval: always")
 	}
 	line("}")
-	b.WriteString(access.Accounts(c.Secret))
+	b.WriteString(access.Accounts(c.Secret, c.Cluster, c.Teams()))
+	if c.LeafListen != "" {
+		text, err := leafBlock(c)
+		if err != nil {
+			return "", err
+		}
+		b.WriteString(text)
+	}
 	if c.Clustered() {
 		line("server_tags: [%q]", placement.Tag+c.Name)
 		text, err := clusterBlock(c)
@@ -60,12 +67,25 @@ func serverConfig(c Config) (string, error) {
 	return b.String(), nil
 }
 
+// leafBlock has other NATS servers attach. They are let in as clients are, see package access.
+func leafBlock(c Config) (string, error) {
+	host, port, err := hostPort(c.LeafListen)
+	if err != nil {
+		return "", err
+	}
+	advertise := ""
+	if c.LeafAdvertise != "" {
+		advertise = fmt.Sprintf("  advertise: %q\n", c.LeafAdvertise)
+	}
+	return fmt.Sprintf("leafnodes {\n  host: %q\n  port: %d\n%s}\n", host, port, advertise), nil
+}
+
 func clusterBlock(c Config) (string, error) {
 	host, port, err := hostPort(c.ClusterListen)
 	if err != nil {
 		return "", err
 	}
-	secret := access.Password(c.Secret, access.Route)
+	secret := access.Password(c.Shared, access.Route)
 	routes := make([]string, len(c.Routes))
 	for i, address := range c.Routes {
 		routes[i] = "nats-route://" + access.Route + ":" + secret + "@" + address
@@ -86,8 +106,5 @@ func writeServerConfig(c Config) (string, error) {
 		return "", err
 	}
 	path := filepath.Join(c.Data, "server.conf")
-	if err := os.WriteFile(path+".new", []byte(text), 0o600); err != nil {
-		return "", err
-	}
-	return path, os.Rename(path+".new", path)
+	return path, files.Replace(path, []byte(text))
 }

@@ -19,6 +19,9 @@ import (
 // after a power cut, then Trust it.
 var ErrDoubt = errors.New("acknowledged entries may be lost")
 
+// ErrHoles goes to who unfences a log in which a new epoch has begun further on: producers would write in front of it.
+var ErrHoles = errors.New("offsets in front of the newest epoch are not skipped yet")
+
 // Config says which log is fenced.
 type Config struct {
 	*ingest.Log
@@ -63,7 +66,7 @@ func (l *Log) Fence(ctx context.Context) (geo.Offset, error) {
 
 // Unfence gives the stream its topics back, and retention its limits. Ranges
 // that were announced by BeginRestore end where the log ends now. A log in doubt stays
-// as it is (ErrDoubt).
+// as it is (ErrDoubt), and one whose newest epoch lacks its holes (ErrHoles).
 func (l *Log) Unfence(ctx context.Context, topics []geo.Topic) error {
 	if l.cfg.Replica {
 		return fmt.Errorf("unfence %s: %w: a replica has no topics", l.cfg.ID, streams.ErrRole)
@@ -78,6 +81,9 @@ func (l *Log) Unfence(ctx context.Context, topics []geo.Topic) error {
 	err = l.cfg.Change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
 		if who := info.Config.Metadata[metadata.DoubtKey]; who != "" {
 			return info.Config, fmt.Errorf("%w by %s", ErrDoubt, who)
+		}
+		if own := streams.Extent(info); own.Epochs.Latest().First > own.Last+1 { // who led the log before may have begun it just now
+			return info.Config, fmt.Errorf("%w: it begins at %d, and the log ends at %d", ErrHoles, own.Epochs.Latest().First, own.Last)
 		}
 		next := streams.Unfence(info.Config)
 		spread, err := streams.SpreadOf(&info.Config)

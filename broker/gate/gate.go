@@ -155,15 +155,15 @@ func shut(s *server.Server, topic geo.Topic) error {
 	if err != nil {
 		return fmt.Errorf("shut %s: %w", topic, err)
 	}
-	if err := app.AddMapping(string(topic), shutDestination(topic)); err != nil {
+	if err := app.AddMapping(string(topic), ShutDestination(topic)); err != nil {
 		return fmt.Errorf("shut %s: %w", topic, err)
 	}
 	return nil
 }
 
-// shutDestination drops the topic's tokens, as far as the server allows: where a
+// ShutDestination is where publishes to a shut topic lead. It drops the topic's tokens, as far as the server allows: where a
 // source ends in ">", its destination must too.
-func shutDestination(topic geo.Topic) string {
+func ShutDestination(topic geo.Topic) string {
 	if strings.HasSuffix(string(topic), ".>") {
 		return ShutSubject + ">"
 	}

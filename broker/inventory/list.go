@@ -64,6 +64,8 @@ type Held struct {
 	Topics []geo.Topic
 	// Retired says why an origin is closed for good, see CommitLog.SetRetired.
 	Retired string
+	// Taking says why an origin is closed until it has taken over a stream, see CommitLog.SetTaken.
+	Taking string
 	// Silent is when a broker that leads the log spoke last, zero while one does. The rest is
 	// as it was then, and empty if this broker has never heard of it.
 	Silent time.Time
@@ -109,7 +111,8 @@ func (v *Inventory) heldBy(info *server.StreamInfo) (Held, bool) {
 	}
 	spread, _ := streams.SpreadOf(&info.Config) // one that can't be read is refused when the log is opened
 	return Held{ID: id, Role: role, Extent: streams.Extent(info), Leader: placement.Leader(info, v.name), Copies: placement.Copies(info, v.name), Spread: spread,
-		Topics: streams.TopicsOf(&info.Config), Retired: info.Config.Metadata[metadata.RetiredKey], Fenced: role == streams.Origin && streams.IsFenced(&info.Config), heard: time.Now(), group: groupOf(info)}, true
+		Topics: streams.TopicsOf(&info.Config), Retired: info.Config.Metadata[metadata.RetiredKey], Taking: info.Config.Metadata[metadata.TakingKey],
+		Fenced: role == streams.Origin && streams.IsFenced(&info.Config), heard: time.Now(), group: groupOf(info)}, true
 }
 
 // heard is what a cluster's brokers said last of each log. The zero heard knows none.

@@ -150,9 +150,9 @@ func (i *Isolation) doubt(ctx context.Context, stream string) error {
 		}
 		asking, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		if err := i.api.UpdateStream(asking, next); err != nil {
+		if err := i.api.UpdateStream(asking, next); err != nil && !jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
 			return err
-		}
+		} // who keeps the cluster's list may have lost power, too, and not have read all of it yet
 		return jsapi.ErrNotYet
 	})
 	if err != nil {

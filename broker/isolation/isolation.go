@@ -64,7 +64,7 @@ func (i *Isolation) Meet(ctx context.Context, api *jsapi.Client, held *inventory
 	}
 	i.api, i.held = api, held
 	began := time.Now()
-	err = jsapi.Retry(ctx, func() error { return i.hasItsStreams(ctx, time.Since(began) > strangePatience) })
+	err = api.Await(ctx, "what the cluster has this broker keep", func() error { return i.hasItsStreams(ctx, time.Since(began) > strangePatience) })
 	if err == nil {
 		err = i.doubtOwn(ctx)
 	}

@@ -79,12 +79,10 @@ func Open(ctx context.Context, home Home, cfg Config) (*Journal, error) {
 	if err := checkName(cfg.Name); err != nil {
 		return nil, fmt.Errorf("open journal %q: %w", cfg.Name, err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, jsapi.StartTimeout)
-	defer cancel()
 	j := &Journal{home: home, stream: Stream(cfg.Name)}
 	j.ingest = prefix + home.Token(j.stream) + "."
 	var info *server.StreamInfo
-	err := jsapi.Retry(ctx, func() (err error) {
+	err := home.API.Await(ctx, "journal "+cfg.Name, func() (err error) {
 		info, err = j.open(ctx, j.config(cfg.Replicas))
 		return err
 	})

@@ -54,7 +54,7 @@ func (j *Journal) stored(ctx context.Context, request server.JSApiMsgGetRequest)
 	if err != nil {
 		return Record{}, false, err
 	}
-	record, err := recordFrom(m.Sequence, m.Subject, m.Data, m.Time)
+	record, err := RecordFrom(m.Sequence, m.Subject, m.Data, m.Time)
 	return record, err == nil, err
 }
 
@@ -67,7 +67,7 @@ func (j *Journal) found(ctx context.Context, request server.JSApiMsgGetRequest) 
 	return response.Message, err
 }
 
-func recordFrom(seq uint64, subject string, data []byte, at time.Time) (Record, error) {
+func RecordFrom(seq uint64, subject string, data []byte, at time.Time) (Record, error) {
 	token, ok := strings.CutPrefix(subject, prefix)
 	if !ok {
 		return Record{}, fmt.Errorf("%w: record %d lies at %.100q", ErrJournal, seq, subject)
@@ -171,7 +171,7 @@ func next(ctx context.Context, records jetstream.MessagesContext, from uint64, e
 	if err != nil {
 		return from, err
 	}
-	record, err := recordFrom(about.Sequence.Stream, m.Subject(), m.Data(), about.Timestamp)
+	record, err := RecordFrom(about.Sequence.Stream, m.Subject(), m.Data(), about.Timestamp)
 	if err != nil {
 		return from, err
 	}

@@ -1,6 +1,7 @@
 package jsapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/datafolder"
 	"geomq/geo/refusals"
 )
 
@@ -26,6 +28,7 @@ const leaderPause = 50 * time.Millisecond
 
 // Codes of JetStream's API errors that mean something to us.
 const (
+	CodeNoPeers          = 10005 // too few brokers are there for so many copies
 	CodeConsumerNotFound = 10014
 	CodeNoMessage        = 10037
 	codeCreateFailed     = 10049
@@ -58,7 +61,13 @@ type Client struct {
 	// slots holds the requests to a lone broker that are under way; nil in a cluster, where some
 	// wait for a leader.
 	slots   chan struct{}
-	copying Locks // one copy of a stream's configuration is written at a time
+	copying Locks  // one copy of a stream's configuration is written at a time
+	account string // a team's; empty: that of the logs
+}
+
+// In asks about the streams of another account.
+func (a *Client) In(account string) *Client {
+	return &Client{Config: a.Config, slots: a.slots, account: account}
 }
 
 // New makes a Client.
@@ -108,7 +117,7 @@ func (a *Client) Call(ctx context.Context, endpoint string, request, response an
 }
 
 func (a *Client) ask(ctx context.Context, endpoint string, body []byte) (*nats.Msg, error) {
-	if !judged(endpoint) {
+	if !IsJudged(endpoint) && a.account == "" {
 		return a.Conn.RequestWithContext(ctx, EndpointSubject(endpoint), body)
 	}
 	return a.System.RequestMsgWithContext(ctx, a.past(endpoint, body))
@@ -118,7 +127,8 @@ func (a *Client) ask(ctx context.Context, endpoint string, body []byte) (*nats.M
 func (a *Client) past(endpoint string, body []byte) *nats.Msg {
 	request := nats.NewMsg(EndpointSubject(endpoint))
 	request.Data = body
-	request.Header.Set(server.ClientInfoHdr, `{"acc":"APP","cluster":"`+a.Cluster+`"}`) // for which account it is
+	account := cmp.Or(a.account, datafolder.AppAccount)
+	request.Header.Set(server.ClientInfoHdr, `{"acc":"`+account+`","cluster":"`+a.Cluster+`"}`) // for which account it is
 	return request
 }
 
@@ -276,6 +286,25 @@ func Temporary(err error) bool {
 	}
 	return errors.Is(err, ErrNotYet) || errors.Is(err, errNoLeader) || unsent(err) ||
 		errors.Is(err, nats.ErrNoResponders) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, nats.ErrTimeout)
+}
+
+// waitShown is how often Await says that it waits.
+const waitShown = 10 * time.Second
+
+// Await is Retry for what a start needs of the cluster: that takes as long as its slowest machine, so ctx
+// alone bounds it, and the log says what is waited for. A broker that is alone, or whose storage is shut,
+// gives up after StartTimeout.
+func (a *Client) Await(ctx context.Context, what string, attempt func() error) error {
+	for began := time.Now(); ; {
+		short, cancel := context.WithTimeout(ctx, waitShown)
+		err := Retry(short, attempt)
+		cancel()
+		waited := time.Since(began)
+		if err == nil || !Temporary(err) || ctx.Err() != nil || waited >= StartTimeout && (a.Alone || !a.Server().JetStreamEnabled()) {
+			return err
+		}
+		a.Log.Warn("this broker waits for "+what+": do the region's other brokers run, and reach each other?", "for", waited.Round(time.Second), "error", err)
+	}
 }
 
 // Retry repeats what failed temporarily, until ctx ends.

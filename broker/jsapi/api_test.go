@@ -2,11 +2,14 @@ package jsapi
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -97,4 +100,41 @@ func TestRefusalsThatPassByAreNoFailure(t *testing.T) {
 	if tries != 3 || !HasCode(err, 10054) {
 		t.Errorf("%d tries: %v", tries, err)
 	}
+}
+
+// TestAStartWaitsForItsCluster, however long its machines take, and says so. A broker that is alone, or whose
+// storage is shut, has nobody to wait for.
+func TestAStartWaitsForItsCluster(t *testing.T) {
+	s, err := server.NewServer(&server.Options{DontListen: true, NoLog: true, NoSigs: true, JetStream: true, StoreDir: t.TempDir()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Start()
+	defer s.Shutdown()
+	synctest.Test(t, func(t *testing.T) {
+		var said strings.Builder
+		a := New(Config{Server: func() *server.Server { return s }, Log: slog.New(slog.NewTextHandler(&said, nil))})
+		await := func() (time.Duration, error) {
+			began := time.Now()
+			err := a.Await(t.Context(), "journal QUEUES", func() error {
+				if time.Since(began) < 10*time.Minute {
+					return ErrNotYet
+				}
+				return nil
+			})
+			return time.Since(began), err
+		}
+		if took, err := await(); err != nil || !strings.Contains(said.String(), "waits for journal QUEUES") {
+			t.Errorf("after %s: %v; it said %q", took, err, said.String())
+		}
+		a.Alone = true
+		if took, err := await(); !errors.Is(err, ErrNotYet) || took > 2*StartTimeout {
+			t.Errorf("alone, after %s: %v", took, err)
+		}
+		a.Alone = false
+		s.DisableJetStream()
+		if took, err := await(); !errors.Is(err, ErrNotYet) || took > 2*StartTimeout {
+			t.Errorf("without storage, after %s: %v", took, err)
+		}
+	})
 }

@@ -9,6 +9,11 @@ const (
 	MetaRole    = "geomq.role"
 	MetaVersion = "geomq.version"
 	FormVersion = "1"
+	// MetaBucket names the KV bucket of all regions that a stream shows to clients.
+	MetaBucket = "geomq.bucket"
+
+	// CodeRefused is that of requests which geomq refuses: nats-server has none above 10300.
+	CodeRefused = 10900
 
 	// Unlimited is how JetStream writes "no limit".
 	Unlimited = -1

@@ -35,8 +35,8 @@ var Judged = []string{
 	"STREAM.INFO.>", "STREAM.LIST",
 }
 
-// judged tells whether an endpoint is one of Judged.
-func judged(endpoint string) bool {
+// IsJudged tells whether an endpoint is one of Judged.
+func IsJudged(endpoint string) bool {
 	for _, pattern := range Judged {
 		if strings.HasPrefix(endpoint, strings.TrimSuffix(pattern, ">")) {
 			return true

@@ -37,6 +37,10 @@ const (
 	GapsKey = "geomq.gaps"
 	// RetiredKey says why an origin is closed to producers for good.
 	RetiredKey = "geomq.retired"
+	// TakenKey is what is remembered of a stream of another server whose messages an origin
+	// takes over, and TakingKey why it is closed to producers until it has.
+	TakenKey  = "geomq.taken"
+	TakingKey = "geomq.taking"
 )
 
 // ErrMetadata says that what a stream's metadata tells of the log can't be

@@ -41,14 +41,16 @@ func OpenHub(data string) (*Server, error) {
 	return open(opts)
 }
 
-// OpenLeaf starts a server whose leafnode connection goes to hub, host:port, and
+// OpenLeaf starts a server with a leafnode connection to each of hubs, host:port, and
 // returns once it takes connections.
-func OpenLeaf(data, hub string) (*Server, error) {
+func OpenLeaf(data string, hubs ...string) (*Server, error) {
 	opts := options(data, leafDomain)
-	opts.LeafNode.Remotes = []*server.RemoteLeafOpts{{
-		URLs:        []*url.URL{{Scheme: "nats-leaf", Host: hub}},
-		Compression: server.CompressionOpts{Mode: server.CompressionS2Fast},
-	}}
+	for _, hub := range hubs {
+		opts.LeafNode.Remotes = append(opts.LeafNode.Remotes, &server.RemoteLeafOpts{
+			URLs:        []*url.URL{{Scheme: "nats-leaf", Host: hub}},
+			Compression: server.CompressionOpts{Mode: server.CompressionS2Fast},
+		})
+	}
 	return open(opts)
 }
 

@@ -8,24 +8,24 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/datafolder"
 	"geomq/broker/jsapi"
 )
-
-// codeRefused is that of requests which geomq refuses: nats-server has none above 10300.
-const codeRefused = 10900
 
 // reserved are subjects of geomq and of NATS itself.
 var reserved = []string{"geomq.>", "GEOMQ.>", "$JS.>", "$SYS.>", "_INBOX.>", "_R_.>"}
 
-func refuse(format string, args ...any) *server.ApiError {
-	return &server.ApiError{Code: 403, ErrCode: codeRefused, Description: fmt.Sprintf(format, args...)}
+// Refuse says why geomq itself doesn't do something.
+func Refuse(format string, args ...any) *server.ApiError {
+	return &server.ApiError{Code: 403, ErrCode: jsapi.CodeRefused, Description: fmt.Sprintf(format, args...)}
 }
 
-// asks tells whether a connection to the logs' account is who asks, and not JetStream itself.
-func asks(info server.ClientInfo) bool {
-	return info.Account == datafolder.AppAccount && (info.Kind == "Client" || info.Kind == "Leafnode")
+// Refusal is an answer of JetStream's API that has an error.
+func Refusal(why *server.ApiError) server.ApiResponse {
+	return server.ApiResponse{Type: "io.nats.jetstream.api.v1.system_response", Error: why}
 }
+
+// asks tells whether a connection is who asks, and not JetStream itself.
+func asks(info server.ClientInfo) bool { return info.Kind == "Client" || info.Kind == "Leafnode" }
 
 // Belongs tells whether a stream of that name is geomq's.
 func Belongs(stream string) bool {
@@ -56,26 +56,26 @@ func parse(endpoint string) (request, bool) {
 // makes tells whether a stream is made or changed.
 func (r request) makes() bool { return r.verb == "STREAM.CREATE" || r.verb == "STREAM.UPDATE" }
 
-// instead is the command for what a client wants to do to a log.
+// instead is what to do in place of what a client wants to do to a log.
 func (r request) instead() string {
-	log, _, _ := strings.Cut(r.stream, "@")
-	switch r.verb {
+	switch log, _, _ := strings.Cut(r.stream, "@"); r.verb {
 	case "STREAM.PURGE":
-		return "geomq log purge " + log
+		return "use geomq log purge " + r.stream
 	case "STREAM.DELETE":
-		return "geomq log retire " + log
+		return "use geomq log retire " + log
 	case "STREAM.MSG.DELETE":
-		return "geomq log delete " + log
+		return "use geomq log delete " + r.stream
 	case "CONSUMER.PAUSE":
-		return "geomq group --help"
+		return "geomq pauses its consumers itself, so stop what reads by this one"
 	}
-	return "the node's configuration: geomq config reference"
+	return "use the node's configuration: geomq config reference"
 }
 
-// judge says why a request is refused, or nothing. Taken are the topics of logs.
-func judge(r request, body []byte, taken []string) *server.ApiError {
+// judge says why a request is refused, or nothing. Taken are the topics of logs, apart says that logs are in
+// another account.
+func judge(r request, body []byte, taken []string, apart bool) *server.ApiError {
 	if Belongs(r.stream) {
-		return refuse("%s is geomq's and every region's: use %s", r.stream, r.instead())
+		return Refuse("%s is geomq's and every region's: %s", r.stream, r.instead())
 	}
 	if !r.makes() {
 		return nil
@@ -86,14 +86,17 @@ func judge(r request, body []byte, taken []string) *server.ApiError {
 	}
 	sources := cfg.Sources
 	if cfg.Mirror != nil {
-		if Belongs(cfg.Mirror.Name) {
-			return refuse("a mirror of %s would answer in its place: name it as a source, which works", cfg.Mirror.Name)
+		if Belongs(cfg.Mirror.Name) && !apart {
+			return Refuse("a mirror of %s would answer in its place: name it as a source, which works", cfg.Mirror.Name)
 		}
 		sources = append(sources, cfg.Mirror)
 	}
 	for _, s := range sources {
+		if apart && s != nil && Belongs(s.Name) {
+			return Refuse("%s can't take from %s, which is outside of your team: read that by a consumer", r.stream, s.Name)
+		}
 		if s != nil && (s.External != nil || s.Consumer != nil) {
-			return refuse("%s can't take from %s by another account, domain or consumer: name a stream of this region alone", r.stream, s.Name)
+			return Refuse("%s can't take from %s by another account, domain or consumer: name a stream of this region alone", r.stream, s.Name)
 		}
 	}
 	subjects := cfg.Subjects
@@ -107,7 +110,7 @@ func judge(r request, body []byte, taken []string) *server.ApiError {
 	}
 	if cfg.RePublish != nil {
 		if to := cmp.Or(cfg.RePublish.Destination, ">"); touched(to, taken) != "" {
-			return refuse("%s would publish again to %s, which geomq keeps in a log or for itself (%s)", r.stream, to, touched(to, taken))
+			return Refuse("%s would publish again to %s, which geomq keeps in a log or for itself (%s)", r.stream, to, touched(to, taken))
 		}
 	}
 	return nil

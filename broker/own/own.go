@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/access"
+	"geomq/broker/datafolder"
 	"geomq/broker/jsapi"
 	"geomq/broker/leads"
 	"geomq/geo"
@@ -29,6 +30,7 @@ type Streams struct {
 
 // Stream is one of a client's.
 type Stream struct {
+	Team     string // whose account it is in; empty: that of the logs
 	Name     string
 	Subjects []geo.Topic
 	Bytes    uint64
@@ -48,16 +50,26 @@ func (s *Streams) Shut(why string) {
 	s.shut = why
 }
 
-// List has all of them, as far as their leaders answer.
-func (s *Streams) List(ctx context.Context) (all []Stream, err error) {
-	names, err := s.names(ctx, "")
+// String names it among those of all teams.
+func (s Stream) String() string { return strings.TrimPrefix(s.Team+"/"+s.Name, "/") }
+
+// List has all of them that are in the logs' account, as far as their leaders answer.
+func (s *Streams) List(ctx context.Context) ([]Stream, error) { return list(ctx, s.api, "") }
+
+// ListOf has those of a team.
+func (s *Streams) ListOf(ctx context.Context, team, account string) ([]Stream, error) {
+	return list(ctx, s.api.In(account), team)
+}
+
+func list(ctx context.Context, api *jsapi.Client, team string) (all []Stream, err error) {
+	names, err := namesOf(ctx, api, "")
 	if err != nil || len(names) == 0 {
 		return nil, err
 	}
-	infos, err := s.api.Infos(ctx, names, leads.Silence)
+	infos, err := api.Infos(ctx, names, leads.Silence)
 	for _, name := range names {
-		if info := infos[name]; info != nil {
-			own := Stream{Name: name, Bytes: info.State.Bytes}
+		if info := infos[name]; info != nil && info.Config.Metadata[jsapi.MetaBucket] == "" {
+			own := Stream{Team: team, Name: name, Bytes: info.State.Bytes}
 			for _, subject := range info.Config.Subjects {
 				own.Subjects = append(own.Subjects, geo.Topic(subject))
 			}
@@ -67,12 +79,12 @@ func (s *Streams) List(ctx context.Context) (all []Stream, err error) {
 	return all, err
 }
 
-// names are those of clients' streams that take something of a subject; empty: of all.
-func (s *Streams) names(ctx context.Context, subject string) (names []string, err error) {
+// namesOf are those of clients' streams that take something of a subject; empty: of all.
+func namesOf(ctx context.Context, api *jsapi.Client, subject string) (names []string, err error) {
 	for offset := 0; ; {
 		request := server.JSApiStreamNamesRequest{ApiPagedRequest: server.ApiPagedRequest{Offset: offset}, Subject: subject}
 		var page server.JSApiStreamNamesResponse
-		if err := s.api.Read(ctx, "STREAM.NAMES", request, &page); err != nil {
+		if err := api.Read(ctx, "STREAM.NAMES", request, &page); err != nil {
 			return nil, err
 		}
 		for _, name := range page.Streams {
@@ -89,11 +101,26 @@ func (s *Streams) names(ctx context.Context, subject string) (names []string, er
 // Serve answers until the system connection is closed. Every broker of a cluster does, each request
 // goes to one.
 func (s *Streams) Serve() error {
-	_, err := s.api.System.QueueSubscribe(access.JudgedAPI+">", "geomq", func(m *nats.Msg) {
-		go s.answer(m) // making a stream takes a cluster a while
+	return s.Listen(access.JudgedAPI, []string{">"}, func(m *nats.Msg, endpoint string, asker server.ClientInfo) {
+		if asker.Account == datafolder.AppAccount {
+			s.Answer(m, endpoint, asker)
+		}
 	})
-	if err != nil {
-		return err
+}
+
+// Listen has requests of clients for these endpoints of JetStream, which come to the system account below a prefix,
+// answered.
+func (s *Streams) Listen(prefix string, endpoints []string, answer func(m *nats.Msg, endpoint string, asker server.ClientInfo)) error {
+	for _, endpoint := range endpoints {
+		_, err := s.api.System.QueueSubscribe(prefix+endpoint, "geomq", func(m *nats.Msg) {
+			var asker server.ClientInfo
+			if json.Unmarshal([]byte(m.Header.Get(server.ClientInfoHdr)), &asker) == nil && m.Reply != "" {
+				go answer(m, strings.TrimPrefix(m.Subject, prefix), asker) // making a stream takes a cluster a while
+			}
+		})
+		if err != nil {
+			return err
+		}
 	}
 	return s.api.System.Flush()
 }
@@ -109,10 +136,17 @@ func (s *Streams) Take(topics []geo.Topic) {
 	}
 }
 
+// Release lets clients' streams have topics again, as when the bucket is gone whose they were.
+func (s *Streams) Release(topics []geo.Topic) {
+	s.making.Lock()
+	defer s.making.Unlock()
+	s.taken = slices.DeleteFunc(s.taken, func(t string) bool { return slices.Contains(topics, geo.Topic(t)) })
+}
+
 // Touching are the streams of clients that take something of these topics.
 func (s *Streams) Touching(ctx context.Context, topics []geo.Topic) (names []string, err error) {
 	for _, topic := range topics {
-		some, err := s.names(ctx, string(topic))
+		some, err := namesOf(ctx, s.api, string(topic))
 		if err != nil {
 			return nil, err
 		}
@@ -122,12 +156,15 @@ func (s *Streams) Touching(ctx context.Context, topics []geo.Topic) (names []str
 	return slices.Compact(names), nil
 }
 
-func (s *Streams) answer(m *nats.Msg) {
-	var asker server.ClientInfo
-	if json.Unmarshal([]byte(m.Header.Get(server.ClientInfoHdr)), &asker) != nil || !asks(asker) || m.Reply == "" {
+// Answer judges what somebody asks of JetStream, and has it carried out in the asker's account.
+func (s *Streams) Answer(m *nats.Msg, endpoint string, asker server.ClientInfo) {
+	if !jsapi.IsJudged(endpoint) {
+		s.ask(m, endpoint)
+		return
+	}
+	if !asks(asker) {
 		return // JetStream itself carries it, for somebody who named this as a reply subject
 	}
-	endpoint := strings.TrimPrefix(m.Subject, access.JudgedAPI)
 	if access.Tells(endpoint) {
 		s.ask(m, endpoint)
 		return
@@ -137,16 +174,20 @@ func (s *Streams) answer(m *nats.Msg) {
 	}
 	r, known := parse(endpoint)
 	if !known {
-		s.refuse(m, refuse("clients can't ask a geomq node for that; see geomq --help"))
+		s.refuse(m, Refuse("clients can't ask a geomq node for that; see geomq --help"))
 		return
 	}
 	s.making.RLock()
 	defer s.making.RUnlock()
-	if s.shut != "" && r.makes() && !Belongs(r.stream) {
-		s.refuse(m, refuse("%s", s.shut))
+	if bucket, shared := everywhere(r.stream, s.taken); shared && asker.Account == datafolder.AppAccount { // a team's lie in its own
+		s.join(m, r, bucket)
 		return
 	}
-	if no := judge(r, m.Data, s.taken); no != nil {
+	if s.shut != "" && r.makes() && !Belongs(r.stream) {
+		s.refuse(m, Refuse("%s", s.shut))
+		return
+	}
+	if no := judge(r, m.Data, s.taken, asker.Account != datafolder.AppAccount); no != nil {
 		s.refuse(m, no)
 		return
 	}
@@ -155,22 +196,34 @@ func (s *Streams) answer(m *nats.Msg) {
 
 // ask has JetStream answer as if nobody stood between.
 func (s *Streams) ask(m *nats.Msg, endpoint string) {
+	answer, err := s.Ask(m.Header, endpoint, m.Data)
+	if err != nil {
+		s.refuse(m, Unavailable)
+		return
+	}
+	_ = m.Respond(answer) // the client may be gone
+}
+
+// Unavailable is said where JetStream says nothing.
+var Unavailable = &server.ApiError{Code: 503, ErrCode: 10008, Description: "JetStream system temporarily unavailable"}
+
+// Ask asks JetStream for whom the header names.
+func (s *Streams) Ask(header nats.Header, endpoint string, body []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), jsapi.Timeout)
 	defer cancel()
 	ask := nats.NewMsg(jsapi.EndpointSubject(endpoint))
-	ask.Data, ask.Header = m.Data, m.Header
+	ask.Data, ask.Header = body, header
 	answer, err := s.api.System.RequestMsgWithContext(ctx, ask)
 	if err != nil {
-		s.refuse(m, &server.ApiError{Code: 503, ErrCode: 10008, Description: "JetStream system temporarily unavailable"})
-		return
+		return nil, err
 	}
 	if access.Tells(endpoint) {
-		answer.Data = s.infos(endpoint, answer.Data)
+		return s.infos(endpoint, answer.Data), nil
 	}
-	_ = m.Respond(answer.Data) // the client may be gone
+	return answer.Data, nil
 }
 
 func (s *Streams) refuse(m *nats.Msg, why *server.ApiError) {
-	answer, _ := json.Marshal(server.ApiResponse{Type: "io.nats.jetstream.api.v1.system_response", Error: why}) // numbers and text: can't fail
+	answer, _ := json.Marshal(Refusal(why)) // numbers and text: can't fail
 	_ = m.Respond(answer)
 }

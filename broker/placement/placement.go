@@ -21,6 +21,8 @@ type Config struct {
 	// Broker is the name of the one that is asked, by API.
 	Broker string
 	API    *jsapi.Client
+	// Neighbours are the brokers that this one is connected to, itself included.
+	Neighbours func() ([]string, error)
 	// Replicas is how many copies there are to be.
 	Replicas  func() int
 	Placement *server.Placement

@@ -3,6 +3,7 @@ package placement
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -19,6 +20,8 @@ const (
 	// removalPause is given to brokers to remove the files of a copy, which goes on
 	// after the cluster has forgotten it.
 	removalPause = time.Second
+	// awayPatience is how long a change of copies may take before it goes on without brokers that are away.
+	awayPatience = 5 * time.Second
 )
 
 // RenewCopies makes all other copies of a fenced log inside the cluster anew from
@@ -26,7 +29,8 @@ const (
 // machines a broker's stream may hold entries that the cluster's Raft log has lost;
 // JetStream then takes later ones at the same offsets for those, and the copies
 // differ for good. A log that is kept once is left alone. A crash on the way leaves
-// a single copy, until OpenOrigin asks for more.
+// a single copy, until OpenOrigin or KeepCopies asks for more; and so do brokers that
+// are away, if JetStream can't place copies without them.
 func (l *Log) RenewCopies(ctx context.Context) error {
 	if l.cfg.Replicas() <= 1 {
 		return nil
@@ -41,7 +45,7 @@ func (l *Log) RenewCopies(ctx context.Context) error {
 		info, err := l.cfg.API.StreamInfo(ctx, l.cfg.ID.Stream())
 		alone = err == nil && Settled(info, 1) == 1
 	}
-	if err := l.setCopies(ctx, l.cfg.Replicas(), l.cfg.Replicas()/2+1); err != nil {
+	if err := l.setCopies(ctx, l.cfg.Replicas(), l.cfg.Replicas()/2+1); err != nil && !jsapi.HasCode(err, jsapi.CodeNoPeers) {
 		return fmt.Errorf("copy %s to the other brokers again: %w", l.cfg.ID, err)
 	}
 	return nil
@@ -49,8 +53,12 @@ func (l *Log) RenewCopies(ctx context.Context) error {
 
 // KeepCopies has so many of the cluster's brokers keep the log and its seals from now on. Who
 // is new among them copies what the others have, while the log is read and written. The seals
-// come first, and are whole before the log follows: its copies tell whether all is done.
+// come first, and are whole before the log follows: its copies tell whether all is done. While
+// too few brokers are connected it fails at once.
 func (l *Log) KeepCopies(ctx context.Context, copies int) error {
+	if err := l.connected(copies); err != nil {
+		return fmt.Errorf("have %d brokers keep %s: %w", copies, l.cfg.ID, err)
+	}
 	ctx, cancel := context.WithTimeout(ctx, sealsPatience)
 	defer cancel()
 	err := jsapi.Retry(ctx, func() error {
@@ -79,15 +87,31 @@ func (l *Log) KeepCopies(ctx context.Context, copies int) error {
 // setCopies returns when so many copies are asked for, and enough of them are whole. Brokers
 // that open the log meanwhile ask for as many as are configured; it then asks again.
 func (l *Log) setCopies(ctx context.Context, copies, enough int) error {
-	for whole := 0; ; {
+	late := time.Now().Add(awayPatience)
+	for whole, away := 0, false; ; {
 		err := l.cfg.Change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
 			whole = Settled(info, copies)
+			away = slices.ContainsFunc(Copies(info, l.cfg.Broker), func(c Copy) bool { return c.Offline })
 			next := info.Config
 			next.Replicas = copies
 			return next, nil
 		})
 		if err == nil && whole >= enough {
 			return nil
+		}
+		if jsapi.HasCode(err, jsapi.CodeNoPeers) && l.connected(copies) != nil { // they get theirs when they are back
+			return err
+		}
+		if time.Now().After(late) {
+			if jsapi.HasCode(err, jsapi.CodeNoPeers) {
+				return err
+			}
+			if away { // who is only slow keeps its consumers
+				if err := l.dropLost(ctx); err != nil && !jsapi.Temporary(err) {
+					return err
+				}
+			}
+			late = time.Now().Add(awayPatience)
 		}
 		if err == nil || jsapi.Temporary(err) {
 			err = pause(ctx, copiesPause)
@@ -96,6 +120,15 @@ func (l *Log) setCopies(ctx context.Context, copies, enough int) error {
 			return err
 		}
 	}
+}
+
+// connected says that too few brokers are for so many copies.
+func (l *Log) connected(copies int) error {
+	near, err := l.cfg.Neighbours()
+	if err == nil && len(near) < copies {
+		err = fmt.Errorf("%d are connected", len(near))
+	}
+	return err
 }
 
 // Settled counts the copies that are whole, the leader's included; none while

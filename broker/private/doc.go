@@ -22,6 +22,9 @@
 //	flushing entries together         flusher.go      one flush for each                           TestTheServersStoresAreFound
 //	ids by which it knows retries     ids.go          some retries are stored twice                TestTheServersFunctionsAreKnown, TestTheServersIDsAreThere
 //	who listens to a subject          listeners.go    an answer that counts clients, too           TestTheServersListenersAreFound
+//	taking imports back               imports.go      what a team may publish shrinks at a restart only  TestTheServersFunctionsAreKnown
+//	bringing entries with a filter    courier.go      requests with a filter find nobody           TestTheServersFunctionsAreKnown
+//	saying why a client is refused    refusal.go      the server's two words                       TestTheServersFunctionsAreKnown
 //	times of elections                election.go     the server's own, some seconds               TestTheServersElectionTimesAreThere
 //	a consumer's state, o.dat         acked.go        groups' positions stay in their region       TestTheServersConsumersAreRead
 //

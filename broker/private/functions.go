@@ -49,3 +49,23 @@ func findID(stream unsafe.Pointer, id string) *ID
 //
 //go:linkname addID github.com/nats-io/nats-server/v2/server.(*stream).storeMsgIdLocked
 func addID(stream unsafe.Pointer, id *ID)
+
+// removeServiceImport takes an import back that an account has from another one.
+//
+//go:linkname removeServiceImport github.com/nats-io/nats-server/v2/server.(*Account).removeServiceImport
+func removeServiceImport(account *server.Account, other, subject string)
+
+// newPost is a message that leaves a stream. Without a consumer nobody is told if it isn't delivered.
+//
+//go:linkname newPost github.com/nats-io/nats-server/v2/server.newJSPubMsg
+func newPost(inbox, subject, reply string, header, body []byte, consumer unsafe.Pointer, seq uint64) unsafe.Pointer
+
+// sendPost has a message leave.
+//
+//go:linkname sendPost github.com/nats-io/nats-server/v2/server.(*jsOutQ).send
+func sendPost(queue, message unsafe.Pointer)
+
+// sendErr writes an error to a client. It takes the client's lock.
+//
+//go:linkname sendErr github.com/nats-io/nats-server/v2/server.(*client).sendErr
+func sendErr(client unsafe.Pointer, text string)

@@ -36,6 +36,10 @@ func TestTheServersFunctionsAreKnown(t *testing.T) {
 		{"jetstream_cluster.go", "encodeDeleteRange", "func(dr *DeleteRange) []byte"},
 		{"stream.go", "checkMsgId", "func(id string) *ddentry"},
 		{"stream.go", "storeMsgIdLocked", "func(dde *ddentry)"},
+		{"accounts.go", "removeServiceImport", "func(dstAccName, subject string)"},
+		{"stream.go", "newJSPubMsg", "func(dsubj, subj, reply string, hdr, msg []byte, o *consumer, seq uint64) *jsPubMsg"},
+		{"stream.go", "send", "func(msg *jsPubMsg)"},
+		{"client.go", "sendErr", "func(err string)"},
 	} {
 		parsed, err := parser.ParseFile(token.NewFileSet(), filepath.Join(strings.TrimSpace(string(source)), f.file), nil, 0)
 		if err != nil {

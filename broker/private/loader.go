@@ -15,8 +15,7 @@ import (
 const loadedTogether = 64
 
 // Loader loads messages that were stored lately, in the order in which they were. Who stores waits for
-// everybody who has asked to read, and on a full machine a reader that was let in has yet to get
-// a processor. So it asks once for many messages. The nil Loader loads nothing.
+// it, so it locks the store once for many messages. The nil Loader loads nothing.
 type Loader struct {
 	store unsafe.Pointer
 	mu    *sync.RWMutex // the store's
@@ -36,21 +35,21 @@ func LoaderOf(store server.StreamStore) (*Loader, error) {
 	return l, nil
 }
 
-// Load tells whether there is a message of that number, which m then has. Until Release, nothing
-// may be asked of the store.
-func (l *Loader) Load(number uint64, m *server.StoreMsg) bool {
+// Load has m take the message of that number. The error is server.ErrStoreEOF behind the last one; after
+// any other, ask the store. Until Release, nothing may be asked of it.
+func (l *Loader) Load(number uint64, m *server.StoreMsg) error {
 	if l == nil {
-		return false
+		return ErrOther
 	}
 	if l.held == loadedTogether {
 		l.Release()
 	}
 	if l.held == 0 {
-		l.mu.RLock()
+		share(l.mu)
 	}
 	l.held++
 	_, err := loadMsg(l.store, number, m, false)
-	return err == nil
+	return err
 }
 
 // Release lets others store. It may be called at any time.

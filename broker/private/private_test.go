@@ -2,6 +2,7 @@ package private
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -143,7 +144,7 @@ func TestALoaderLetsOthersStore(t *testing.T) {
 	var loaded server.StoreMsg
 	stored := make(chan error, 1)
 	for n := range uint64(2 * loadedTogether) {
-		if !l.Load(n+1, &loaded) || See(&loaded).Sequence != n+1 || string(See(&loaded).Body) != fmt.Sprint(n+1) {
+		if l.Load(n+1, &loaded) != nil || See(&loaded).Sequence != n+1 || string(See(&loaded).Body) != fmt.Sprint(n+1) {
 			t.Fatalf("number %d is %+v", n+1, See(&loaded))
 		}
 		if n == 0 {
@@ -162,8 +163,8 @@ func TestALoaderLetsOthersStore(t *testing.T) {
 	if err := <-stored; err != nil { // though the Loader goes on
 		t.Fatal(err)
 	}
-	if l.Release(); l.Load(1000, &loaded) {
-		t.Error("there is a message that nobody stored")
+	if l.Release(); !errors.Is(l.Load(1000, &loaded), server.ErrStoreEOF) {
+		t.Error("it doesn't tell that nothing is stored any more")
 	}
 	l.Release()
 	if _, err := js.Publish(t.Context(), "events.b", nil); err != nil {

@@ -35,11 +35,15 @@ func StreamOf(s *server.Server, account, name string) (Stream, error) {
 
 // Store is what holds the stream's messages.
 func (s Stream) Store() (server.StreamStore, error) {
-	known, ok := s.at.Interface().(interface{ Store() server.StreamStore })
-	if !ok {
-		return nil, fmt.Errorf("%w: a %s has no store", ErrOther, s.at.Type())
+	found, err := lockedField(s.at, "store")
+	if err != nil {
+		return nil, err
 	}
-	return known.Store(), nil
+	store, ok := found.Interface().(server.StreamStore)
+	if !ok {
+		return nil, fmt.Errorf("%w: the store of a %s is a %s", ErrOther, s.at.Type(), found.Type())
+	}
+	return store, nil
 }
 
 // StoreOf is the shortest way to what a stream holds: it knows of purges and deletions, checks its
@@ -59,7 +63,8 @@ func StoreOf(s *server.Server, account, stream string) (server.StreamStore, erro
 // Look is what a stream's info would say of its configuration and state, at a hundredth of the
 // cost; nil where it has to be asked for.
 func Look(store server.StreamStore) *server.StreamInfo {
-	cfg, err := lockedField(reflect.ValueOf(store), "cfg")
+	at := reflect.ValueOf(store)
+	cfg, err := lockedField(at, "cfg")
 	if err != nil {
 		return nil
 	}
@@ -68,6 +73,7 @@ func Look(store server.StreamStore) *server.StreamInfo {
 		return nil
 	}
 	info := &server.StreamInfo{Config: kept.StreamConfig}
+	await(lockOf(at))
 	store.FastState(&info.State)
 	return info
 }
@@ -79,12 +85,11 @@ func lockedField(v reflect.Value, name string, key ...string) (reflect.Value, er
 	if v.Kind() != reflect.Pointer || v.IsNil() || v.Elem().Kind() != reflect.Struct {
 		return none, fmt.Errorf("%w: a %s has no fields", ErrOther, v.Type())
 	}
-	lock, there := field(v.Elem(), "mu"), field(v.Elem(), name)
-	if !lock.IsValid() || !there.IsValid() || lock.Type() != reflect.TypeFor[sync.RWMutex]() {
+	mu, there := lockOf(v), field(v.Elem(), name)
+	if mu == nil || !there.IsValid() {
 		return none, fmt.Errorf("%w: %s has no lock or no %s", ErrOther, v.Type(), name)
 	}
-	mu := lock.Addr().Interface().(*sync.RWMutex)
-	mu.RLock()
+	share(mu)
 	defer mu.RUnlock()
 	for _, k := range key {
 		if there.Kind() != reflect.Map || there.Type().Key().Kind() != reflect.String {
@@ -98,6 +103,15 @@ func lockedField(v reflect.Value, name string, key ...string) (reflect.Value, er
 	copied := reflect.New(there.Type()).Elem()
 	copied.Set(there)
 	return copied, nil
+}
+
+// lockOf is the lock "mu" of the struct that v points to, or nil.
+func lockOf(v reflect.Value) *sync.RWMutex {
+	lock := field(v.Elem(), "mu")
+	if !lock.IsValid() || lock.Type() != reflect.TypeFor[sync.RWMutex]() {
+		return nil
+	}
+	return lock.Addr().Interface().(*sync.RWMutex)
 }
 
 // field is a field of an addressable struct as if it were exported.

@@ -70,7 +70,10 @@ func (b *backlog) near() {
 func (b *backlog) load() error {
 	m := private.See(&b.msg)
 	m.Buffer = b.lent.bytes[len(b.lent.bytes):]
-	if !b.young.Load(uint64(b.next), &b.msg) {
+	if err := b.young.Load(uint64(b.next), &b.msg); err != nil {
+		if errors.Is(err, server.ErrStoreEOF) {
+			return err
+		}
 		b.young.Release()
 		if _, err := b.store.LoadMsg(uint64(b.next), &b.msg); err != nil {
 			if _, _, err = b.store.LoadNextMsg(">", true, uint64(b.next), &b.msg); err != nil {

@@ -2,9 +2,12 @@ package reading
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"strconv"
 	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/jsapi"
 	"geomq/broker/wire"
@@ -118,6 +121,25 @@ func (p *pull) status(m *wire.Msg) {
 		return
 	}
 	p.open, p.left = false, 0
+	r.ask()
+}
+
+// led is called when the cluster has a broker lead the consumer. Where that is another one, since the queue
+// has moved, requests of before are forgotten, and nobody says so.
+func (r *Reader) led(m *wire.Msg) {
+	var now server.JSConsumerLeaderElectedAdvisory
+	if json.Unmarshal(m.Body, &now) != nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if now.Leader == r.broker {
+		return
+	}
+	r.broker = now.Leader
+	for i := range r.pulls {
+		r.pulls[i].open, r.pulls[i].left = false, 0
+	}
 	r.ask()
 }
 

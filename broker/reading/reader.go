@@ -65,6 +65,7 @@ type Reader struct {
 	lastSigns   uint64 // at the watchdog's last look
 	missed      int    // heartbeats
 	unheard     int    // requests that met nobody
+	broker      string // that has the consumer
 	waiting     bool   // Next wants to be woken
 	err         error  // why nothing more is coming
 }
@@ -88,7 +89,7 @@ func Open(ctx context.Context, log Log, from geo.Offset, window int) (*Reader, e
 }
 
 func newReader(ctx context.Context, log Log, from geo.Offset, window int) (*Reader, error) {
-	consumer, pending, err := createConsumer(ctx, log, from)
+	consumer, err := createConsumer(ctx, log, from)
 	if err != nil {
 		return nil, err
 	}
@@ -97,14 +98,17 @@ func newReader(ctx context.Context, log Log, from geo.Offset, window int) (*Read
 		return nil, err
 	}
 	r := &Reader{
-		log: log, conn: conn, consumer: consumer, window: window, segment: max(window/(2*pulls), 1),
-		next:      jsapi.RawPrefix + jsapi.NextEndpoint + log.ID.Stream() + "." + consumer,
+		log: log, conn: conn, consumer: consumer.Name, window: window, segment: max(window/(2*pulls), 1),
+		next:      jsapi.RawPrefix + jsapi.NextEndpoint + log.ID.Stream() + "." + consumer.Name,
 		quota:     max(window/pulls, log.MaxMessage),
 		wake:      make(chan struct{}, 1),
 		filling:   &segment{},
 		streamSeq: uint64(from) - 1,
-		pending:   pending,
+		pending:   consumer.NumPending,
 		form:      form{log: log},
+	}
+	if consumer.Cluster != nil {
+		r.broker = consumer.Cluster.Leader
 	}
 	if err = r.form.learn(ctx); err == nil {
 		err = r.begin()
@@ -116,7 +120,7 @@ func newReader(ctx context.Context, log Log, from geo.Offset, window int) (*Read
 	return r, nil
 }
 
-func createConsumer(ctx context.Context, log Log, from geo.Offset) (name string, pending uint64, err error) {
+func createConsumer(ctx context.Context, log Log, from geo.Offset) (*server.ConsumerInfo, error) {
 	stream := log.ID.Stream()
 	request := server.CreateConsumerRequest{Stream: stream, Config: server.ConsumerConfig{
 		DeliverPolicy: server.DeliverByStartSequence, OptStartSeq: uint64(from),
@@ -125,9 +129,9 @@ func createConsumer(ctx context.Context, log Log, from geo.Offset) (name string,
 	}}
 	var response server.JSApiConsumerCreateResponse
 	if err := log.API.Call(ctx, "CONSUMER.CREATE."+stream, request, &response); err != nil {
-		return "", 0, err
+		return nil, err
 	}
-	return response.ConsumerInfo.Name, response.ConsumerInfo.NumPending, nil
+	return response.ConsumerInfo, nil
 }
 
 func (r *Reader) begin() error {
@@ -136,6 +140,11 @@ func (r *Reader) begin() error {
 		p := &r.pulls[i]
 		p.reader, p.inbox = r, inbox+"."+strconv.Itoa(i)
 		if _, err := r.conn.Subscribe(p.inbox, p.on); err != nil {
+			return err
+		}
+	}
+	if !r.log.API.Alone {
+		if _, err := r.conn.Subscribe(server.JSAdvisoryConsumerLeaderElectedPre+"."+r.log.ID.Stream()+"."+r.consumer, r.led); err != nil {
 			return err
 		}
 	}

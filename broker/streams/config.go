@@ -53,6 +53,8 @@ type LogConfig struct {
 	// MaxMsgSize bounds an entry, headers and body together; default: the server's
 	// max_payload minus Reserve, most: minus LeastReserve.
 	MaxMsgSize int32
+	// History is how many of the newest entries of each subject stay, with a bucket's log; 0: all.
+	History int
 	// Guarded has a stream that doesn't exist yet begin behind a fence; one that does
 	// stays as it is.
 	Guarded bool
@@ -69,6 +71,8 @@ type ReplicaConfig struct {
 	ID geo.CommitLog
 	// Replicas is the number of copies inside the cluster; default 1.
 	Replicas int
+	// History is as in LogConfig.
+	History int
 	// Home is as in LogConfig.
 	Home string
 	// First is the first offset the replica is going to hold, default 1. It

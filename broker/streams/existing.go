@@ -33,12 +33,8 @@ var everyLog = []rule{
 		"interest retention removes entries that a region may still lack (retention: limits)"},
 	{func(s *server.StreamConfig) bool { return s.Discard == server.DiscardNew },
 		"it refuses new entries when it is full; only old ones may be discarded (discard: old)"},
-	{func(s *server.StreamConfig) bool { return s.MaxMsgsPer > 0 },
-		"a limit per subject removes entries from the middle (max_msgs_per_subject: -1)"},
 	{func(s *server.StreamConfig) bool { return s.AllowMsgTTL || s.SubjectDeleteMarkerTTL > 0 },
 		"entries with a time to live of their own leave holes (allow_msg_ttl: false)"},
-	{func(s *server.StreamConfig) bool { return s.AllowRollup },
-		"a roll-up removes entries from the middle (allow_rollup_hdrs: false)"},
 	{func(s *server.StreamConfig) bool { return s.AllowMsgCounter },
 		"a counter stream changes what producers sent (allow_msg_counter: false)"},
 	{func(s *server.StreamConfig) bool { return s.AllowMsgSchedules },
@@ -58,10 +54,18 @@ var everyLog = []rule{
 		"it acknowledges before entries are written (persist_mode: async)"},
 }
 
+// wholeLog holds for all but those that keep the newest entries of each subject only.
+var wholeLog = []rule{
+	{func(s *server.StreamConfig) bool { return s.MaxMsgsPer > 0 },
+		"a limit per subject removes entries from the middle (max_msgs_per_subject: -1)"},
+	{func(s *server.StreamConfig) bool { return s.AllowRollup },
+		"a roll-up removes entries from the middle (allow_rollup_hdrs: false)"},
+}
+
 // originDifferences says why a stream can't be the origin that is wanted. What
 // may change (topics, retention, window, sizes, replicas) is no difference.
 func originDifferences(have, want *server.StreamConfig) []string {
-	found := broken(have, want.Metadata)
+	found := broken(have, want)
 	if have.SubjectTransform != nil && !IsFenced(have) && !leavesSubjects(have.SubjectTransform) {
 		found = append(found, "it stores entries under other subjects than producers publish to (subject_transform)")
 	}
@@ -70,7 +74,7 @@ func originDifferences(have, want *server.StreamConfig) []string {
 
 // replicaDifferences says why a stream can't be the replica that is wanted.
 func replicaDifferences(have, want *server.StreamConfig) []string {
-	found := broken(have, want.Metadata)
+	found := broken(have, want)
 	if have.Metadata[jsapi.MetaRole] == "" {
 		found = append(found, "it wasn't created as a replica: its offsets need not be the origin's")
 	}
@@ -83,16 +87,20 @@ func replicaDifferences(have, want *server.StreamConfig) []string {
 	return found
 }
 
-func broken(have *server.StreamConfig, want map[string]string) []string {
+func broken(have, want *server.StreamConfig) []string {
 	var found []string
-	for _, r := range everyLog {
+	rules := everyLog
+	if !want.AllowRollup {
+		rules = slices.Concat(everyLog, wholeLog)
+	}
+	for _, r := range rules {
 		if r.broken(have) {
 			found = append(found, r.reason)
 		}
 	}
 	for _, key := range []string{jsapi.MetaRole, metadata.FormKey, jsapi.MetaVersion} {
-		if is := have.Metadata[key]; is != "" && is != want[key] {
-			found = append(found, fmt.Sprintf("its %s is %q, not %q", key, is, want[key]))
+		if is := have.Metadata[key]; is != "" && is != want.Metadata[key] {
+			found = append(found, fmt.Sprintf("its %s is %q, not %q", key, is, want.Metadata[key]))
 		}
 	}
 	return found
@@ -105,7 +113,8 @@ func changed(have, want *server.StreamConfig) (server.StreamConfig, bool) {
 	next.Subjects = want.Subjects
 	next.MaxAge, next.MaxBytes, next.MaxMsgs, next.MaxMsgSize = want.MaxAge, want.MaxBytes, want.MaxMsgs, want.MaxMsgSize
 	next.Duplicates, next.Replicas = want.Duplicates, want.Replicas
-	next.AllowDirect, next.AllowBatchPublish = true, true
+	next.AllowDirect, next.AllowBatchPublish = want.AllowDirect, true
+	next.MaxMsgsPer, next.AllowRollup = want.MaxMsgsPer, want.AllowRollup
 	next.Metadata = maps.Clone(have.Metadata)
 	if next.Metadata == nil {
 		next.Metadata = map[string]string{}
@@ -129,14 +138,14 @@ func Same(a, b *server.StreamConfig) bool {
 	type settings struct {
 		subjects           string
 		age, window        time.Duration
-		bytes, msgs        int64
+		bytes, msgs, each  int64
 		size               int32
 		replicas           int
 		direct, fastIngest bool
 		home               string
 	}
 	of := func(s *server.StreamConfig) settings {
-		return settings{strings.Join(s.Subjects, " "), s.MaxAge, s.Duplicates, s.MaxBytes, s.MaxMsgs, s.MaxMsgSize, s.Replicas, s.AllowDirect, s.AllowBatchPublish, placement.HomeOf(s.Placement)}
+		return settings{strings.Join(s.Subjects, " "), s.MaxAge, s.Duplicates, s.MaxBytes, s.MaxMsgs, s.MaxMsgsPer, s.MaxMsgSize, s.Replicas, s.AllowDirect, s.AllowBatchPublish, placement.HomeOf(s.Placement)}
 	}
 	return of(a) == of(b)
 }

@@ -22,11 +22,15 @@ func IsFenced(c *server.StreamConfig) bool { return c.Metadata[metadata.FencedKe
 // Fence is c behind a fence.
 func Fence(c server.StreamConfig, id geo.CommitLog, secret []byte) server.StreamConfig {
 	if !IsFenced(&c) {
-		c = metadata.With(c, metadata.FencedKey, fmt.Sprintf("%d,%d,%d", c.MaxMsgs, c.MaxBytes, c.MaxMsgSize))
+		limits := fmt.Sprintf("%d,%d,%d", c.MaxMsgs, c.MaxBytes, c.MaxMsgSize)
+		if c.MaxMsgsPer > 0 { // a bucket's
+			limits += fmt.Sprintf(",%d", c.MaxMsgsPer)
+		}
+		c = metadata.With(c, metadata.FencedKey, limits)
 	}
 	c.Subjects = []string{FencePrefix(id, secret) + ">"}
 	c.SubjectTransform = fenceTransform(id, secret)
-	c.MaxMsgs, c.MaxBytes, c.MaxMsgSize = jsapi.Unlimited, jsapi.Unlimited, jsapi.Unlimited
+	c.MaxMsgs, c.MaxBytes, c.MaxMsgSize, c.MaxMsgsPer = jsapi.Unlimited, jsapi.Unlimited, jsapi.Unlimited, jsapi.Unlimited
 	return c
 }
 
@@ -37,7 +41,7 @@ func Unfence(c server.StreamConfig) server.StreamConfig {
 		return c
 	}
 	// Limits that can't be read are ones that OpenOrigin sets again.
-	_, _ = fmt.Sscanf(c.Metadata[metadata.FencedKey], "%d,%d,%d", &c.MaxMsgs, &c.MaxBytes, &c.MaxMsgSize)
+	_, _ = fmt.Sscanf(c.Metadata[metadata.FencedKey], "%d,%d,%d,%d", &c.MaxMsgs, &c.MaxBytes, &c.MaxMsgSize, &c.MaxMsgsPer)
 	c.SubjectTransform = nil
 	c.Metadata = maps.Clone(c.Metadata)
 	delete(c.Metadata, metadata.FencedKey)

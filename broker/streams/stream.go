@@ -29,6 +29,14 @@ func baseStream(id geo.CommitLog, role Role, form string, replicas int, epochs g
 	}
 }
 
+// keep has a bucket's log keep the newest entries of each key alone, and a purged key its last one. It
+// answers no direct gets: the bucket, which mirrors it, would answer in its place.
+func keep(s *server.StreamConfig, history int) {
+	if history > 0 {
+		s.MaxMsgsPer, s.AllowRollup, s.AllowDirect = int64(history), true, false
+	}
+}
+
 // OfOrigin is the stream of a log that producers write. Deleting and purging
 // stay possible: they are ours to do, and clients' permissions keep others from
 // it.
@@ -39,6 +47,7 @@ func OfOrigin(c LogConfig, secret []byte) server.StreamConfig {
 	if c.Spread.Several() {
 		s.Metadata[metadata.SpreadKey], s.Metadata[metadata.TopicsKey] = c.Spread.String(), Joined(c.Topics)
 	}
+	keep(&s, c.History)
 	s.Placement = placement.At(c.Home)
 	s.MaxAge = c.MaxAge
 	s.MaxBytes = limit(c.MaxBytes)
@@ -63,6 +72,7 @@ func epochsOr(epochs geo.Epochs) geo.Epochs {
 // the name, since its entries carry their keys under another name.
 func OfReplica(c ReplicaConfig, secret []byte) server.StreamConfig {
 	s := baseStream(c.ID, Replica, formEscaped, c.Replicas, epochsOr(c.Epochs))
+	keep(&s, c.History)
 	s.Placement = placement.At(c.Home)
 	ingest := IngestPrefix(c.ID, secret)
 	s.Subjects = []string{ingest + ">"}

@@ -223,6 +223,7 @@ func TestAnotherEncodingStopsARun(t *testing.T) {
 }
 
 func TestAnArrayIsImportedOnceHoweverItIsPacked(t *testing.T) {
+	t.Parallel()
 	_, js, cfg := setup(t, 500*time.Millisecond)
 	cfg.Dedupe = true
 	lines := edits(30, 500)

@@ -201,6 +201,7 @@ type failing struct{ err error }
 func (f failing) Read([]byte) (int, error) { return 0, f.err }
 
 func TestASecondRunOfTheSameFileAddsNothing(t *testing.T) {
+	t.Parallel()
 	_, js, cfg := setup(t, 500*time.Millisecond)
 	cfg.Dedupe = true
 	lines := edits(6, 3000)
@@ -289,6 +290,7 @@ func TestWithoutDedupeASecondRunAddsEverything(t *testing.T) {
 }
 
 func TestARunThatWasCancelledIsCompletedByTheNext(t *testing.T) {
+	t.Parallel()
 	_, js, cfg := setup(t, 500*time.Millisecond)
 	lines := edits(8, 4000)
 	ctx, cancel := context.WithCancel(t.Context())

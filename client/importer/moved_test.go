@@ -56,7 +56,7 @@ func TestTheKeyStandsInTheHeaderByWhichALogIsSpread(t *testing.T) {
 // A gateway leads to another region while lines are on their way. What reached the log
 // that is left isn't written into the next one, as far as that region knows of it.
 func TestAGatewayThatChangesRegion(t *testing.T) {
-	east, _, cfg := setup(t, time.Minute)
+	east, home, cfg := setup(t, time.Minute)
 	west := newBroker(t)
 	js := west.connect()
 	const there = "ORDERS@eu-west"
@@ -71,8 +71,8 @@ func TestAGatewayThatChangesRegion(t *testing.T) {
 	var before []held
 	acked := 0
 	cfg.OnAck = func(int, geo.Offset, bool) {
-		if acked++; acked != 1000 {
-			return
+		if acked++; acked < 1000 || before != nil || entries(t, home) == acked {
+			return // no line is on its way
 		}
 		gateway.drop()
 		east.restart() // so that all it was sent is stored
@@ -89,10 +89,17 @@ func TestAGatewayThatChangesRegion(t *testing.T) {
 	if result.Published != len(lines) || result.Stream != testStream+", "+there || result.FirstOffset != 0 {
 		t.Errorf("%+v", result)
 	}
-	if len(before) == 1000 {
-		t.Error("no line was on its way: the test tests nothing")
-	}
 	expectOnce(t, append(before, contentsOf(t, js, there)...), lines)
+}
+
+// entries is how many entries the log has.
+func entries(t *testing.T, js jetstream.JetStream) int {
+	t.Helper()
+	s, err := js.Stream(t.Context(), testStream)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return int(s.CachedInfo().State.Msgs)
 }
 
 // While lines are imported the log gets two queues in place of one.

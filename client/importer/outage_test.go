@@ -20,6 +20,7 @@ import (
 )
 
 func TestRestartsOfTheBrokerLoseRepeatAndReorderNothing(t *testing.T) {
+	t.Parallel()
 	b, js, cfg := setup(t, time.Minute)
 	lines := edits(20, 8000)
 	cfg.Input, cfg.Window = bytes.NewReader(joined(lines)), 500
@@ -58,6 +59,7 @@ func indexOf(lines []string, body string) int {
 }
 
 func TestARestartDuringADedupeRunOfAHalfImportedFile(t *testing.T) {
+	t.Parallel()
 	b, js, cfg := setup(t, 500*time.Millisecond)
 	lines := edits(21, 4000)
 	cfg.Dedupe, cfg.Input = true, bytes.NewReader(joined(lines))
@@ -90,6 +92,7 @@ func TestARestartDuringADedupeRunOfAHalfImportedFile(t *testing.T) {
 // The acknowledgements of a window get lost and the path is cut until the log
 // has forgotten the ids: sending again would store each of the lines twice.
 func TestAnOutageLongerThanTheDuplicateWindowStoresNothingTwice(t *testing.T) {
+	t.Parallel()
 	b, js, cfg := setup(t, 500*time.Millisecond)
 	lines := edits(22, 3000)
 	proxy := newProxy(t, b.url())
@@ -127,6 +130,7 @@ func endOf(js jetstream.JetStream) uint64 {
 }
 
 func TestADeadPathIsGivenUpAndReplaced(t *testing.T) {
+	t.Parallel()
 	b, js, cfg := setup(t, time.Minute)
 	lines := edits(23, 2000)
 	proxy := newProxy(t, b.url())
@@ -145,6 +149,7 @@ func TestADeadPathIsGivenUpAndReplaced(t *testing.T) {
 }
 
 func TestPatienceEndsAndSaysWhereToGoOn(t *testing.T) {
+	t.Parallel()
 	b, js, cfg := setup(t, time.Minute)
 	lines := edits(24, 3000)
 	cfg.Input, cfg.Window, cfg.Patience = bytes.NewReader(joined(lines)), 200, 400*time.Millisecond

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"runtime/debug"
 	"strings"
 	"time"
 
@@ -37,23 +36,8 @@ func newApp() *app {
 		in:  os.Stdin,
 		out: term.Open(os.Stdout, os.LookupEnv), err: term.Open(os.Stderr, os.LookupEnv),
 		lookup: os.LookupEnv, now: time.Now, tick: time.Second,
-		devData: dev.DefaultData, serve: serveNode, runDev: runDev, version: buildVersion(),
+		devData: dev.DefaultData, serve: serveNode, runDev: runDev, version: thisBuild().Version,
 	}
-}
-
-// release is set by the linker: -ldflags "-X main.release=1.2.3".
-var release string
-
-// buildVersion is the release, or what the Go tool recorded about the build.
-func buildVersion() string {
-	if release != "" {
-		return release
-	}
-	info, ok := debug.ReadBuildInfo()
-	if !ok || strings.Trim(info.Main.Version, "()") == "" {
-		return "devel"
-	}
-	return strings.Trim(info.Main.Version, "()")
 }
 
 // printLines writes lines to the result stream.

@@ -39,7 +39,7 @@ func read[T any](ctx context.Context, d *deployment, question func(*admin.Client
 // moveOn takes the next address at which a node answers, if there is one.
 func (d *deployment) moveOn(ctx context.Context) bool {
 	for i, next := range d.next {
-		other, err := open(next.url, d.secure)
+		other, err := open(next.url, d.credentials)
 		if err != nil {
 			continue
 		}

@@ -7,6 +7,7 @@ import (
 )
 
 func TestBenchMirrorPrintsFiguresOfBothSides(t *testing.T) {
+	t.Parallel()
 	r := newCLI(nil).run(t.Context(), "bench", "mirror", "--events", "500", "--rounds", "1", "--delay", "0", "--dir", t.TempDir())
 	if r.code != exitOK {
 		t.Fatalf("exit code %d: %s", r.code, r.err)
@@ -16,6 +17,7 @@ func TestBenchMirrorPrintsFiguresOfBothSides(t *testing.T) {
 }
 
 func TestBenchMirrorAsJSONHasTheRatios(t *testing.T) {
+	t.Parallel()
 	r := newCLI(nil).run(t.Context(), "bench", "mirror", "--events", "500", "--rounds", "1", "--delay", "10ms", "--dir", t.TempDir(), "--json")
 	if r.code != exitOK {
 		t.Fatalf("exit code %d: %s", r.code, r.err)
@@ -42,6 +44,7 @@ func TestBenchMirrorAsJSONHasTheRatios(t *testing.T) {
 }
 
 func TestBenchPublishComparesBothSides(t *testing.T) {
+	t.Parallel()
 	r := newCLI(nil).run(t.Context(), "bench", "publish", "--events", "500", "--rounds", "1", "--dir", t.TempDir(), "--json")
 	if r.code != exitOK {
 		t.Fatalf("exit code %d: %s", r.code, r.err)
@@ -51,6 +54,7 @@ func TestBenchPublishComparesBothSides(t *testing.T) {
 }
 
 func TestBenchTuningFindsTheBest(t *testing.T) {
+	t.Parallel()
 	r := newCLI(nil).run(t.Context(), "bench", "tuning", "--events", "300", "--rounds", "1", "--delay", "1ms", "--mbit", "100", "--dir", t.TempDir())
 	if r.code != exitOK {
 		t.Fatalf("exit code %d: %s", r.code, r.err)
@@ -60,6 +64,7 @@ func TestBenchTuningFindsTheBest(t *testing.T) {
 }
 
 func TestBenchMirrorRefusesWhatMeasuresNothing(t *testing.T) {
+	t.Parallel()
 	for flag, message := range map[string]string{
 		"--events=0": "Events is 0", "--rounds=0": "Rounds is 0", "--delay=-1s": "a round trip of -1s",
 	} {

@@ -104,6 +104,7 @@ func metricsServed(t *testing.T) (all []string) {
 		st.Links[0].RTTSeconds, st.Links[0].LastHeartbeat = ptr(1.0), noon
 		st.Links[0].Refused = map[string]uint64{"lost": 1}
 		st.Certificates = []admin.Certificate{{Region: "eu-west", Node: "eu-west-1", Until: noon}}
+		st.Unlisted = []admin.Unlisted{{Region: "eu-west", Node: "eu-west-1", Came: []admin.Visitor{{Address: "10.0.0.7", Client: "old app", User: "me", Certificate: "CN=shop", Reason: "none", Last: noon}}, Refused: []admin.Visitor{}}}
 		st.Disks = []admin.Disk{{Region: "eu-west", Node: "eu-west-1", State: admin.DiskOK, Free: 1, Total: 2}}
 	}
 	alone, err := gatewayhttp.New("127.0.0.1:0", func() gateway.Status {

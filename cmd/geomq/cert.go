@@ -10,12 +10,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"geomq/geo"
 	"geomq/geo/certs"
 )
 
 func newCert(a *app) *cobra.Command {
 	var hosts []string
-	var folder string
+	var folder, region string
 	var days int
 	var browser bool
 	cmd := &cobra.Command{
@@ -33,7 +34,7 @@ geomq status warns 30 days before one expires.
 --p12 also writes NAME.p12, which a browser takes: import it with the password
 that is printed, and have the browser trust ca.crt. geomq desk needs neither.
 A certificate that is there already is used, unless --host or --days is given.`,
-		Example: `  geomq cert us-east-1 --host us-east-1.example.com,10.0.1.5 --dir certs
+		Example: `  geomq cert us-east-1 --host us-east-1.example.com,10.0.1.5 --region us-east --dir certs
   geomq cert billing --dir certs
   geomq cert alice --p12`,
 		Args: arguments("NAME"),
@@ -45,9 +46,12 @@ A certificate that is there already is used, unless --host or --days is given.`,
 				return usagef("--days %d: a certificate has to be good for a day at least", days)
 			}
 			files := certs.In(folder, args[0])
+			if _, err := geo.ParseRegion(region); region != "" && err != nil {
+				return &usageError{err}
+			}
 			_, err := os.Stat(files.Cert)
 			if !browser || err != nil || cmd.Flags().Changed("host") || cmd.Flags().Changed("days") {
-				files, err = certs.CreateFor(folder, args[0], hosts, time.Duration(days)*24*time.Hour)
+				err = certs.Issue(folder, files, certs.Bearer{Name: args[0], Hosts: hosts, Region: geo.Region(region), Life: time.Duration(days) * 24 * time.Hour})
 			}
 			lines := []string{"cert: " + files.Cert, "key: " + files.Key, "ca: " + files.CA}
 			if browser && err == nil {
@@ -69,6 +73,7 @@ A certificate that is there already is used, unless --host or --days is given.`,
 		},
 	}
 	cmd.Flags().StringSliceVar(&hosts, "host", nil, "`HOSTS` parted by commas: names and IP addresses")
+	cmd.Flags().StringVar(&region, "region", "", "`REGION` for whose nodes alone it is good (default: any, and clients)")
 	cmd.Flags().IntVar(&days, "days", int(certs.Life/(24*time.Hour)), "for how many days it is good; Apple's systems take no more than 825")
 	cmd.Flags().BoolVar(&browser, "p12", false, "write a file for browsers, too")
 	cmd.Flags().StringVar(&folder, "dir", ".", "folder to write into")

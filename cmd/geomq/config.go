@@ -34,9 +34,10 @@ func newConfigCheck(a *app) *cobra.Command {
 		Use:   "check FILE",
 		Short: "Report every problem of a configuration at once",
 		Long: `check reads a configuration as "geomq server" would and reports every problem
-with the path of its field and its line. It also reads the files of tls, or says
-that they are not on this machine: whether the certificate goes with its key, is
-signed by tls.ca, has not expired, and is for the hosts that others connect to.
+with the path of its field and its line. It also reads the users file, and the
+files of tls, or says that these are not on this machine: whether the
+certificate goes with its key, is signed by tls.ca, has not expired, and is for
+the hosts that others connect to.
 Nothing is started, and the data folder is not touched. Exit code 0 means that
 the file is valid, 1 that it is not.
 
@@ -51,7 +52,7 @@ the file is valid, 1 that it is not.
 			if err == nil {
 				var problems configs.Problems
 				read, problems = cfg.CheckCertificate()
-				err = problems.Err()
+				err = append(problems, cfg.CheckUsers()...).Err()
 			}
 			if alert && err == nil {
 				err = tryAlert(cmd.Context(), cfg)

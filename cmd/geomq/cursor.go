@@ -8,6 +8,7 @@ import (
 	"os"
 
 	"geomq/client"
+	"geomq/geo/files"
 )
 
 // loadCursor reads what saveCursor wrote; a file that isn't there says nothing.
@@ -35,8 +36,8 @@ func saveCursor(path string, cursor client.Cursor) error {
 	if err != nil {
 		return fmt.Errorf("write the cursor: %w", err)
 	}
-	if err := os.WriteFile(path+".new", text, 0o600); err != nil {
+	if err := files.Replace(path, text); err != nil {
 		return fmt.Errorf("save the cursor: %w", err)
 	}
-	return os.Rename(path+".new", path)
+	return nil
 }

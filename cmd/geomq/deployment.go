@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -53,8 +52,8 @@ type endpoint struct {
 
 // deployment is a deployment of which one node has been found.
 type deployment struct {
-	node   *admin.Client
-	secure *tls.Config
+	credentials
+	node *admin.Client
 	// next are the addresses to go on at where the node is gone.
 	next []endpoint
 }
@@ -65,17 +64,17 @@ func (a *app) find(ctx context.Context, w where) (*deployment, error) {
 	if err != nil {
 		return nil, err
 	}
-	secure, err := a.secure()
+	as, err := a.credentials()
 	if err != nil {
 		return nil, err
 	}
 	if len(endpoints) == 1 { // the question itself will show whether it answers
-		return open(endpoints[0].url, secure)
+		return open(endpoints[0].url, as)
 	}
 	var tried []string
 	var refused []error
 	for i, d := range endpoints {
-		found, err := open(d.url, secure)
+		found, err := open(d.url, as)
 		if err != nil {
 			return nil, err
 		}
@@ -98,12 +97,12 @@ func (a *app) find(ctx context.Context, w where) (*deployment, error) {
 	return nil, fmt.Errorf("%w at %s; start one with: geomq dev, or name one with --admin", errNoDeployment, strings.Join(tried, ", "))
 }
 
-func open(url string, secure *tls.Config) (*deployment, error) {
-	node, err := admin.NewSecureClient(url, secure)
+func open(url string, as credentials) (*deployment, error) {
+	node, err := as.login.Client(url, as.secure)
 	if err != nil {
 		return nil, &usageError{err}
 	}
-	return &deployment{node: node, secure: secure}, nil
+	return &deployment{node: node, credentials: as}, nil
 }
 
 // answers tells whether a node of that region answers there; any will do where

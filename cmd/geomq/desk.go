@@ -19,13 +19,14 @@ func newDesk(a *app) *cobra.Command {
 	var listen string
 	cmd := &cobra.Command{
 		Use:   "desk",
-		Short: "Show the page of a deployment in a browser, with this command's certificate",
+		Short: "Show the page of a deployment in a browser, with this command's login",
 		Long: `desk serves on this machine the page that nodes have at their admin addresses,
 until Ctrl-C. It asks the nodes with the certificate that GEOMQ_CERT, GEOMQ_KEY
-and GEOMQ_CA name, so that the browser needs none, and goes on with another of
-the nodes that --admin lists when one is gone.
+and GEOMQ_CA name, and as the user of GEOMQ_USER and GEOMQ_PASSWORD, so that the
+browser needs neither, and goes on with another of the nodes that --admin lists
+when one is gone.
 
-Whoever opens the address that it prints has the rights of that certificate.`,
+Whoever opens the address that it prints has the same rights.`,
 		Example: `  geomq desk
   geomq desk --admin https://us-east-1.example.com:8300,https://eu-west-1.example.com:8300`,
 		Args: arguments(),
@@ -61,7 +62,7 @@ func (a *app) desk(ctx context.Context, w where, listen string) error {
 		}
 	}
 	key := rand.Text()
-	server := &http.Server{Handler: admin.Forward(key, d.secure, node, gone), ReadHeaderTimeout: askTimeout}
+	server := &http.Server{Handler: d.login.Forward(key, d.secure, node, gone), ReadHeaderTimeout: askTimeout}
 	fmt.Fprintf(a.out, "the page of %s: http://%s/%s/\nCtrl-C ends it.\n", node(), listener.Addr(), key)
 	defer context.AfterFunc(ctx, func() { server.Close() })()
 	if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -19,7 +20,9 @@ type devRequest struct {
 	regions     []geo.Region
 	brokers     int
 	queues      int
+	later       time.Duration
 	randomPorts bool
+	leafs       bool
 	out         io.Writer
 	terminal    bool
 	log         *slog.Logger
@@ -49,6 +52,7 @@ return. It takes about two minutes, removes everything, and ends with exit code
   geomq dev --regions tokyo,paris --ports random --data /tmp/two-regions
   geomq dev --brokers 3
   geomq dev --queues 4 --data /tmp/four-queues
+  geomq dev --later 24h
   geomq dev --scene region-loss --json`,
 		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -85,7 +89,9 @@ return. It takes about two minutes, removes everything, and ends with exit code
 	cmd.Flags().StringVar(&regions, "regions", "", "`NAMES` parted by commas (default: us-east,eu-west,ap-south)")
 	cmd.Flags().IntVar(&r.brokers, "brokers", 1, "`N` brokers in each region: 1, or 3 to 5")
 	cmd.Flags().IntVar(&r.queues, "queues", 1, "`N` queues of the log; the key is the subject's third token")
+	cmd.Flags().DurationVar(&r.later, "later", 0, "let messages wait for up to `TIME` before they come, such as 24h")
 	cmd.Flags().StringVar(&ports, "ports", "default", "`PORTS` to listen on: default or random")
+	cmd.Flags().BoolVar(&r.leafs, "leafs", false, "let other NATS servers attach as leaf nodes, from port 7422 on")
 	cmd.Flags().StringVar(&scene, "scene", "", "play `SCENE` and end: "+regionLoss)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print what the scene showed as one JSON object")
 	cmd.Flags().BoolVar(&verbose, "verbose", false, "write the nodes' logs to stderr")

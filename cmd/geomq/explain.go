@@ -54,6 +54,8 @@ const (
 	hintLookup  = "the host name can't be resolved; check it, or use an address"
 	hintPath    = "check the path"
 	hintTrust   = "name a certificate that the authority of the nodes has signed by GEOMQ_CERT and GEOMQ_KEY, and that authority by GEOMQ_CA; see geomq cert --help"
+	hintClear   = "GEOMQ_CERT, GEOMQ_KEY and GEOMQ_CA are for nodes that speak TLS; unset them for this one"
+	hintLogin   = "log in as a user of the nodes' users file, with GEOMQ_USER and GEOMQ_PASSWORD, or in the URL: nats://USER:PASSWORD@HOST:PORT"
 	hintDisk    = "the disk is full; make room and try again"
 )
 
@@ -65,12 +67,18 @@ func hintFor(err error) string {
 		return ""
 	case errors.Is(err, gatewayhttp.ErrNoAnswer):
 		return hintGateway
+	case errors.Is(err, certs.ErrFiles):
+		return "" // which are named, with what is wrong
 	case certs.Refused(err):
 		return hintTrust
 	case errors.Is(err, admin.ErrForeign):
 		return hintVersion
 	case errors.Is(err, admin.ErrNoAnswer) && strings.Contains(err.Error(), "?"):
 		return "" // it asks the right question itself
+	case client.Refused(err):
+		return hintLogin
+	case client.SpeaksNoTLS(err):
+		return hintClear
 	case errors.Is(err, client.ErrUnreachable):
 		return hintBroker
 	case errors.As(err, &lookup):

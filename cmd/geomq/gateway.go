@@ -49,7 +49,8 @@ answers is enough, or named one by one (--backend); both may stand in -c FILE
 instead, as in configs/examples/gateway.yaml. A user and password in a backend's
 URL are for the gateway's own probe. TLS is passed on unless the file gives the
 gateway a certificate. What it shows nodes and brokers itself is in the file, or
-in GEOMQ_CERT, GEOMQ_KEY and GEOMQ_CA. Metrics and status are at --admin.
+in GEOMQ_CERT, GEOMQ_KEY and GEOMQ_CA. Nodes with a users file are asked as
+GEOMQ_USER, who needs the role view. Metrics and status are at --admin.
 
 SIGHUP has it read the file again: it takes over which brokers there are and how
 they are preferred, and names what needs a restart. No connection is closed.`,
@@ -83,7 +84,11 @@ they are preferred, and names what needs a restart. No connection is closed.`,
 				}
 				return cfg, err
 			}
-			return runGateway(cmd.Context(), cfg, filepath.Dir(f.file), again, log)
+			login, err := a.login()
+			if err != nil {
+				return err
+			}
+			return runGateway(cmd.Context(), cfg, gatewaySite{filepath.Dir(f.file), login}, again, log)
 		},
 	}
 	cmd.Flags().StringVarP(&f.file, "config", "c", "", "configuration `FILE`; excludes the flags below, but for --check and those of the log")
@@ -150,10 +155,16 @@ func (f *gatewayFlags) fromFlags() (*configs.Gateway, error) {
 	return &cfg, nil
 }
 
-// runGateway serves until ctx ends; files of cfg count from folder. At SIGHUP it goes by what
+// gatewaySite is from which folder files in a gateway's configuration count, and as whom it asks nodes.
+type gatewaySite struct {
+	folder string
+	login  admin.Login
+}
+
+// runGateway serves until ctx ends. At SIGHUP it goes by what
 // again gives.
-func runGateway(ctx context.Context, cfg *configs.Gateway, folder string, again func() (*configs.Gateway, error), log *slog.Logger) error {
-	own, err := gatewayConfig(cfg, folder, log)
+func runGateway(ctx context.Context, cfg *configs.Gateway, site gatewaySite, again func() (*configs.Gateway, error), log *slog.Logger) error {
+	own, err := gatewayConfig(cfg, site, log)
 	if err != nil {
 		return err
 	}
@@ -163,7 +174,7 @@ func runGateway(ctx context.Context, cfg *configs.Gateway, folder string, again 
 	}
 	defer onHangup(func() {
 		next, err := again()
-		cfg = reloadGateway(g, cfg, next, err, folder, log)
+		cfg = reloadGateway(g, cfg, next, err, site, log)
 	})()
 	status, err := gatewayhttp.New(cfg.Admin, g.Status)
 	if err != nil {
@@ -186,12 +197,12 @@ func runGateway(ctx context.Context, cfg *configs.Gateway, folder string, again 
 	return errors.Join(err, failed)
 }
 
-func gatewayConfig(cfg *configs.Gateway, folder string, log *slog.Logger) (gateway.Config, error) {
-	tls, err := gatewayTLS(cfg.TLS, folder)
+func gatewayConfig(cfg *configs.Gateway, site gatewaySite, log *slog.Logger) (gateway.Config, error) {
+	tls, err := gatewayTLS(cfg.TLS, site.folder)
 	if err != nil {
 		return gateway.Config{}, err
 	}
-	directory, err := gatewayDirectory(cfg, tls, log)
+	directory, err := gatewayDirectory(cfg, tls, site.login, log)
 	return gateway.Config{
 		Listen: cfg.Listen, Directory: directory, TLS: tls, Advertise: cfg.Advertise, Log: log,
 		ProbeEvery: cfg.Probe, DialTimeout: cfg.DialTimeout, MaxConnections: cfg.MaxConnections,
@@ -203,9 +214,9 @@ func gatewayConfig(cfg *configs.Gateway, folder string, log *slog.Logger) (gatew
 }
 
 // gatewayDirectory is where the gateway learns of brokers.
-func gatewayDirectory(cfg *configs.Gateway, tls gateway.TLS, log *slog.Logger) (gateway.Directory, error) {
+func gatewayDirectory(cfg *configs.Gateway, tls gateway.TLS, login admin.Login, log *slog.Logger) (gateway.Directory, error) {
 	if len(cfg.Join) > 0 {
-		return &admin.Directory{Join: cfg.Join, Region: cfg.Region, TLS: tls.Backend, Log: log}, nil
+		return &admin.Directory{Join: cfg.Join, Region: cfg.Region, TLS: tls.Backend, Login: login, Log: log}, nil
 	}
 	backends := make(gateway.Static, len(cfg.Backends))
 	for i, b := range cfg.Backends {

@@ -11,14 +11,14 @@ import (
 // reloadGateway has g go by its file as it is now: next, or err where it can't be used. It
 // returns what g runs by then. What can't change while it runs is named in the log and in its
 // status.
-func reloadGateway(g *gateway.Gateway, cfg, next *configs.Gateway, err error, folder string, log *slog.Logger) *configs.Gateway {
+func reloadGateway(g *gateway.Gateway, cfg, next *configs.Gateway, err error, site gatewaySite, log *slog.Logger) *configs.Gateway {
 	var taken configs.Gateway
 	var own gateway.Config
 	if err == nil {
 		taken = *cfg
 		taken.Join, taken.Backends, taken.Prefer = next.Join, next.Backends, next.Prefer
 		taken.Failback, taken.HomeAfter, taken.DrainRate = next.Failback, next.HomeAfter, next.DrainRate
-		own, err = gatewayConfig(&taken, folder, log)
+		own, err = gatewayConfig(&taken, site, log)
 	}
 	if err != nil {
 		log.Error("the configuration can't be read again; the gateway goes on with the one of before", "error", err)

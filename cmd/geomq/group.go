@@ -50,9 +50,14 @@ An entry that is not acknowledged in time is delivered again. With --max-deliver
 it is given up in the end, and goes into a log for dead letters, which create
 makes in every region: ORDERS-DLQ for ORDERS. See geomq group dead-letters.
 
+With --ordered, what has one key is worked on in the order in which it was
+published, one entry of a queue after the other, also while a region is lost.
+The log needs one queue, or a key.
+
 Said again with other settings, create changes them; topic and scope stay.` + orderHelp,
 		Example: `  geomq group create BILLING --topic 'orders.created.*' --yes
   geomq group create CACHES --topic 'orders.>' --scope everywhere --from now
+  geomq group create LEDGER --topic 'orders.>' --ordered
   geomq group create BILLING --topic 'orders.created.*' --backoff 1s,30s,5m --max-deliver 10`,
 		Args: arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -61,6 +66,9 @@ Said again with other settings, create changes them; topic and scope stay.` + or
 			}
 			if from != "beginning" && from != "now" {
 				return usagef("--from is beginning or now, not %q", from)
+			}
+			if order.Ordered && !cmd.Flags().Changed("max-ack-pending") {
+				order.MaxAckPending = 1
 			}
 			order.Name, order.Topic, order.Scope, order.New = args[0], geo.Topic(topic), group.Scope(scope), from == "now"
 			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
@@ -74,6 +82,7 @@ Said again with other settings, create changes them; topic and scope stay.` + or
 	flags.DurationVar(&order.AckWait, "ack-wait", 30*time.Second, "deliver an entry again that nobody acknowledged for `TIME`")
 	flags.DurationSliceVar(&order.Backoff, "backoff", nil, "wait these `TIMES` before the first, second, … repetition instead")
 	flags.IntVar(&order.MaxDeliver, "max-deliver", 0, "give an entry up after `N` deliveries; 0 is never")
+	flags.BoolVar(&order.Ordered, "ordered", false, "work on what has one key in its order")
 	flags.IntVar(&order.MaxAckPending, "max-ack-pending", 1000, "have at most `N` entries under way in a region")
 	return cmd
 }
@@ -251,6 +260,9 @@ func groupLines(out term.Output, g *admin.Group) []string {
 		if p.Twice > 0 {
 			lines = append(lines, term.Clean(fmt.Sprintf("  %s entries of %s were worked on in two regions: one was given up, and had done them, too", table.Count(p.Twice), p.Log)))
 		}
+		if p.WaitsFor != "" {
+			lines = append(lines, term.Clean(fmt.Sprintf("  %s waits until %s is finished, for the sake of order", p.Log, p.WaitsFor)))
+		}
 		if p.Problem != "" {
 			lines = append(lines, out.Paint(term.Bad, term.Clean("! "+p.Log+": "+p.Problem)))
 		}
@@ -269,6 +281,9 @@ func groupSettings(g *admin.Group) string {
 	}
 	if g.MaxDeliver > 0 {
 		text += fmt.Sprintf(", %d times at most", g.MaxDeliver)
+	}
+	if g.Ordered {
+		return text + "; in strict order"
 	}
 	return text + fmt.Sprintf("; up to %d under way in a region", g.MaxAckPending)
 }

@@ -61,17 +61,10 @@ func goOn(order *admin.ResetGroupOrder, place string, now time.Time) error {
 		order.Now = true
 		return nil
 	}
-	if offset, err := strconv.ParseUint(strings.ReplaceAll(place, ",", ""), 10, 64); err == nil && offset > 0 {
-		order.Offset = geo.Offset(offset)
-		return nil
-	}
-	if ago, err := time.ParseDuration(place); err == nil && ago > 0 {
-		at := now.Add(-ago)
-		order.Time = &at
-		return nil
-	}
-	if at, err := time.Parse(time.RFC3339, place); err == nil {
-		order.Time = &at
+	if offset, at, is := placeIn(place, now); is {
+		if order.Offset = offset; offset == 0 {
+			order.Time = &at
+		}
 		return nil
 	}
 	region, err := geo.ParseRegion(place)
@@ -80,4 +73,16 @@ func goOn(order *admin.ResetGroupOrder, place string, now time.Time) error {
 	}
 	order.Like = region
 	return nil
+}
+
+// placeIn reads a place in a log: an offset, a moment, or how far back that is.
+func placeIn(text string, now time.Time) (offset geo.Offset, at time.Time, is bool) {
+	if offset, err := strconv.ParseUint(strings.ReplaceAll(text, ",", ""), 10, 64); err == nil && offset > 0 {
+		return geo.Offset(offset), at, true
+	}
+	if ago, err := time.ParseDuration(text); err == nil && ago > 0 {
+		return 0, now.Add(-ago), true
+	}
+	at, err := time.Parse(time.RFC3339, text)
+	return 0, at, err == nil
 }

@@ -44,16 +44,17 @@ func TestMemoryGoesBackAtRest(t *testing.T) {
 	giveBack() // what other tests have left
 	before := held()
 	newHeapPace(200 * time.Millisecond) // for as long as the process lives
-	if busy := fill(much, held); busy < before+much {
-		t.Fatalf("%d MiB are held after %d MiB came to %d MiB", busy>>20, much>>20, before>>20)
-	}
-	deadline := time.Now().Add(10 * time.Second)
-	for held() > before+little {
-		if time.Now().After(deadline) {
-			t.Fatalf("%d MiB are still held, %d MiB before", held()>>20, before>>20)
+	for range 4 {                       // a busy machine may take a rest while it is filled, and none afterwards
+		if busy := fill(much, held); busy < before+much {
+			t.Fatalf("%d MiB are held after %d MiB came to %d MiB", busy>>20, much>>20, before>>20)
 		}
-		time.Sleep(50 * time.Millisecond)
+		for began := time.Now(); time.Since(began) < 3*time.Second; time.Sleep(50 * time.Millisecond) {
+			if held() <= before+little {
+				return
+			}
+		}
 	}
+	t.Errorf("%d MiB are still held, %d MiB before", held()>>20, before>>20)
 }
 
 // fill takes so many bytes, looks what is held then, and leaves them behind.

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
 	"fmt"
 	"slices"
 
@@ -21,7 +20,7 @@ type heldLog struct {
 
 // heldLogs sorts what the regions report by CommitLog. Control logs are left out:
 // each region forgets their replaced records in its own time.
-func heldLogs(st *admin.Status, secure *tls.Config) ([]heldLog, error) {
+func heldLogs(st *admin.Status, as credentials) ([]heldLog, error) {
 	var order []geo.CommitLog
 	regions := map[geo.CommitLog][]geo.Region{}
 	retired := slices.DeleteFunc(slices.Clone(st.Retired), func(l admin.Log) bool { return l.View() || l.Entries == 0 })
@@ -35,7 +34,7 @@ func heldLogs(st *admin.Status, secure *tls.Config) ([]heldLog, error) {
 		}
 		regions[c] = append(append(regions[c], l.Region), l.Regions...)
 	}
-	nodes, err := adminNodes(st, secure)
+	nodes, err := adminNodes(st, as)
 	if err != nil {
 		return nil, err
 	}
@@ -60,14 +59,14 @@ func commitLogOf(l admin.Log) geo.CommitLog {
 }
 
 // adminNodes connects to one node of each region, one that answers.
-func adminNodes(st *admin.Status, secure *tls.Config) (map[geo.Region]*admin.Client, error) {
+func adminNodes(st *admin.Status, as credentials) (map[geo.Region]*admin.Client, error) {
 	nodes := map[geo.Region]*admin.Client{}
 	for _, r := range st.Regions {
 		for _, n := range r.Nodes {
 			if !n.Answering || n.Admin == "" || nodes[r.Name] != nil {
 				continue
 			}
-			node, err := admin.NewSecureClient(n.Admin, secure)
+			node, err := as.login.Client(n.Admin, as.secure)
 			if err != nil {
 				return nil, fmt.Errorf("node %s of %s: %w", n.Name, r.Name, err)
 			}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/client"
 	"geomq/client/importer"
 	"geomq/cmd/geomq/internal/term"
 )
@@ -121,7 +120,7 @@ func (a *app) runImport(ctx context.Context, f *importFlags, file string) (err e
 	if err != nil {
 		return err
 	}
-	cfg.URL, cfg.Options = to.url, client.Secure(to.secure)
+	cfg.URL, cfg.Options = to.url, to.options()
 	cfg.Find = func(ctx context.Context) (string, error) {
 		now, err := f.again(ctx, a, to)
 		return now.url, err

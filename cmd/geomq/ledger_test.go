@@ -200,6 +200,7 @@ func TestEventsAreListed(t *testing.T) {
 // TestFollowingOutlivesTheNode: the one that is asked dies; another one goes on where
 // it was, and nothing is shown twice.
 func TestFollowingOutlivesTheNode(t *testing.T) {
+	t.Parallel()
 	d, c := newDeployment(t, 5), newCLI(nil)
 	first := event("us-east", 1, "one")
 	d.regions["us-east"].happen(first)

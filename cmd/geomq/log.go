@@ -45,7 +45,7 @@ nothing is wrong with them, except with --json.`,
 				Problems []string    `json:"problems,omitempty"`
 			}{orEmpty(st.Logs), st.Retired, st.Problems}
 		},
-	}), newLogShow(a), newPurge(a), newDelete(a), newRepair(a), newAdmit(a), newEven(a), newQueues(a), newRetire(a), newRemoveLog(a), newMapping(a))
+	}), newLogShow(a), newPurge(a), newDelete(a), newRepair(a), newAdmit(a), newEven(a), newQueues(a), newRetire(a), newRemoveLog(a), newTake(a), newMapping(a))
 	return log
 }
 
@@ -96,7 +96,7 @@ func roleOrder(r admin.Role) int {
 
 func logStyle(s admin.LogState) term.Style {
 	switch s {
-	case admin.LogOpen, admin.LogClosed, admin.LogRetired:
+	case admin.LogOpen, admin.LogClosed, admin.LogRetired, admin.LogTaking:
 		return term.Good
 	case admin.LogWaiting, admin.LogOpening:
 		return term.Warn

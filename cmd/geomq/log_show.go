@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -92,6 +93,10 @@ func logState(s *sheet, st *admin.Status, l *admin.Log) {
 	s.pair("problem", "%s", l.Problem)
 	s.pair("note", "%s", l.Note)
 	s.pair("fenced", "%s", l.Fenced)
+	if taking := l.Taking; taking != nil {
+		s.pair("takes over", "%s; %s behind", taking.From, table.Count(taking.Behind))
+		s.pair("stands still", "%s", taking.Problem)
+	}
 	if o := l.Opening; o != nil {
 		s.pair("opening", "%s, for %s: %s", o.State, table.Since(o.Since, st.At), o.Text)
 		s.pair("not heard of", "%s", joined(o.Silent))
@@ -106,6 +111,12 @@ func logState(s *sheet, st *admin.Status, l *admin.Log) {
 
 // logContents says what the holder has.
 func logContents(s *sheet, st *admin.Status, l *admin.Log) {
+	if w := l.Waiting; w != nil {
+		s.pair("waits", "%s, see: geomq later ls %s", plural(w.Messages, "message"), l.Stream)
+		if w.LateSeconds >= 1 {
+			s.pair("late", "%s %s", table.Duration(time.Duration(w.LateSeconds*float64(time.Second))), w.Problem)
+		}
+	}
 	s.pair("topics", "%s", joined(l.Topics))
 	s.pair("regions", "%s", joined(l.Regions))
 	if l.Mode != "" { // by which a log is kept that the configuration names

@@ -89,6 +89,10 @@ func (o *orders) RemoveLog(_ context.Context, order admin.RemoveLogOrder, report
 	return o.carryOut(order, report)
 }
 
+func (o *orders) TakeLog(_ context.Context, order admin.TakeOrder, report admin.Report) (admin.Outcome, error) {
+	return o.carryOut(order, report)
+}
+
 func (o *orders) Delete(_ context.Context, order admin.DeleteOrder, report admin.Report) (admin.Outcome, error) {
 	return o.carryOut(order, report)
 }

@@ -132,7 +132,7 @@ func (a *app) readLine(ctx context.Context) (string, error) {
 	lines := make(chan string, 1)
 	go func() {
 		var line []byte
-		for one := make([]byte, 1); len(line) < 100; {
+		for one := make([]byte, 1); len(line) < 4096; {
 			if n, err := io.ReadFull(a.in, one); n == 0 || err != nil || one[0] == '\n' {
 				break
 			}

@@ -26,6 +26,9 @@ func TestOrdersAreUnderstood(t *testing.T) {
 		"log purge ORDERS@us-east --subject orders.test.>":          {"us-east", admin.PurgeOrder{Log: "ORDERS@us-east", Subject: "orders.test.>"}},
 		"log purge ORDERS --subject orders.ann":                     {"us-east", admin.PurgeOrder{Log: "ORDERS@us-east", Subject: "orders.ann"}},
 		"log retire ORDERS --reason old":                            {"us-east", admin.RetireOrder{Log: "ORDERS", Region: "us-east", Reason: "old"}},
+		"log take ORDERS@eu-west --from nats://ops:secret@old:4222": {"eu-west", admin.TakeOrder{Log: "ORDERS", Region: "eu-west", From: "nats://old:4222", Access: &admin.Access{User: "ops", Password: "secret"}}},
+		"log take ORDERS --stream S --from nats://old:4222":         {"us-east", admin.TakeOrder{Log: "ORDERS", Region: "us-east", From: "nats://old:4222", Stream: "S"}},
+		"log take ORDERS --cut-over --region ap-south":              {"ap-south", admin.TakeOrder{Log: "ORDERS", Region: "ap-south", CutOver: true}},
 		"log delete ORDERS@us-east 7,5…6,9-12":                      {"us-east", admin.DeleteOrder{Log: "ORDERS@us-east", Offsets: geo.Ranges{{First: 5, Last: 7}, {First: 9, Last: 12}}}},
 		"log repair ORDERS@us-east --region ap-south":               {"ap-south", admin.RepairOrder{Log: "ORDERS@us-east", Region: "ap-south"}},
 		"log repair ORDERS@us-east --region us-east --from eu-west": {"us-east", admin.RepairOrder{Log: "ORDERS@us-east", Region: "us-east", From: "eu-west"}},
@@ -88,6 +91,7 @@ func TestOrdersThatEndAtAMoment(t *testing.T) {
 	}{{"2100-01-02T06:00:00Z", "", exitOK}, {"2020-01-02T06:00:00Z", "", exitUsage}, {"2100-01-02T06:00:00Z", "--for 1h", exitUsage}, {"noon", "", exitUsage}} {
 		d := newDeployment(t, 5)
 		line := fmt.Sprintf("link set us-east:ap-south --max-rate 1MB/s --yes --until %s %s", c.end, c.more)
+		began := time.Now()
 		r := runAgainst(t, d, strings.Fields(line)...)
 		got := d.regions["ap-south"].changed()
 		if r.code != c.code || len(got) != map[bool]int{true: 1}[c.code == exitOK] {
@@ -96,7 +100,7 @@ func TestOrdersThatEndAtAMoment(t *testing.T) {
 		}
 		if c.code == exitOK {
 			until, _ := time.Parse(time.RFC3339, c.end)
-			if left := time.Until(until).Seconds() - float64(got[0].(admin.SetLinksOrder).Seconds); left < -1 || left > 10 {
+			if left := until.Sub(began).Seconds() - float64(got[0].(admin.SetLinksOrder).Seconds); left < -1 || left > 1+time.Since(began).Seconds() {
 				t.Errorf("%s is off by %.0f s", line, left)
 			}
 		}

@@ -2,8 +2,8 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -34,7 +34,9 @@ type brokers struct {
 	url string
 	// region is empty where the URL was given.
 	region geo.Region
-	secure *tls.Config
+	// clear says that none of them speaks TLS.
+	clear bool
+	credentials
 	// standing is what is decided about the region.
 	standing states.Standing
 	admins   []string // of all nodes that the deployment has told of
@@ -53,8 +55,8 @@ func (p *place) resolve(ctx context.Context, a *app) (brokers, error) {
 		return brokers{}, usagef("--nats and --region both name brokers; leave one of them out")
 	}
 	if p.nats != "" {
-		secure, err := a.secure()
-		return brokers{url: p.nats, secure: secure}, err
+		as, err := a.credentials()
+		return brokers{url: p.nats, credentials: as}, err
 	}
 	d, err := a.find(ctx, p.where)
 	if err != nil {
@@ -69,7 +71,9 @@ func (p *place) resolve(ctx context.Context, a *app) (brokers, error) {
 		name = geo.Region(p.region)
 	}
 	found, err := brokersOf(&st, name)
-	found.secure = d.secure
+	if found.credentials = d.credentials; found.clear && strings.HasPrefix(d.node.URL(), "http:") {
+		found.secure = nil // the variables are for another deployment, and nats.go would insist on TLS
+	}
 	for _, r := range st.Regions {
 		for _, n := range r.Nodes {
 			if n.Admin != "" {
@@ -105,7 +109,9 @@ func brokersOf(st *admin.Status, name geo.Region) (brokers, error) {
 	}
 	master := masterOf(st, name)
 	var answering, silent []string
+	clear := true
 	for _, n := range region.Nodes {
+		clear = clear && speaksClear(st, n)
 		switch {
 		case n.NATS == "", master != "" && n.Name != master:
 		case n.Answering:
@@ -120,7 +126,12 @@ func brokersOf(st *admin.Status, name geo.Region) (brokers, error) {
 	if len(answering) == 0 {
 		return brokers{}, awayError(st, &region)
 	}
-	return brokers{url: strings.Join(answering, ","), region: name, standing: region.Standing}, nil
+	return brokers{url: strings.Join(answering, ","), region: name, clear: clear, standing: region.Standing}, nil
+}
+
+// speaksClear tells whether a node has no certificate. One whose TLS is optional says http, too.
+func speaksClear(st *admin.Status, n admin.Node) bool {
+	return strings.HasPrefix(n.Admin, "http:") && !slices.ContainsFunc(st.Certificates, func(c admin.Certificate) bool { return c.Region == n.Region && c.Node == n.Name })
 }
 
 // shut says that an order has closed the region's logs to producers, and what to do; else nil.

@@ -12,6 +12,7 @@ import (
 
 	"geomq/client"
 	"geomq/cmd/geomq/internal/table"
+	"geomq/configs"
 	"geomq/geo"
 )
 
@@ -25,6 +26,8 @@ type pubFlags struct {
 	count    int
 	interval time.Duration
 	confirm  int
+	at       string
+	after    string
 	json     bool
 }
 
@@ -40,12 +43,16 @@ carries an idempotency key of its own (Nats-Msg-Id) unless --header gives one.
 --confirm waits until so many other regions have the message, too: then it
 survives the loss of this one.
 
+--after and --at have the messages come later, where their log has the option
+later. Until then "geomq later" shows and drops them.
+
 --key is the ordering key: it becomes the subject's last token, escaped where a
 subject can't hold it.`,
 		Example: `  geomq pub orders.created '{"id":1}'
   geomq pub orders.created --key customer-42 '{"id":1}' --region eu-west
   echo hello | geomq pub orders.created - --header Source:shell
   geomq pub orders.paid '{"id":1}' --confirm 1
+  geomq pub orders.unpaid '{"id":1}' --after 30m
   geomq pub orders.created tick --count 100 --interval 100ms`,
 		Args: arguments("SUBJECT", "[BODY|-]"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -62,6 +69,8 @@ subject can't hold it.`,
 	cmd.Flags().IntVar(&f.count, "count", 1, "how many messages")
 	cmd.Flags().DurationVar(&f.interval, "interval", 0, "time from one message to the next")
 	cmd.Flags().IntVar(&f.confirm, "confirm", 0, "wait until so many other `REGIONS` have the message")
+	cmd.Flags().StringVar(&f.after, "after", "", "have the messages come after `TIME`, such as 30m or 2d")
+	cmd.Flags().StringVar(&f.at, "at", "", "have them come at `MOMENT`, such as 2026-12-24T18:00:00Z")
 	cmd.Flags().BoolVar(&f.json, "json", false, "print one JSON object for each acknowledgement")
 	a.completeFirst(cmd, &f.where, topicNames)
 	return cmd
@@ -80,11 +89,34 @@ func (f *pubFlags) config(a *app, cmd *cobra.Command, args []string) (client.Pub
 		cfg.Key = &f.key
 	}
 	var err error
+	if cfg.Terms, err = f.terms(); err != nil {
+		return cfg, err
+	}
 	if cfg.Header, err = parseHeaders(f.headers); err != nil {
 		return cfg, err
 	}
 	cfg.Body, err = a.body(args[1:])
 	return cfg, err
+}
+
+// terms say when the messages come.
+func (f *pubFlags) terms() (t client.Terms, err error) {
+	if f.at != "" && f.after != "" {
+		return t, usagef("--at and --after say the same thing in two ways: give one of them")
+	}
+	if f.at != "" {
+		if t.At, err = time.Parse(time.RFC3339, f.at); err != nil {
+			return t, usagef("--at %q is no moment like 2026-12-24T18:00:00Z", f.at)
+		}
+	}
+	if f.after != "" {
+		after, err := configs.ParseDuration(f.after)
+		if err != nil || after <= 0 {
+			return t, usagef("--after %q is no time like 30s, 90m or 2d", f.after)
+		}
+		t.After = time.Duration(after)
+	}
+	return t, nil
 }
 
 // body is the message: the argument, or stdin for "-".
@@ -122,7 +154,7 @@ func (a *app) publish(ctx context.Context, f *pubFlags, cfg client.PublishConfig
 	if err != nil {
 		return err
 	}
-	cfg.URL, cfg.Options = to.url, client.Secure(to.secure)
+	cfg.URL, cfg.Options = to.url, to.options()
 	err = client.Publish(ctx, cfg, func(ack client.Ack) error { return a.showAck(f.json, ack) })
 	if why := to.shut(); why != nil && errors.Is(err, client.ErrNoLog) {
 		return why

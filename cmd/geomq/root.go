@@ -70,7 +70,8 @@ it, at the same offsets.
 Commands that ask or feed a deployment find it by --admin, else by the
 environment variable GEOMQ_ADMIN, else by the running "geomq dev" of this user,
 else at http://127.0.0.1:8300. Where nodes speak TLS, GEOMQ_CERT, GEOMQ_KEY and
-GEOMQ_CA name the files of a certificate, as "geomq cert" makes them.
+GEOMQ_CA name the files of a certificate, as "geomq cert" makes them. Where
+nodes have a users file, commands log in by GEOMQ_USER and GEOMQ_PASSWORD.
 
 Commands that change something show what they will do and ask first; --yes
 answers for scripts, --dry-run only shows.
@@ -89,11 +90,11 @@ nothing was changed, 130 ended by a second Ctrl-C.`,
 	asGroup(root)
 	root.SetUsageTemplate(strings.Replace(root.UsageTemplate(), "{{if .Runnable}}", "{{if and .Runnable (not .HasAvailableSubCommands)}}", 1))
 	root.AddCommand(
-		newDev(a), newServer(a), newGateway(a), newConfig(a), newCert(a),
+		newDev(a), newPlan(a), newInit(a), newServer(a), newGateway(a), newDoctor(a), newConfig(a), newCert(a), newUser(a),
 		newImport(a), newPub(a), newSub(a),
 		newStatus(a), newTop(a), newDesk(a), newRegion(a), newFailover(a), newFailback(a), newBroker(a), newLog(a), newLink(a), newLedger(a),
-		newGroup(a), newEvents(a), newVerify(a),
-		newBench(a), newVersion(a),
+		newGroup(a), newLater(a), newBucket(a), newTrace(a), newEvents(a), newVerify(a), newBackup(a), newRestore(a),
+		newBench(a), newVersion(a), newMan(a),
 	)
 	return root
 }

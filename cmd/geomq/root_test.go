@@ -1,9 +1,11 @@
 package main
 
 import (
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -94,7 +96,8 @@ func mustParse(t *testing.T, where, line string) {
 		t.Errorf("%s: %q: %v", where, line, err)
 		return
 	}
-	if len(rest) > 0 && target.HasSubCommands() && !strings.HasPrefix(rest[0], "-") {
+	takes := strings.Contains(target.Use, " ") // an argument, beside its commands
+	if len(rest) > 0 && target.HasSubCommands() && !takes && !strings.HasPrefix(rest[0], "-") {
 		t.Errorf("%s: %q: %s has no command %s", where, line, target.CommandPath(), rest[0])
 	}
 	for _, word := range rest {
@@ -145,6 +148,10 @@ func TestWrongUsageShowsUsageOnStderrAndExits2(t *testing.T) {
 		{"ledger republish", "either IDs or --log"},
 		{"ledger republish ORDERS@us-east/1/42 --log ORDERS@us-east", "either IDs or --log"},
 		{"events --after yesterday", "--after"},
+		{"trace", "geomq trace needs ID"},
+		{"trace 42 --from yesterday", "--from is an offset (1234)"},
+		{"trace 42 --from 0", "--from is an offset (1234)"},
+		{"trace 42 --log ORDERS --to 17", "--to 17 is an offset of one log"},
 		{"events --tail -7", "--tail"},
 		{"events --tail many", `--tail takes a whole number, not "many"; see geomq events --help`},
 		{"group create A --topic a --ack-wait 5", `--ack-wait takes a time such as 500ms, 30s or 2h, not "5"; see geomq group create --help`},
@@ -188,5 +195,16 @@ func TestHelpGoesToStdout(t *testing.T) {
 }
 
 func TestVersion(t *testing.T) {
-	contains(t, newCLI(nil).run(t.Context(), "version").out, "geomq 1.2.3 (go")
+	commit, date = "6e76e34", "2026-12-22T10:44:00Z"
+	defer func() { commit, date = "", "" }()
+	release = "1.2.3"
+	defer func() { release = "" }()
+	line := newCLI(nil).run(t.Context(), "version").out
+	if !strings.HasPrefix(line, "geomq 1.2.3 (go") || !strings.HasSuffix(line, ") commit 6e76e34 of 2026-12-22T10:44:00Z\n") {
+		t.Errorf("%q", line)
+	}
+	var told build
+	if err := json.Unmarshal([]byte(newCLI(nil).run(t.Context(), "version", "--json").out), &told); err != nil || told.Version != "1.2.3" || told.Commit != "6e76e34" || told.OS != runtime.GOOS {
+		t.Errorf("%+v, %v", told, err)
+	}
 }

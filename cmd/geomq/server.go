@@ -48,7 +48,7 @@ func (f *logFlags) logger(w io.Writer) (*slog.Logger, error) {
 }
 
 func newServer(a *app) *cobra.Command {
-	var file string
+	var file, data string
 	var logs logFlags
 	cmd := &cobra.Command{
 		Use:   "server",
@@ -56,9 +56,11 @@ func newServer(a *app) *cobra.Command {
 		Long: `server runs one node as its configuration says, until Ctrl-C or SIGTERM ends it
 cleanly; then the exit code is 0. Its log goes to stderr.
 
-SIGHUP has it read the file again. Its log and "geomq status" name what needs a
-restart, or why the file can't be used; the node runs on in any case.`,
+SIGHUP has it read the file again: new logs, limits, links and more count at
+once. Its log, an event and "geomq status" name what needs a restart, or why
+the file can't be used; the node runs on in any case.`,
 		Example: `  geomq server -c /etc/geomq/geomq.yaml
+  geomq server -c us-east-1/geomq.yaml --data /tmp/us-east-1
   geomq server -c geomq.yaml --log-format json --log-level debug`,
 		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -69,26 +71,34 @@ restart, or why the file can't be used; the node runs on in any case.`,
 			if err != nil {
 				return err
 			}
-			cfg, err := configs.Load(file)
+			read := func() (*configs.Config, error) {
+				cfg, err := configs.Load(file)
+				if err == nil && data != "" {
+					cfg.Data = data
+				}
+				return cfg, err
+			}
+			cfg, err := read()
 			if err != nil {
 				return describeConfig(file, err)
 			}
-			again, stop := readAgain(file)
+			again, stop := readAgain(read)
 			defer stop()
 			return a.runServer(cmd.Context(), cfg, again, log)
 		},
 	}
 	cmd.Flags().StringVarP(&file, "config", "c", "", "configuration `FILE`")
+	cmd.Flags().StringVar(&data, "data", "", "`FOLDER` for what the node keeps, in place of the file's")
 	logs.flags(cmd)
 	return cmd
 }
 
 // readAgain gives what a node's file says at each SIGHUP, until stop.
-func readAgain(file string) (again <-chan reading, stop func()) {
+func readAgain(read func() (*configs.Config, error)) (again <-chan reading, stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	readings := make(chan reading)
 	release := onHangup(func() {
-		cfg, err := configs.Load(file)
+		cfg, err := read()
 		select {
 		case readings <- reading{cfg, err}:
 		case <-ctx.Done():
@@ -100,7 +110,12 @@ func readAgain(file string) (again <-chan reading, stop func()) {
 func (a *app) runServer(ctx context.Context, cfg *configs.Config, again <-chan reading, log *slog.Logger) error {
 	own := log.With("region", cfg.Region, "node", cfg.Node) // the node does the same with its own lines
 	own.Info("starting", "version", a.version, "data", cfg.Data)
-	err := a.serve(ctx, a.version, cfg, again, log, func(nats, admin string) { own.Info("ready", "nats", nats, "admin", admin) })
+	err := a.serve(ctx, a.version, cfg, again, log, func(nats, admin string) {
+		own.Info("ready", "nats", nats, "admin", admin)
+		if _, problems := cfg.CheckCertificate(); len(problems) > 0 {
+			own.Warn("others refuse this node", "problem", problems.Error())
+		}
+	})
 	if err != nil {
 		return fmt.Errorf("node %s of region %s: %w", cfg.Node, cfg.Region, err)
 	}

@@ -1,12 +1,14 @@
 package main
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
+	"geomq/geo"
 )
 
 func newStatus(a *app) *cobra.Command {
@@ -18,10 +20,11 @@ originated is in another region too. Heads of logs may be a heartbeat old, so
 counts are upper bounds. Below that stands what a person should see to, with
 what to do about it.
 
-Exit codes: 0 every region is safe to lose and nothing needs anybody; 3 some
-region is not safe, or is not known to be; 4 all are, but a log is not open, a
-replica has stopped, entries are damaged or a disk is full; 1 the deployment
-could not be asked. With --watch the exit code is 0 when Ctrl-C ends it.`,
+Exit codes: 0 every region is safe to lose, and what is listed, if anything, can
+wait; 3 some region is not safe, or is not known to be; 4 all are, but a log is
+not open, a replica or a slave's copy has stopped, entries are damaged or a disk
+is full; 1 the deployment could not be asked. With --watch the exit code is 0
+when Ctrl-C ends it.`,
 		Example: `  geomq status
   geomq status --watch
   geomq status --json | jq .verdict
@@ -57,8 +60,27 @@ func statusLines(out term.Output, st *admin.Status) []string {
 	if masters := masterTable(st); masters.Len() > 0 {
 		lines = append(append(lines, ""), masters.Lines(out)...)
 	}
+	if waiting := waitingLines(st); len(waiting) > 0 {
+		lines = append(append(lines, ""), waiting...)
+	}
 	if notes := linkNotes(out, unhalted(st)); len(notes) > 0 {
 		lines = append(append(lines, ""), notes...)
+	}
+	return lines
+}
+
+// waitingLines say how many messages are to come later, as the regions know that have them.
+func waitingLines(st *admin.Status) (lines []string) {
+	counts := map[string]int{} // by stream
+	for _, l := range st.Logs {
+		if l.Waiting != nil {
+			counts[l.Stream] = max(counts[l.Stream], l.Waiting.Messages)
+		}
+	}
+	for _, stream := range slices.Sorted(maps.Keys(counts)) {
+		if n := counts[stream]; n > 0 {
+			lines = append(lines, plural(n, "message")+" "+geo.Are(n)+" to come later from "+stream+": see geomq later ls")
+		}
 	}
 	return lines
 }

@@ -129,7 +129,7 @@ func (a *app) follow(ctx context.Context, f *subFlags, cfg client.FollowConfig) 
 	if err != nil {
 		return err
 	}
-	cfg.URL, cfg.Options = from.url, client.Secure(from.secure)
+	cfg.URL, cfg.Options = from.url, from.options()
 	cfg.Logger = slog.New(slog.NewTextHandler(a.err, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	if a.err.Terminal {
 		a.notice("following in %s from %s; Ctrl-C ends", from, f.from)

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"geomq/geo/certs"
 	"geomq/node/dev"
 )
 
@@ -61,6 +62,7 @@ func writeEvents(t *testing.T) string {
 
 // TestTour does by command line, against real regions, what a user does first.
 func TestTour(t *testing.T) {
+	t.Parallel()
 	data, file := startDev(t), writeEvents(t)
 	do := func(want int, line ...string) result {
 		t.Helper()
@@ -75,6 +77,8 @@ func TestTour(t *testing.T) {
 	contains(t, do(exitOK, "region", "ls").out, "tokyo", "paris", "nats://127.0.0.1:")
 	contains(t, do(exitOK, "pub", "orders.created", "hello", "--header", "Source:test").out, "ORDERS@tokyo  offset 1  orders.created")
 	contains(t, do(exitOK, "pub", "orders.created", "-", "--key", "a.b", "--region", "paris").out, "ORDERS@paris  offset 1  orders.created.a%2Eb")
+	elsewhere := newCLI(variables(newCertificate(t, t.TempDir(), "client", certs.Life))) // for a deployment that speaks TLS
+	contains(t, elsewhere.run(t.Context(), "sub", "ORDERS@tokyo", "--from", "beginning", "--count", "1", "--dev", data).out, "hello")
 
 	r := do(exitOK, "import", file, "--topic", "orders.created", "--key", "page", "--dedupe")
 	contains(t, r.out, "501 lines in", "500 published into ORDERS@tokyo (offsets 2 to 501), 1 skipped (1 not a JSON object)")
@@ -130,6 +134,8 @@ func readOnce(t *testing.T, do func(want int, line ...string) result) {
 	read("1002")
 	contains(t, do(exitOK, "pub", "orders.again", "one", "--header", "Nats-Msg-Id:again", "--region", "paris", "--confirm", "1").out, "also in tokyo after ")
 	contains(t, do(exitOK, "pub", "orders.again", "one", "--header", "Nats-Msg-Id:again", "--region", "tokyo", "--confirm", "1").out, "also in paris after ")
+	contains(t, do(exitOK, "trace", "again").out, " of ORDERS@tokyo", " of ORDERS@paris", "orders.again", "paris, tokyo", "entries of 2 logs")
+	contains(t, do(exitFailed, "trace", "nobody", "--from", "beginning").out, "no message has the id nobody")
 	do(exitOK, "pub", "orders.again", "two", "--region", "tokyo")
 	if out := read("2"); strings.Count(out, "one") != 1 || !strings.Contains(out, "two") {
 		t.Errorf("behind the cursor came %s", out)

@@ -15,6 +15,7 @@ import (
 
 	"geomq/admin"
 	"geomq/geo/certs"
+	"geomq/geo/users"
 	"geomq/geotest"
 )
 
@@ -60,7 +61,14 @@ func secured(t *testing.T, folder string) (url string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server, err := admin.New(admin.Config{Listen: "127.0.0.1:0", Backend: withNodes{newDeployment(t, 1).regions["us-east"]}, Identity: id, Verify: true, Log: slog.New(slog.DiscardHandler)})
+	return guarded(t, admin.Config{Identity: id, Verify: true})
+}
+
+// guarded is the admin API of a node with that configuration.
+func guarded(t *testing.T, cfg admin.Config) (url string) {
+	t.Helper()
+	cfg.Listen, cfg.Backend, cfg.Log = "127.0.0.1:0", withNodes{newDeployment(t, 1).regions["us-east"]}, slog.New(slog.DiscardHandler)
+	server, err := admin.New(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -151,5 +159,40 @@ func TestTheCheckOfAConfigurationReadsItsCertificate(t *testing.T) {
 		if err := json.Unmarshal([]byte(r.out), &document); err != nil || document.OK != (one.says == nil) {
 			t.Errorf("%s: %v, %s", name, err, r.out)
 		}
+	}
+}
+
+// TestCommandsLogIn as the user of the variables, and tell why one is refused.
+func TestCommandsLogIn(t *testing.T) {
+	hash, err := users.Hash("secret")
+	if err != nil {
+		t.Fatal(err)
+	}
+	listed, err := users.New([]users.User{{Name: "viewer", Password: hash, Admin: users.View}, {Name: "root", Password: hash, Admin: users.Admin}}, nil, true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	url := guarded(t, admin.Config{Users: func() *users.Directory { return listed }})
+	as := func(user, password string) map[string]string {
+		return map[string]string{userEnv: user, passwordEnv: password}
+	}
+	for _, one := range []struct {
+		env     map[string]string
+		command string
+		code    int
+		says    string
+	}{
+		{as("viewer", "secret"), "region ls", exitOK, ""},
+		{as("viewer", "secret"), "log purge ORDERS@us-east --keep 0 --yes", exitRefused, "viewer has the role view, and log purge takes the role admin; ask root"},
+		{as("root", "secret"), "log purge ORDERS@us-east --keep 0 --yes", exitOK, ""},
+		{as("root", "guessed"), "region ls", exitRefused, `no user "root" with this password`},
+		{as("root", ""), "region ls", exitUsage, passwordEnv},
+		{nil, "region ls", exitRefused, "GEOMQ_USER and GEOMQ_PASSWORD"},
+	} {
+		r := newCLI(one.env).run(t.Context(), append(strings.Fields(one.command), "--admin", url)...)
+		if r.code != one.code {
+			t.Errorf("%v %s: exit code %d, %s", one.env, one.command, r.code, r.err)
+		}
+		contains(t, r.err, one.says)
 	}
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"strings"
@@ -70,7 +69,7 @@ func (a *app) runVerify(ctx context.Context, w where, args []string, asJSON bool
 	if err != nil {
 		return err
 	}
-	held, err := chooseLogs(&st, args, d.secure)
+	held, err := chooseLogs(&st, args, d.credentials)
 	if err != nil {
 		return err
 	}
@@ -111,8 +110,8 @@ func (a *app) verifyOne(ctx context.Context, h heldLog) (verified, error) {
 }
 
 // chooseLogs picks what to verify from all that the regions report.
-func chooseLogs(st *admin.Status, args []string, secure *tls.Config) ([]heldLog, error) {
-	held, err := heldLogs(st, secure)
+func chooseLogs(st *admin.Status, args []string, as credentials) ([]heldLog, error) {
+	held, err := heldLogs(st, as)
 	if err != nil {
 		return nil, err
 	}

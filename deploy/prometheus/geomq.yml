@@ -37,6 +37,14 @@ groups:
         annotations:
           summary: "{{ $labels.region }} gets no more of {{ $labels.log }} from {{ $labels.origin }} until somebody decides"
           runbook: docs/on-call.md#causes-that-halt-a-link
+      - alert: GeomqSlaveStopped # of other halted links their own metric tells
+        expr: max by (instance) (geomq_troubles{kind="link"}) > 0 unless on (instance) geomq_link_halted == 1
+        for: 1m
+        keep_firing_for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} copies no more of its master's logs until somebody decides; geomq status says why"
+          runbook: docs/operating.md#replacing-a-disk
       - alert: GeomqDamage
         expr: max by (log, queue, origin, region) (geomq_log_damaged_offsets + geomq_log_lacking_offsets) > 0
         for: 10m
@@ -45,6 +53,14 @@ groups:
         annotations:
           summary: "{{ $labels.region }} has not repaired {{ $value }} messages of {{ $labels.log }} from {{ $labels.origin }} by itself"
           runbook: docs/on-call.md#damaged-or-lacking-entries
+      - alert: GeomqMessagesLate
+        expr: max by (log, origin) (geomq_later_late_seconds) > 60
+        for: 1m
+        keep_firing_for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "Messages that wait in {{ $labels.log }} of {{ $labels.origin }} are {{ $value | humanizeDuration }} late"
+          runbook: docs/on-call.md#what-geomq-status-says
       - alert: GeomqDisk
         expr: max by (region, node) (geomq_disk_state{state=~"low|full|failing"}) == 1
         for: 1m

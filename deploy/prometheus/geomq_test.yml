@@ -31,6 +31,19 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, origin: us-east}
             exp_annotations: {summary: "No other region has the last 1m 30s of us-east: they would be lost with it", runbook: "docs/on-call.md#links-are-behind"}
+  - name: a slave has stopped, and a link into another region
+    interval: 30s
+    input_series:
+      - {series: 'geomq_troubles{kind="link",instance="slave"}', values: 1x40}
+      - {series: 'geomq_troubles{kind="link",instance="replica"}', values: 1x40}
+      - {series: 'geomq_link_halted{log="ORDERS",queue="0",origin="us-east",region="eu-west",instance="slave"}', values: 0x40}
+      - {series: 'geomq_link_halted{log="ORDERS",queue="0",origin="us-east",region="eu-west",instance="replica"}', values: 1x40}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: GeomqSlaveStopped
+        exp_alerts:
+          - exp_labels: {severity: page, instance: slave}
+            exp_annotations: {summary: slave copies no more of its master's logs until somebody decides; geomq status says why, runbook: "docs/operating.md#replacing-a-disk"}
   - name: a region is gone, a link has never heard of its origin, a log is closed, a group has no members
     interval: 30s
     input_series:
@@ -62,3 +75,16 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, group: BILLING}
             exp_annotations: {summary: Nobody works on the 7 messages that are left for the group BILLING, runbook: "docs/on-call.md#a-consumer-group-is-behind"}
+  - name: messages that waited are not sent
+    interval: 30s
+    input_series:
+      - {series: 'geomq_later_late_seconds{log="ORDERS-LATER",queue="0",origin="us-east",region="eu-west"}', values: 0+30x40}
+      - {series: 'geomq_later_late_seconds{log="ORDERS-LATER",queue="0",origin="us-east",region="us-east"}', values: 0x40}
+      - {series: 'geomq_later_late_seconds{log="ORDERS-LATER",queue="0",origin="eu-west",region="eu-west"}', values: 3x40}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: GeomqMessagesLate}
+      - eval_time: 5m
+        alertname: GeomqMessagesLate
+        exp_alerts:
+          - exp_labels: {severity: page, log: ORDERS-LATER, origin: us-east}
+            exp_annotations: {summary: Messages that wait in ORDERS-LATER of us-east are 5m 0s late, runbook: "docs/on-call.md#what-geomq-status-says"}

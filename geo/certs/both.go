@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -135,5 +136,9 @@ func (b *both) Close() error {
 // Refused tells whether err came from certificates, or from a side that speaks no TLS, and
 // not from the network. Libraries hand on no more than the text.
 func Refused(err error) bool {
-	return err != nil && (strings.Contains(err.Error(), "tls: ") || strings.Contains(err.Error(), "x509: "))
+	return err != nil && slices.ContainsFunc([]string{"tls: ", "x509: ", ErrRegion.Error(), hungUp}, func(part string) bool { return strings.Contains(err.Error(), part) })
 }
+
+// hungUp is what nats.go says where a broker's reason comes too late: since TLS 1.3 a server looks at the
+// client's certificate when the client has begun to speak.
+const hungUp = "connection closed by remote after TLS handshake"

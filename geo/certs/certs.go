@@ -10,6 +10,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"sync"
 	"time"
@@ -42,6 +43,8 @@ type Identity struct {
 	pair    *tls.Certificate
 	changed time.Time // when the file of pair had been written
 	refused error     // why what is in the files now isn't used
+
+	strangers strangers
 }
 
 // Load reads the files. The error wraps ErrFiles.
@@ -73,6 +76,9 @@ func (id *Identity) read() error {
 		return fmt.Errorf("%w: %w", ErrFiles, err)
 	}
 	pair, err := tls.LoadX509KeyPair(id.files.Cert, id.files.Key)
+	if errors.Is(err, fs.ErrPermission) {
+		return fmt.Errorf("%w: %w; give the file to the user who runs geomq, e.g. chown geomq %s", ErrFiles, err, id.files.Key)
+	}
 	if err != nil {
 		return fmt.Errorf("%w: %s with %s: %w", ErrFiles, id.files.Cert, id.files.Key, err)
 	}

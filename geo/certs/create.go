@@ -14,10 +14,13 @@ import (
 	"io/fs"
 	"math/big"
 	"net"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
 	"time"
+
+	"geomq/geo"
 )
 
 const (
@@ -37,6 +40,18 @@ func In(folder, name string) Files {
 	return Files{Cert: filepath.Join(folder, name+".crt"), Key: filepath.Join(folder, name+".key"), CA: filepath.Join(folder, authorityName+".crt")}
 }
 
+// Bearer is who a certificate is for.
+type Bearer struct {
+	// Name is the certificate's common name.
+	Name string
+	// Hosts are names and IP addresses by which others reach the bearer; a client has none.
+	Hosts []string
+	// Region is the only one for whose nodes the certificate is good; empty: for any, and for clients.
+	Region geo.Region
+	// Life is for how long it is good at most.
+	Life time.Duration
+}
+
 // Create writes NAME.crt and NAME.key into folder: a certificate for these hosts (names
 // and IP addresses), with which a node accepts and opens connections. It is signed by the
 // authority in ca.crt and ca.key there, which is made if there is none. A file that exists
@@ -47,32 +62,52 @@ func Create(folder, name string, hosts []string) (Files, error) {
 
 // CreateFor is Create with a certificate that expires after life, or with its authority.
 func CreateFor(folder, name string, hosts []string, life time.Duration) (Files, error) {
-	for _, host := range hosts {
+	files := In(folder, name)
+	return files, Issue(folder, files, Bearer{Name: name, Hosts: hosts, Life: life})
+}
+
+// Issue writes a certificate for b and its key, signed by the authority in folder from, which is
+// made if there is none, and a copy of the authority's certificate. The folder of files is there.
+// Only that copy is written over.
+func Issue(from string, files Files, b Bearer) error {
+	for _, host := range b.Hosts {
 		if !isHost(host) {
-			return Files{}, fmt.Errorf("%w: %q; give a name or an IP address alone, letters beyond ASCII as xn--", ErrHost, host)
+			return fmt.Errorf("%w: %q; give a name or an IP address alone, letters beyond ASCII as xn--", ErrHost, host)
 		}
 	}
-	files := In(folder, name)
-	if err := os.MkdirAll(folder, 0o755); err != nil {
-		return files, err
+	if err := os.MkdirAll(from, 0o755); err != nil {
+		return err
 	}
-	signer, err := authority(folder, files.CA)
+	root := In(from, authorityName).Cert
+	signer, err := authority(from, root)
 	if err != nil {
-		return files, err
+		return err
 	}
-	called := []rune(name) // of which X.509 takes 64
+	called := []rune(b.Name) // of which X.509 takes 64
 	cert := &x509.Certificate{
 		Subject: pkix.Name{CommonName: string(called[:min(len(called), 64)])}, KeyUsage: x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
-	for _, host := range hosts {
+	if b.Region != "" {
+		cert.URIs = []*url.URL{{Scheme: regionScheme, Host: string(b.Region)}}
+	}
+	for _, host := range b.Hosts {
 		if ip := net.ParseIP(host); ip != nil {
 			cert.IPAddresses = append(cert.IPAddresses, ip)
 		} else {
 			cert.DNSNames = append(cert.DNSNames, host)
 		}
 	}
-	return files, write(files, cert, life, signer)
+	if files.CA != root {
+		text, err := os.ReadFile(root)
+		if err != nil {
+			return err
+		}
+		if err := os.WriteFile(files.CA, text, 0o644); err != nil {
+			return err
+		}
+	}
+	return write(files, cert, b.Life, signer)
 }
 
 // isHost tells whether clients can find host in a certificate.

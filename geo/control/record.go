@@ -22,12 +22,18 @@ const (
 	// NodeCertificate: a node's certificate expires soon, or a newer one can't be used; or all
 	// is well again.
 	NodeCertificate Kind = "node.certificate"
+	// NodeConfiguration: a node has read its file again, what it took of it, and what waits for a restart.
+	NodeConfiguration Kind = "node.configuration"
+	// StrangerRefused: somebody has a certificate or gossip key that isn't the deployment's, or another
+	// region's.
+	StrangerRefused Kind = "stranger.refused"
 
 	LogOpening Kind = "log.opening" // closed to clients, and why
 	LogOpened  Kind = "log.opened"  // takes entries
 	LogEpoch   Kind = "log.epoch"   // a new epoch has begun
 	LogFenced  Kind = "log.fenced"  // takes none any more, and why
 	LogQueues  Kind = "log.queues"  // a region spreads a log over other queues than before
+	LogTaken   Kind = "log.taken"   // how far a log is with a stream of another server that it takes over
 	// LogUnreplicated: more entries than allowed are in too few other regions, or no
 	// longer.
 	LogUnreplicated Kind = "log.unreplicated"
@@ -50,8 +56,10 @@ const (
 	RegionState   Kind = "region.state"   // what is decided about a region
 	RegionChanged Kind = "region.changed" // a region was added to the deployment or taken out
 	OwnStreams    Kind = "streams.own"    // clients have other streams of their own than before; the last one counts
+	BucketDefined Kind = "bucket.defined" // a KV bucket of all regions as an order left it; its Payload is a buckets.Definition
 	AlertTold     Kind = "alert.told"     // the webhook heard that there is trouble, or that it is over
 	RegionOrder   Kind = "region.order"   // an order about a region has ended; its Payload is an admin.OrderRecord
+	OrderGiven    Kind = "order.given"    // the same of an order about anything else; see Once
 
 	// These are no news to people.
 	Vote         Kind = "vote"          // a record of package vote
@@ -62,11 +70,15 @@ const (
 // Kinds are those of this version that people are told of.
 func Kinds() []Kind {
 	return []Kind{
-		NodeStarted, NodeStopped, NodeTwin, NodeCertificate, LogOpening, LogOpened, LogEpoch, LogFenced, LogQueues, LogUnreplicated, LogDeleted, LogDamaged, LogRepaired,
+		NodeStarted, NodeStopped, NodeTwin, NodeCertificate, NodeConfiguration, StrangerRefused, LogOpening, LogOpened, LogEpoch, LogFenced, LogQueues, LogTaken, LogUnreplicated, LogDeleted, LogDamaged, LogRepaired,
 		LinkHalted, LinkStreaming, LinkHolder, LinkPaused, LinkSet, GapAccepted, LedgerAdded, DiskState, EngineFailing, RegionState, RegionChanged, RegionOrder, GroupDefined, GroupRepeats,
-		GroupTwice, AlertTold, OwnStreams,
+		GroupTwice, AlertTold, OwnStreams, BucketDefined, OrderGiven,
 	}
 }
+
+// Once tells whether records of the kind stand for nothing that lasts: they go when they are old, and aren't
+// written again.
+func (k Kind) Once() bool { return k == OrderGiven || k == StrangerRefused }
 
 const (
 	maxRecord = 64 << 10

@@ -13,6 +13,10 @@ const (
 // JetStream and geomq recognise a message that is sent again.
 const MessageID = "Nats-Msg-Id"
 
+// ProducersID is the header with the MessageID that an entry had from its producer, before it became
+// a dead letter. It keeps it when it is published again.
+const ProducersID = "Dead-Letter-Message-Id"
+
 // Value returns the value of the first line of block that is named name, spelled
 // as given (the way nats-server looks headers up), without the spaces around it.
 // It is nil where there is no such line; the result points into block.

@@ -8,10 +8,10 @@ import (
 	"io/fs"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"slices"
 
 	"geomq/geo"
+	"geomq/geo/files"
 )
 
 const (
@@ -64,6 +64,15 @@ func decodeBook(text []byte) (book, error) {
 	return b, nil
 }
 
+// Remembered lists the gossip addresses that a peers file has, those heard of last first.
+func Remembered(path string) (addresses []string, err error) {
+	b, err := readBook(path)
+	for _, p := range b.Peers {
+		addresses = append(addresses, p.Addr)
+	}
+	return addresses, err
+}
+
 // readBook reads the peers file at path; one that doesn't exist is an empty book.
 func readBook(path string) (book, error) {
 	file, err := os.Open(path)
@@ -83,35 +92,10 @@ func readBook(path string) (book, error) {
 
 // write replaces the peers file: at every moment, also of a power cut, there is
 // the old one or the new one.
-func (b book) write(path string) (err error) {
+func (b book) write(path string) error {
 	text, err := json.MarshalIndent(b, "", "  ")
 	if err != nil {
 		return err
 	}
-	temp, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*")
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			os.Remove(temp.Name())
-		}
-	}()
-	_, err = temp.Write(append(text, '\n'))
-	if err = errors.Join(err, temp.Sync(), temp.Close()); err != nil {
-		return err
-	}
-	if err = os.Rename(temp.Name(), path); err != nil {
-		return err
-	}
-	return syncFolder(filepath.Dir(path))
-}
-
-// syncFolder makes a rename in the folder durable.
-func syncFolder(path string) error {
-	folder, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(folder.Sync(), folder.Close())
+	return files.ReplaceSafely(path, append(text, '\n'))
 }

@@ -27,9 +27,10 @@ type Config struct {
 	// Join names members of any region as host:port. Our own address among
 	// them, or one that isn't up yet, does no harm.
 	Join []string
-	// Key encrypts all gossip: 16, 24 or 32 bytes (AES-128, -192, -256), the
-	// same in all regions. Empty: gossip is in clear and anybody may take part.
-	Key []byte
+	// Keys encrypt all gossip: 16, 24 or 32 bytes each (AES-128, -192, -256). The first is
+	// used, and all are understood; all nodes have to understand what others use. None: gossip
+	// is in clear and anybody may take part. UseKeys changes them.
+	Keys [][]byte
 	// PeersFile is where addresses of nodes are remembered for the next start.
 	// Empty: they are remembered for this life only.
 	PeersFile string
@@ -106,8 +107,10 @@ func (c *Config) prepare() error {
 	c.Self.Started = c.Self.Started.Round(0).UTC()
 	problems := append(c.Self.problems(), c.Timing.problems()...)
 	problems = append(problems, c.addressProblems()...)
-	if n := len(c.Key); n != 0 && n != 16 && n != 24 && n != 32 {
-		problems = append(problems, fmt.Errorf("key: it has %d bytes; 16, 24 or 32 are needed", n))
+	for _, key := range c.Keys {
+		if n := len(key); n != 16 && n != 24 && n != 32 {
+			problems = append(problems, fmt.Errorf("key: it has %d bytes; 16, 24 or 32 are needed", n))
+		}
 	}
 	if len(problems) > 0 {
 		return fmt.Errorf("%w: %w", ErrConfig, errors.Join(problems...))

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -47,6 +48,12 @@ func (m *Members) keepJoining(ctx context.Context) {
 	}
 }
 
+// Join has the node go on with other seeds than those of its Config.
+func (m *Members) Join(seeds []string) {
+	seeds = slices.Clone(seeds)
+	m.seeds.Store(&seeds)
+}
+
 // join makes one attempt at every address that isn't alive. The error tells of
 // those that failed.
 func (m *Members) join(ctx context.Context) error {
@@ -81,7 +88,7 @@ func (m *Members) join(ctx context.Context) error {
 func (m *Members) targets(ctx context.Context) (map[netip.AddrPort]struct{}, error) {
 	targets := make(map[netip.AddrPort]struct{})
 	var errs []error
-	for _, seed := range m.cfg.Join {
+	for _, seed := range *m.seeds.Load() {
 		addrs, err := lookUpSeed(ctx, seed)
 		errs = append(errs, err)
 		for _, addr := range addrs {
@@ -148,5 +155,5 @@ func (m *Members) logAlone(ctx context.Context, err error) {
 		return
 	}
 	m.logs.warn("alone", "no other node answers yet; going on without and trying again",
-		"join", m.cfg.Join, "error", err)
+		"join", *m.seeds.Load(), "error", err)
 }

@@ -20,6 +20,9 @@ type Members struct {
 	logs *logBridge
 	list *memberlist.Memberlist
 	wire *transport
+	keys *memberlist.Keyring // nil: gossip is in clear
+	// seeds are what we join by.
+	seeds atomic.Pointer[[]string]
 	// number is our life number as announced.
 	number atomic.Uint64
 	// stirred wakes the goroutine that follows the view; one token is enough,

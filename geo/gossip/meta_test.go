@@ -98,7 +98,7 @@ func TestOpenNamesEveryProblem(t *testing.T) {
 	cfg.Self.Version, cfg.Self.Protocol = "1\n2", -1
 	cfg.Self.Started = time.Unix(0, 0).UTC()
 	cfg.Listen, cfg.Advertise, cfg.Join = "7946", "host", []string{"10.0.0.1:7946", "10.0.0.2:x"}
-	cfg.Key = []byte("short")
+	cfg.Keys = [][]byte{[]byte("short")}
 	cfg.Timing.Gossip = 0
 	_, err := Open(cfg)
 	if !errors.Is(err, ErrConfig) || !errors.Is(err, geo.ErrRegion) {

@@ -47,7 +47,12 @@ type key struct {
 func (n Node) key() key { return key{n.Region, n.Name} }
 
 // member is the node's name in memberlist; it differs from life to life.
-func (n Node) member() string { return string(n.Region) + "/" + n.Name + "/" + n.Boot }
+func (n Node) member() string { return Member(n.Region, n.Name, n.Boot) }
+
+// Member is how one life of a node is called in gossip, for Ping.
+func Member(region geo.Region, name, boot string) string {
+	return string(region) + "/" + name + "/" + boot
+}
 
 // olderThan tells whether n is an earlier life than other of the same node. The
 // clock is read on the node itself both times; boots break a tie, so that of two

@@ -26,7 +26,7 @@ const (
 // in the background until the others are found. The error wraps ErrConfig or
 // ErrListen. The caller ends it by Close, politely by Leave before.
 func Open(cfg Config) (*Members, error) {
-	cfg.Key, cfg.Join = slices.Clone(cfg.Key), slices.Clone(cfg.Join)
+	cfg.Keys, cfg.Join = slices.Clone(cfg.Keys), slices.Clone(cfg.Join)
 	if err := cfg.prepare(); err != nil {
 		return nil, err
 	}
@@ -41,6 +41,7 @@ func Open(cfg Config) (*Members, error) {
 		rivalled: make(chan struct{}),
 	}
 	m.number.Store(1)
+	m.seeds.Store(&m.cfg.Join)
 	m.nodes = m.view.nodes()
 	m.openBook()
 	if err := m.connect(); err != nil {
@@ -83,7 +84,13 @@ func (m *Members) listConfig(listenIP netip.Addr) (*memberlist.Config, error) {
 	conf.Label = label
 	conf.Transport = m.wire
 	conf.BindAddr, conf.BindPort = listenIP.String(), m.wire.GetAutoBindPort()
-	conf.SecretKey = m.cfg.Key
+	if len(m.cfg.Keys) > 0 {
+		var err error
+		if m.keys, err = memberlist.NewKeyring(m.cfg.Keys, m.cfg.Keys[0]); err != nil {
+			return nil, fmt.Errorf("%w: %w", ErrConfig, err)
+		}
+		conf.Keyring = m.keys
+	}
 	conf.Delegate, conf.Events = delegate{m}, delegate{m}
 	conf.Logger = m.logs.logger()
 	conf.UDPBufferSize = packetSize

@@ -94,7 +94,9 @@ func (s *stranger) awaitForgotten(t *testing.T, gone ...*Members) {
 var keyA, keyB = []byte("0123456789abcdef"), []byte("fedcba9876543210")
 
 func keyed(cfg Config, key []byte) Config {
-	cfg.Key = key
+	if key != nil {
+		cfg.Keys = [][]byte{key}
+	}
 	return cfg
 }
 

@@ -45,6 +45,8 @@ type Definition struct {
 	GaveUp []geo.LogName `json:"gave_up,omitempty"`
 	// MaxAckPending is how many entries may be under way to members in a region.
 	MaxAckPending int `json:"max_ack_pending"`
+	// Ordered has what has one key worked on in its order: see Lines.
+	Ordered bool `json:"ordered,omitempty"`
 
 	// Life grows each time the group is created under a name that there was before.
 	Life uint64 `json:"life"`
@@ -124,6 +126,8 @@ func (d *Definition) Validate() error {
 		return fmt.Errorf("%w: members have 1s to 24h for an entry, not %s", ErrDefinition, d.AckWait)
 	case d.MaxAckPending < 1 || d.MaxAckPending > MostAckPending:
 		return fmt.Errorf("%w: 1 to %d entries may be under way, not %d", ErrDefinition, MostAckPending, d.MaxAckPending)
+	case d.Ordered && d.MaxAckPending != 1:
+		return fmt.Errorf("%w: in strict order one entry of a queue is under way, not %d", ErrDefinition, d.MaxAckPending)
 	case d.MaxDeliver < 0:
 		return fmt.Errorf("%w: an entry can't be delivered %d times", ErrDefinition, d.MaxDeliver)
 	case len(d.Backoff) > maxBackoff:

@@ -25,7 +25,9 @@ type View struct {
 	Gone bool
 	// Settled tells that this region's members had their time for what they were given
 	// before the consumer was paused.
-	Settled  bool
+	Settled bool
+	// Waits tells that strict order wants another part finished first.
+	Waits    bool
 	Progress Progress
 	Here     Here
 	// End is the last offset that this region has of the log.
@@ -94,6 +96,12 @@ func (v *View) Own() Position {
 // done more than is here, there is nothing to do until it comes: a consumer that went on now
 // would deliver it again.
 func (v *View) work() Step {
+	if v.Waits && v.Here.Paused {
+		return Rest
+	}
+	if v.Waits {
+		return Hold
+	}
 	floor := v.Progress.Done.Floor()
 	behind := v.Here.Done.Floor() < floor && (v.Here.Open == 0 || v.Here.Paused && v.Settled)
 	switch {

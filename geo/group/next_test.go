@@ -265,6 +265,9 @@ func TestNewsMergeInAnyOrder(t *testing.T) {
 			Life: uint64(rapid.IntRange(1, 2).Draw(t, "life")), Done: position(t, name),
 			Turn: Turn{uint64(rapid.IntRange(0, 2).Draw(t, "turn")), rapid.SampledFrom([]geo.Region{"a", "b"}).Draw(t, "of")},
 		}
+		if rapid.Bool().Draw(t, "ahead") {
+			p.Ahead = &Ahead{rapid.SampledFrom([]geo.Region{"a", "b"}).Draw(t, "ahead of"), geo.Offset(rapid.IntRange(1, 3).Draw(t, "through")), 1}
+		}
 		switch rapid.IntRange(0, 3).Draw(t, "interim") {
 		case 0:
 			p.Interim = &Interim{Over: true}

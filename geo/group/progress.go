@@ -34,6 +34,8 @@ type Progress struct {
 	// by one that was and by others, too.
 	Interim *Interim `json:"interim,omitempty"`
 	Twice   uint64   `json:"twice,omitempty"`
+	// Ahead goes with the turn, where the group has strict order.
+	Ahead *Ahead `json:"ahead,omitempty"`
 }
 
 // Begin is the Progress of a part on which nobody has worked: the first turn is that
@@ -56,9 +58,9 @@ func (p Progress) Merge(q Progress) Progress {
 	}
 	switch p.Turn.Compare(q.Turn) {
 	case -1:
-		p.Turn, p.Interim = q.Turn, q.Interim
+		p.Turn, p.Interim, p.Ahead = q.Turn, q.Interim, q.Ahead
 	case 0:
-		p.Interim = p.Interim.merge(q.Interim)
+		p.Interim, p.Ahead = p.Interim.merge(q.Interim), p.Ahead.merge(q.Ahead)
 	}
 	p.Repeats, p.Twice = max(p.Repeats, q.Repeats), max(p.Twice, q.Twice)
 	return p
@@ -70,5 +72,5 @@ func (p Progress) Knows(q Progress) bool {
 		return p.Life > q.Life
 	}
 	turn := p.Turn.Compare(q.Turn)
-	return (turn > 0 || turn == 0 && p.Interim.knows(q.Interim)) && p.Repeats >= q.Repeats && p.Twice >= q.Twice && p.Done.Covers(q.Done)
+	return (turn > 0 || turn == 0 && p.Interim.knows(q.Interim) && p.Ahead.covers(q.Ahead)) && p.Repeats >= q.Repeats && p.Twice >= q.Twice && p.Done.Covers(q.Done)
 }

@@ -56,6 +56,10 @@ type Facts struct {
 	// tells of come into the table all the same: who still has entries of theirs finds
 	// out from it where they ended.
 	Opened geo.Epochs
+	// Fed says that the log takes nothing from producers until it has taken over a stream of
+	// another server: whatever it lacks at its end comes from there again, the same entries at the
+	// same offsets. So it goes on in its epoch.
+	Fed bool
 }
 
 // Note is what an origin wrote down about its log while it was running.

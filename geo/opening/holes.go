@@ -74,6 +74,8 @@ func (m *Machine) mend() (decision Decision, ok bool) {
 		m.holes.left = m.sayOdd(odd)
 	case len(nowhere) > 0 && len(unasked) > 0, len(nowhere) == 0 && len(unserved) > 0:
 		m.holes.left = m.sayUnasked(unasked)
+	case len(nowhere) > 0 && m.facts.Fed:
+		m.holes.left = "and can't be put there again, since JetStream inserts nothing: take the stream over into another log"
 	case len(nowhere) > 0:
 		return WriteOff{Offsets: nowhere, said: m.sayWriteOff(nowhere)}, true
 	default:

@@ -98,7 +98,7 @@ func (m *Machine) Decision() Decision {
 		if wait, ok := m.wait(m.patience()); ok {
 			return wait
 		}
-		if m.lost() {
+		if m.lost() && !m.facts.Fed {
 			if m.giveUp() {
 				return m.Decision()
 			}
@@ -143,7 +143,7 @@ func (m *Machine) lost() bool {
 
 // patience is how long regions are waited for.
 func (m *Machine) patience() time.Duration {
-	if m.doubt != "" || m.facts.Fresh {
+	if !m.facts.Fed && (m.doubt != "" || m.facts.Fresh) {
 		return m.facts.OpenWait
 	}
 	return m.facts.AskWait

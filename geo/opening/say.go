@@ -56,7 +56,10 @@ func (m *Machine) sayWait(awaited []*holder, until time.Duration) said {
 		return said(fmt.Sprintf("%s is closed while %s is asked where its copy ends; nothing speaks against the log's tail, so it opens within %s whoever answers.", m.facts.Log, list, until))
 	}
 	then := "it goes on in a new epoch, and entries that only they have go to the ledger"
-	if m.doubt == "" {
+	switch {
+	case m.facts.Fed:
+		then = "it goes on with the stream that it takes over"
+	case m.doubt == "":
 		then = "it begins at offset 1"
 	}
 	return said(fmt.Sprintf("%s is closed: %s. It waits for %s, up to %s in all (open_wait), then %s. Bring them up or mend the path, and it opens as soon as they have told.", m.facts.Log, m.why(), list, until, then))
@@ -174,6 +177,8 @@ func (m *Machine) sayOpen() said {
 	switch {
 	case m.made:
 		state = "its new epoch is made"
+	case m.facts.Fed:
+		state = "what it lacks comes from the stream that it takes over"
 	case m.facts.Fresh:
 		state = "it is new"
 	}

@@ -66,6 +66,7 @@ func fewer(before, now Decision) bool {
 // is safe. "origin new" finds no stream.
 func facts(line stories.Line) Facts {
 	f := Facts{
+		Fed: line.Text("fed", "") != "",
 		Log: orders, Others: []geo.Region{"eu-west", "ap-south"}, AskWait: time.Second, OpenWait: 30 * time.Second,
 		Deletions: line.Number("deletions", 0), Hint: line.Number("hint", 1_700_000_000), Least: line.Number("least", 0),
 	}

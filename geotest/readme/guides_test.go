@@ -3,6 +3,8 @@
 package readme
 
 import (
+	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -60,6 +62,13 @@ func stories(all []block) []*story {
 	return found
 }
 
+// machines are addresses of loopback that stand for several, 127.0.0.11 and so on. Each run has them in a
+// network of its own, so that two at once don't meet.
+var (
+	machines = regexp.MustCompile(`127\.0\.0\.(1\d)\b`)
+	network  = fmt.Sprintf("127.%d.%d.", 1+rand.IntN(250), rand.IntN(250))
+)
+
 func (s *story) tell(t *testing.T, document string) {
 	shell := openSession(t)
 	if err := os.CopyFS(filepath.Join(shell.folder, "configs"), os.DirFS(filepath.Join(module(), "configs"))); err != nil {
@@ -69,7 +78,7 @@ func (s *story) tell(t *testing.T, document string) {
 	for _, b := range s.blocks {
 		// In a shell of its own options like -e end the block, not the session;
 		// and with them whatever goes wrong in the middle is noticed.
-		output, code := shell.run(t, "set -e -o pipefail\n"+b.text()+"set +e")
+		output, code := shell.run(t, "set -e -o pipefail\n"+machines.ReplaceAllString(b.text(), network+"$1")+"set +e")
 		if code != 0 {
 			t.Fatalf("%s, block at line %d ends with %d:\n%s", document, b.line, code, output)
 		}

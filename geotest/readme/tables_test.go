@@ -41,13 +41,17 @@ func TestTheTableOfOptionsIsTheReference(t *testing.T) {
 	}
 }
 
-func TestTheTableOfAGatewaysOptionsIsItsReference(t *testing.T) {
-	var want [][]string
-	for _, f := range configs.GatewayReference() {
-		want = append(want, []string{f.Path, f.Default, f.Text})
-	}
-	if rows := table(read(t, "docs/reference.md"), "### Options of a gateway that runs alone"); !slices.EqualFunc(rows, want, slices.Equal) {
-		t.Errorf("docs/reference.md has\n%q\nthe reference\n%q", rows, want)
+func TestTheTablesOfOptionsOfOtherFilesAreTheirReferences(t *testing.T) {
+	for heading, reference := range map[string][]configs.Field{
+		"### Options of a gateway that runs alone": configs.GatewayReference(), "### The users file": configs.UsersReference(),
+	} {
+		var want [][]string
+		for _, f := range reference {
+			want = append(want, []string{f.Path, f.Default, f.Text})
+		}
+		if rows := table(read(t, "docs/reference.md"), heading); !slices.EqualFunc(rows, want, slices.Equal) {
+			t.Errorf("%s in docs/reference.md has\n%q\nthe reference\n%q", heading, rows, want)
+		}
 	}
 }
 
@@ -136,11 +140,12 @@ func (everything) Local() admin.Status {
 		At: time.Now(), Region: "eu-west", Node: "eu-west-1",
 		Regions: []admin.Region{{Name: "eu-west", Configured: true}},
 		Logs: []admin.Log{{Log: "ORDERS", Queue: "0", Origin: "us-east", Region: "eu-west", Role: admin.RoleReplica,
-			Stream: "ORDERS@us-east", State: admin.LogOpen, LastTime: time.Now(), Ledger: &admin.LedgerCount{}, Scrub: &admin.Scrub{}}},
+			Stream: "ORDERS@us-east", State: admin.LogOpen, LastTime: time.Now(), Ledger: &admin.LedgerCount{}, Waiting: &admin.Waiting{}, Scrub: &admin.Scrub{}}},
 		Links: []admin.Link{{Log: "ORDERS", Queue: "0", Origin: "us-east", From: "us-east", To: "eu-west", State: admin.LinkStreaming,
 			LagEntries: &n, MaxRate: n, HeldBack: admin.HeldByCap, LagBytes: &n, LagSeconds: &seconds, RTTSeconds: &seconds, LastHeartbeat: time.Now(),
 			Refused: map[string]uint64{"lost": 1}}},
 		Certificates: []admin.Certificate{{Region: "eu-west", Node: "eu-west-1", Until: time.Now()}},
+		Unlisted:     []admin.Unlisted{{Region: "eu-west", Node: "eu-west-1"}},
 		Disks:        []admin.Disk{{Region: "eu-west", Node: "eu-west-1", State: admin.DiskOK, Free: 1, Total: 2}},
 	}
 }

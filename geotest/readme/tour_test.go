@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,7 +17,7 @@ import (
 var (
 	starts = regexp.MustCompile(`geomq dev .*--data (\S+).*&`)
 	killed = regexp.MustCompile(`(?m)^.*line \d+: +\d+ Killed .*\n`)
-	looks  = regexp.MustCompile(`^\./geomq (status|verify|events|(region|link|log) (ls|show))`)
+	looks  = regexp.MustCompile(`^\./geomq (status|verify|events|trace|(region|link|log) (ls|show))`)
 )
 
 // TestTheTour runs the sessions of the README and of the guide.
@@ -71,11 +72,13 @@ func (s *session) keep(t *testing.T, step step) {
 	}
 }
 
-// inModule writes the first Go program of the document to a file, with the ports
-// that the regions have, and returns the command that runs it.
+// inModule writes the Go program of the document that begins with the file's name, or else the first one, to
+// that file, with the ports that the regions have, and returns the command that runs it.
 func (s *session) inModule(t *testing.T, document, file string, regions []geotest.Region) string {
 	t.Helper()
-	program := blocksIn(document, "go")[0].text()
+	programs := blocksIn(document, "go")
+	named := slices.IndexFunc(programs, func(b block) bool { return b.lines[0] == "// "+file })
+	program := programs[max(named, 0)].text()
 	for i, port := range []string{"4222", "4223", "4224"} {
 		program = strings.ReplaceAll(program, "nats://127.0.0.1:"+port, regions[i].NATS)
 	}

@@ -16,13 +16,11 @@ import (
 	"geomq/geo/confirm"
 	"geomq/geo/entry"
 	"geomq/mirror"
+	"geomq/node/requests"
 )
 
-const (
-	// mostConfirms is how many clients may wait for a confirmation at once.
-	mostConfirms  = 10_000
-	questionQueue = 1024
-)
+// mostConfirms is how many clients may wait for a confirmation at once.
+const mostConfirms = 10_000
 
 // Config is what answers are made from. All fields are needed.
 type Config struct {
@@ -41,31 +39,13 @@ type Config struct {
 // Run answers clients who ask which other regions have an entry, until ctx ends.
 // Every node of a region does; each question goes to one.
 func Run(ctx context.Context, cfg Config) error {
-	questions := make(chan *nats.Msg, questionQueue)
-	sub, err := cfg.Conn.ChanQueueSubscribe(cfg.Subject+"*", "geomq", questions)
-	if err != nil {
-		return fmt.Errorf("listen for questions of clients: %w", err)
-	}
 	c := newConfirmer(ctx, cfg)
 	defer c.group.Wait()
-	places := make(chan struct{}, mostConfirms)
-	for {
-		select {
-		case <-ctx.Done():
-			_ = sub.Unsubscribe() // fails only on a connection that is gone
-			return nil
-		case m := <-questions:
-			select {
-			case places <- struct{}{}:
-				c.group.Go(func() {
-					respond(m, c.answer(ctx, strings.TrimPrefix(m.Subject, cfg.Subject), m.Data))
-					<-places
-				})
-			default:
-				respond(m, confirm.Answer{Error: fmt.Sprintf("%d clients wait for confirmations already: ask again later", mostConfirms)})
-			}
-		}
-	}
+	return requests.Serve(ctx, cfg.Conn, cfg.Subject, mostConfirms, func(m *nats.Msg) {
+		respond(m, c.answer(ctx, strings.TrimPrefix(m.Subject, cfg.Subject), m.Data))
+	}, func(m *nats.Msg) {
+		respond(m, confirm.Answer{Error: fmt.Sprintf("%d clients wait for confirmations already: ask again later", mostConfirms)})
+	})
 }
 
 func respond(m *nats.Msg, answer confirm.Answer) {

@@ -234,6 +234,9 @@ func (w *Writer) writeNext(ctx context.Context, held Log) (n int, err error) {
 // note takes in a record and returns where the one stands that it replaces. What
 // was read before may come again, if reading broke off.
 func (w *Writer) note(r control.Record, at geo.Offset, written time.Time) (replaced []geo.Offset) {
+	if r.Kind.Once() {
+		return nil
+	}
 	switch before, ok := w.offsets[r.Key]; {
 	case ok && before > at:
 		return []geo.Offset{at}

@@ -64,13 +64,17 @@ func (k *Keeper) Run(ctx context.Context) {
 	}
 }
 
-// keep has as many brokers keep what the region holds of other regions' logs as the
-// configuration says by now: a broker may have been added since, and older versions kept
-// other regions' control logs once. The region's own logs get theirs when they are opened.
+// keep has as many brokers keep a log as the configuration says by now: a broker may have been
+// added since, and older versions kept other regions' control logs once. An own log only gets the
+// copies that it lacks, as when a broker was cut off while they were renewed; and none behind its
+// fence, where who opens the log gives them up on purpose.
 func (k *Keeper) keep(ctx context.Context, held broker.Held) error {
 	_, known := k.Logs.Named(held.ID.Log)
 	want := k.Logs.Copies(held.ID.Log)
-	if held.Role != broker.Replica || held.Leader != k.Logs.Node || !known && !held.ID.Control() || len(held.Copies) == want {
+	if held.Leader != k.Logs.Node || !known && !held.ID.Control() || len(held.Copies) == want {
+		return nil
+	}
+	if held.Role == broker.Origin && (held.Fenced || len(held.Copies) > want) {
 		return nil
 	}
 	log, err := k.Broker.Lookup(ctx, held.ID)

@@ -26,7 +26,7 @@ func TestTheShareOfABroker(t *testing.T) {
 	cfg := configs.Defaults()
 	cfg.Node, cfg.Broker.Brokers = "n1", 4
 	cfg.Logs = []configs.Log{{Name: "SAFE", Mode: configs.ModeSync}, {Name: "FAST", Mode: configs.ModeSingle}}
-	k := New(Deps{Logs: logs.Configured{Config: &cfg, Dead: func() []configs.Log { return nil }}})
+	k := New(Deps{Logs: logs.Configured{Config: &cfg, Logs: func() []configs.Log { return cfg.Logs }, Made: func() []configs.Log { return nil }}})
 	held := func(name geo.LogName, leader string) broker.Held {
 		id := geo.CommitLog{Log: name, Queue: geo.SoleQueue, Origin: "us-east"}
 		return broker.Held{ID: id, Leader: leader, Extent: geo.Extent{Bytes: 400}}

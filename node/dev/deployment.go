@@ -13,6 +13,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/geo/files"
 )
 
 // The log that a dev deployment has.
@@ -93,7 +94,7 @@ func (o *Options) pickPorts(p *picker) (map[string]listeners, error) {
 	if err != nil {
 		return nil, err
 	}
-	return picked, writeFile(portsFile(o.Data), text)
+	return picked, files.Replace(portsFile(o.Data), text)
 }
 
 // config is that of one node. It joins the first node of the first region, and
@@ -106,6 +107,9 @@ func (o *Options) config(region geo.Region, i int, picked map[string]listeners) 
 	cfg.Region, cfg.Node, cfg.Regions = region, name, o.Regions
 	cfg.Data = filepath.Join(o.Data, string(region), name)
 	cfg.Listen = configs.Listen{NATS: at(own.NATS), Cluster: at(own.Cluster), Gossip: at(own.Gossip), Admin: at(own.Admin)}
+	if o.Leafs {
+		cfg.Listen.Leaf = at(own.Leaf)
+	}
 	for _, seed := range []string{nodeName(o.Regions[0], 0), nodeName(region, 0)} {
 		if address := at(picked[seed].Gossip); seed != name && (len(cfg.Gossip.Join) == 0 || cfg.Gossip.Join[0] != address) {
 			cfg.Gossip.Join = append(cfg.Gossip.Join, address)
@@ -117,7 +121,7 @@ func (o *Options) config(region geo.Region, i int, picked map[string]listeners) 
 			cfg.Broker.Routes = append(cfg.Broker.Routes, at(picked[nodeName(region, other)].Cluster))
 		}
 	}
-	cfg.Logs = []configs.Log{{Name: devLog, Topics: []geo.Topic{devTopic}, Queues: o.Queues, Key: configs.Key{Token: devKey}}}
+	cfg.Logs = []configs.Log{{Name: devLog, Topics: []geo.Topic{devTopic}, Queues: o.Queues, Later: o.Later, Key: configs.Key{Token: devKey}}}
 	cfg.FillDefaults()
 	return &cfg
 }
@@ -131,7 +135,7 @@ func (o *Options) write(cfg *configs.Config) error {
 	if err := os.MkdirAll(cfg.Data, 0o700); err != nil {
 		return fmt.Errorf("make the data folder of %s: %w", cfg.Node, err)
 	}
-	return writeFile(filepath.Join(cfg.Data, "geomq.yaml"), text)
+	return files.Replace(filepath.Join(cfg.Data, "geomq.yaml"), text)
 }
 
 // key reads the deployment's gossip key, or makes it.
@@ -147,14 +151,5 @@ func (o *Options) key() (configs.GossipKey, error) {
 	raw := make([]byte, 32)
 	rand.Read(raw) // never fails
 	key := base64.StdEncoding.EncodeToString(raw)
-	return configs.GossipKey(key), writeFile(path, []byte(key))
-}
-
-// writeFile replaces a file as a whole, readable by its owner alone.
-func writeFile(path string, data []byte) error {
-	temporary := path + ".new"
-	if err := os.WriteFile(temporary, data, 0o600); err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
-	}
-	return os.Rename(temporary, path)
+	return configs.GossipKey(key), files.Replace(path, []byte(key))
 }

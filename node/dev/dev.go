@@ -15,6 +15,7 @@ import (
 	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo"
+	"geomq/geo/files"
 	"geomq/geo/ports"
 	"geomq/node"
 )
@@ -34,10 +35,12 @@ const lockPatience = 2 * time.Second
 // Options say what to run. Empty fields take the defaults of `geomq dev`.
 type Options struct {
 	Regions     []geo.Region
-	Brokers     int    // per region
-	Queues      int    // of the log ORDERS
-	Data        string // folder
-	RandomPorts bool   // free ports instead of the default ones
+	Brokers     int           // per region
+	Queues      int           // of the log ORDERS
+	Later       time.Duration // for how long messages may wait before they come into it
+	Data        string        // folder
+	RandomPorts bool          // free ports instead of the default ones
+	Leafs       bool          // whether other NATS servers may attach
 	Out         io.Writer
 	Terminal    bool // Out is a terminal: the links' lines are redrawn in place
 	Version     string
@@ -74,7 +77,7 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	defer lock.Close()
-	picker := &picker{random: o.RandomPorts, last: lastPorts(o.Data), shifted: func(what string, wanted, got int) {
+	picker := &picker{random: o.RandomPorts, leafs: o.Leafs, last: lastPorts(o.Data), shifted: func(what string, wanted, got int) {
 		fmt.Fprintf(o.Out, "port %d is taken: the %s is %d\n", wanted, what, got)
 	}}
 	defer func() { ports.Release(picker.kept...) }()
@@ -162,7 +165,7 @@ func (o *Options) serve(ctx context.Context, nodes *nodes, began time.Time) erro
 		return err
 	}
 	o.greet(addresses, time.Since(began)) // which is there for whoever waits for the file
-	if err := writeFile(AddressesFile(o.Data), text); err != nil {
+	if err := files.Replace(AddressesFile(o.Data), text); err != nil {
 		return err
 	}
 	o.watch(ctx, nodes)
@@ -220,6 +223,9 @@ func (o *Options) missing(nodes []*node.Node) (answering int, text string) {
 		}
 	}
 	logs := 1 + o.Queues // each region's control log, and the queues of its own
+	if o.Later > 0 {
+		logs += 2 // where messages wait, and for those that nobody commits
+	}
 	if want := logs * len(o.Regions) * (len(o.Regions) - 1); streaming < want {
 		text = fmt.Sprintf("%d of %d links stream", streaming, want)
 	}

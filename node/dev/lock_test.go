@@ -27,6 +27,7 @@ func TestAFolderThatIsGivenBackInAMoment(t *testing.T) {
 
 // TestAFolderThatStaysInUse says so, naming it, and not at once.
 func TestAFolderThatStaysInUse(t *testing.T) {
+	t.Parallel()
 	folder := t.TempDir()
 	other, err := broker.LockFolder(folder)
 	if err != nil {

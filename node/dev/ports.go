@@ -22,14 +22,16 @@ type listeners struct {
 	Cluster int `json:"cluster"`
 	Gossip  int `json:"gossip"`
 	Admin   int `json:"admin"`
+	Leaf    int `json:"leaf,omitempty"`
 }
 
 // Default ports of the first node; the others' follow.
-var firstPorts = listeners{NATS: 4222, Cluster: 6222, Gossip: 7946, Admin: 8300}
+var firstPorts = listeners{NATS: 4222, Cluster: 6222, Gossip: 7946, Admin: 8300, Leaf: 7422}
 
 // picker keeps ports for nodes that will listen there.
 type picker struct {
 	random bool
+	leafs  bool                 // whether nodes take leaf nodes
 	last   map[string]listeners // of the start before, by node
 	kept   []int
 	// shifted is told of a default port that was busy.
@@ -41,16 +43,21 @@ func (p *picker) node(name string, index int) (listeners, error) {
 	var picked listeners
 	var errs []error
 	last := p.last[name]
-	for _, listener := range []struct {
+	type listener struct {
 		what        string
 		first, last int
 		to          *int
-	}{
+	}
+	all := []listener{
 		{"NATS", firstPorts.NATS, last.NATS, &picked.NATS},
 		{"cluster", firstPorts.Cluster, last.Cluster, &picked.Cluster},
 		{"gossip", firstPorts.Gossip, last.Gossip, &picked.Gossip},
 		{"admin", firstPorts.Admin, last.Admin, &picked.Admin},
-	} {
+	}
+	if p.leafs {
+		all = append(all, listener{"leaf", firstPorts.Leaf, last.Leaf, &picked.Leaf})
+	}
+	for _, listener := range all {
 		port, err := p.pick(listener.what+" port of "+name, listener.first+index, listener.last)
 		errs = append(errs, err)
 		*listener.to = port

@@ -11,12 +11,13 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/entry"
+	"geomq/geo/later"
 	"geomq/node/logs"
 	"geomq/node/steps"
 )
 
 // Purge implements admin.Operator. Offsets are those of one queue. What a subject names may be
-// in any: a name without a queue stands for all that the log has or had here.
+// in any, and in what waits to come there: a name without a queue stands for all that the log has or had here.
 func (k *Keeper) Purge(ctx context.Context, order admin.PurgeOrder, report admin.Report) (admin.Outcome, error) {
 	id, err := geo.ParseCommitLog(order.Log)
 	if err != nil {
@@ -26,6 +27,9 @@ func (k *Keeper) Purge(ctx context.Context, order admin.PurgeOrder, report admin
 		return k.purge(ctx, order, report)
 	}
 	queues, err := k.WrittenQueues(ctx, id.Log)
+	if order.Subject != "" {
+		queues = append(queues, k.awaiting(id)...)
+	}
 	switch {
 	case err != nil:
 		return admin.Outcome{}, err
@@ -69,12 +73,23 @@ func (k *Keeper) queuesFrom(log geo.LogName, origin geo.Region) (queues []geo.Co
 	return queues
 }
 
+// awaiting is where messages wait, or have waited, that come into a log of a region.
+func (k *Keeper) awaiting(id geo.CommitLog) (found []geo.CommitLog) {
+	for _, l := range k.Node.Logs() {
+		if into, is := l.Config.Awaited(); is && into == id.Log && l.ID.Origin == id.Origin {
+			found = append(found, l.ID)
+		}
+	}
+	return found
+}
+
 func byQueue(a, b geo.CommitLog) int { return cmp.Compare(a.Queue, b.Queue) }
 
 // purgeAll does the same with all queues of a log, each where it is led. One that can't be
 // purged keeps none of the others from it.
 func (k *Keeper) purgeAll(ctx context.Context, queues []geo.CommitLog, order admin.PurgeOrder, report admin.Report) (all admin.Outcome, err error) {
 	var failed []error
+	whole := order.Log
 	for _, id := range queues {
 		order.Log = id.Stream()
 		named := func(s admin.Step) {
@@ -83,7 +98,7 @@ func (k *Keeper) purgeAll(ctx context.Context, queues []geo.CommitLog, order adm
 		}
 		out, err := k.purge(ctx, order, named)
 		if errors.Is(err, admin.ErrElsewhere) {
-			if id.Queue == geo.SoleQueue { // who leads this one has to take the whole order: its name stands for all
+			if order.Log == whole { // who leads this one has to take the whole order: its name stands for all
 				return admin.Outcome{}, err
 			}
 			out, err = k.purgeElsewhere(ctx, order, named)
@@ -133,7 +148,11 @@ func (k *Keeper) purge(ctx context.Context, order admin.PurgeOrder, report admin
 			return admin.Outcome{}, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
 		}
 		return k.erase(ctx, steps.New(report, order.DryRun), log, order.Reason, geo.Ranges{extent.Range()}, func(e *entry.Entry) bool {
-			return topic.Matches(string(e.Subject))
+			subject, waits := later.Subject(string(e.Subject))
+			if !waits {
+				subject = string(e.Subject)
+			}
+			return topic.Matches(subject)
 		})
 	}
 	there, err := held.Present(ctx, extent.Range())

@@ -196,7 +196,7 @@ type Ack struct {
 func (l Ledger) Publish(ctx context.Context, log *logs.Log, subject string, header, body []byte) (ack Ack, err error) {
 	ctx, cancel := context.WithTimeout(ctx, publishPatience)
 	defer cancel()
-	conn, err := wire.Dial(ctx, wire.Config{URL: l.Broker.LocalURL(), TLS: l.Broker.LocalTLS(), Name: "geomq republish", Log: l.Log})
+	conn, err := wire.Dial(ctx, l.Broker.Plain("geomq republish"))
 	if err != nil {
 		return ack, err
 	}

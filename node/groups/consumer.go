@@ -18,13 +18,14 @@ type consumer struct {
 	rests    time.Time // since when it is known to be paused; zero: it isn't
 	members  time.Time // when there were any
 	turn     group.Turn
-	since    time.Time // when this node saw that turn for the first time
-	seen     bool      // the consumer, since this node looks after it
-	informed bool      // the others had been asked when the newest view was taken
-	passed   bool      // another node has worked with a consumer of its own since
-	leaves   bool      // what was done in other logs, and the consumer has yet to hear of it
-	searched time.Time // when looking for what is done elsewhere began
-	refused  string    // why it can't be looked after
+	since    time.Time  // when this node saw that turn for the first time
+	seen     bool       // the consumer, since this node looks after it
+	informed bool       // the others had been asked when the newest view was taken
+	passed   bool       // another node has worked with a consumer of its own since
+	leaves   bool       // what was done in other logs, and the consumer has yet to hear of it
+	searched time.Time  // when looking for what is done elsewhere began
+	home     geo.Offset // the log's newest entry when its work was to go home
+	refused  string     // why it can't be looked after
 	retry    time.Time
 	unfit    unfit
 	// brokenOff is how many deliveries of open entries don't count.

@@ -37,17 +37,16 @@ const (
 	deadTopic      = "Dead-Letter-Subject"    // of the entry
 	deadDeliveries = "Dead-Letter-Deliveries" // at most so many
 	deadRegion     = "Dead-Letter-Region"     // whose members gave it up
-	deadID         = "Dead-Letter-Message-Id" // the producer's; published again, it has it, too
 )
 
 // producersID is the line with the id that an entry had from its producer, none where it had none.
 func producersID(header []byte) (line [][2]string) {
-	id := entry.Value(header, deadID)
+	id := entry.Value(header, entry.ProducersID)
 	if len(id) == 0 {
 		id = entry.Value(header, entry.MessageID)
 	}
 	if len(id) > 0 {
-		line = [][2]string{{deadID, string(id)}}
+		line = [][2]string{{entry.ProducersID, string(id)}}
 	}
 	return line
 }
@@ -142,23 +141,26 @@ func (w *work) buryOne(ctx context.Context, g *group.Definition, dead *logs.Log,
 		if err != nil {
 			return err
 		}
-		from := fmt.Sprintf("%s/%d", w.ID, o)
-		lines := [][2]string{
-			{entry.MessageID, g.Name + "/" + from}, {deadGroup, g.Name}, {deadFrom, from}, {deadTopic, string(e.Subject)},
-			{deadDeliveries, strconv.Itoa(g.MaxDeliver)}, {deadRegion, string(w.keeper.Config.Region)},
-		}
-		subject := fmt.Sprintf("%s%s.%s.%s", deadSubject, w.ID.Log, g.Name, e.Subject)
-		most := LargestLetter(w.keeper.Config)
-		header := headerWith(e.Header, append(lines, producersID(e.Header)...))
-		if int64(len(header)+len(e.Body)) > most {
-			header = headerWith(e.Header, lines)
-		}
-		if size := int64(len(header) + len(e.Body)); size > most {
-			return fmt.Errorf("%w: it would have %d bytes with its headers, %d more than broker.max_payload has room for", admin.ErrRefused, size, size-most)
-		}
-		return w.keeper.Writer.Publish(ctx, dead, subject, header, e.Body)
+		return bury(ctx, w.keeper, dead, g.Name, fmt.Sprintf("%s/%d", w.ID, o), e, [2]string{deadDeliveries, strconv.Itoa(g.MaxDeliver)})
 	}
 	return nil // retention has taken it meanwhile
+}
+
+// bury publishes the dead letter of an entry that who was to work on it gave up.
+func bury(ctx context.Context, k *Keeper, dead *logs.Log, who, from string, e *entry.Entry, more ...[2]string) error {
+	lines := append([][2]string{
+		{entry.MessageID, who + "/" + from}, {deadGroup, who}, {deadFrom, from}, {deadTopic, string(e.Subject)}, {deadRegion, string(k.Config.Region)},
+	}, more...)
+	subject := fmt.Sprintf("%s%s.%s.%s", deadSubject, strings.TrimSuffix(string(dead.ID.Log), deadSuffix), who, e.Subject)
+	most := LargestLetter(k.Config)
+	header := headerWith(e.Header, append(lines, producersID(e.Header)...))
+	if int64(len(header)+len(e.Body)) > most {
+		header = headerWith(e.Header, lines)
+	}
+	if size := int64(len(header) + len(e.Body)); size > most {
+		return fmt.Errorf("%w: it would have %d bytes with its headers, %d more than broker.max_payload has room for", admin.ErrRefused, size, size-most)
+	}
+	return k.Writer.Publish(ctx, dead, subject, header, e.Body)
 }
 
 // headerWith is an entry's header block with lines in front, and without what was said to
@@ -182,9 +184,6 @@ func headerWith(block []byte, lines [][2]string) []byte {
 
 // DeadLetters implements admin.GroupKeeper.
 func (o Orders) DeadLetters(ctx context.Context, name string, limit int) ([]admin.DeadLetter, error) {
-	if _, err := o.named(name); err != nil {
-		return nil, err
-	}
 	var all []admin.DeadLetter
 	for _, d := range o.Logs() {
 		if !strings.HasSuffix(string(d.ID.Log), deadSuffix) {
@@ -203,6 +202,10 @@ func (o Orders) DeadLetters(ctx context.Context, name string, limit int) ([]admi
 			return nil, err
 		}
 		all = append(all, some...)
+	}
+	if len(all) == 0 { // else it may be a producer's name: see Lapse
+		_, err := o.named(name)
+		return nil, err
 	}
 	return all[max(0, len(all)-limit):], nil
 }

@@ -25,16 +25,16 @@ import (
 
 // DeadLogs are those that no configuration names. None is taken out while the node runs.
 type DeadLogs struct {
-	cfg *configs.Config
+	now func() *configs.Config
 	log *slog.Logger
 
 	mu   sync.Mutex    // guards what follows
 	logs []configs.Log // is replaced, never changed
 }
 
-// NewDeadLogs has none yet.
-func NewDeadLogs(cfg *configs.Config, log *slog.Logger) *DeadLogs {
-	return &DeadLogs{cfg: cfg, log: log}
+// NewDeadLogs has none yet. now is the configuration as it has changed since the start.
+func NewDeadLogs(now func() *configs.Config, log *slog.Logger) *DeadLogs {
+	return &DeadLogs{now: now, log: log}
 }
 
 // All are those that there are by now.
@@ -55,15 +55,16 @@ func (l *DeadLogs) add(log configs.Log) bool {
 	return true
 }
 
-// Provide has a log for dead letters wherever a group that is known may need one, and returns
-// those that are new. One that was needed once stays, with what is in it.
+// Provide has a log for dead letters wherever a group that is known may need one, or a message may wait for the
+// word of a producer who is gone, and returns those that are new. One that was needed once stays, with what is in it.
 func (l *DeadLogs) Provide(definitions []*group.Definition) (more []configs.Log) {
-	for i := range l.cfg.Logs {
-		log := &l.cfg.Logs[i]
-		if IsDead(log) || !slices.ContainsFunc(definitions, func(g *group.Definition) bool { return g.GivesUp(log.Name, log.Topics) }) {
+	cfg := l.now()
+	for i := range cfg.Logs {
+		log := &cfg.Logs[i]
+		if IsDead(log) || log.Later == 0 && !slices.ContainsFunc(definitions, func(g *group.Definition) bool { return g.GivesUp(log.Name, log.Topics) }) {
 			continue
 		}
-		dead, configured, err := deadLogOf(l.cfg, log)
+		dead, configured, err := deadLogOf(cfg, log)
 		if err != nil {
 			l.log.Error("there is no log for what consumer groups give up", "log", log.Name, "error", err)
 		}
@@ -83,7 +84,7 @@ func deadLogOf(cfg *configs.Config, log *configs.Log) (dead configs.Log, configu
 		return cfg.Logs[at], true, nil
 	}
 	dead = *log
-	dead.Name, dead.Topics, dead.Key, dead.View, dead.MaxUnreplicated.Entries = name, []geo.Topic{deadTopicOf(log.Name)}, configs.Key{}, false, 0
+	dead.Name, dead.Topics, dead.Key, dead.View, dead.Later, dead.MaxUnreplicated.Entries = name, []geo.Topic{deadTopicOf(log.Name)}, configs.Key{}, false, 0, 0
 	if log.Mode != configs.ModeMultiMaster { // there is no such log of one queue
 		dead.Queues = 1
 	}
@@ -116,7 +117,7 @@ func (o Orders) checkDead(g *group.Definition, on []*logs.Log) error {
 		if IsDead(&d.Config) {
 			return fmt.Errorf("%w: %s has dead letters, which can't be given up again: leave out the limit of deliveries", admin.ErrRefused, d.ID.Log)
 		}
-		if _, _, err := deadLogOf(o.Config, &d.Config); err != nil {
+		if _, _, err := deadLogOf(o.DeadLogs.now(), &d.Config); err != nil {
 			return fmt.Errorf("%w: what the group gives up of %s needs a log %s%s with the topic %s, and the configuration does not allow it: %w",
 				admin.ErrRefused, d.ID.Log, d.ID.Log, deadSuffix, deadTopicOf(d.ID.Log), err)
 		}
@@ -228,8 +229,9 @@ func (l *deadNews) say(here geo.Region) string {
 // gaveUp are logs of which a group may have given entries up before an order changes it to g,
 // which does so no more.
 func (o Orders) gaveUp(known, g *group.Definition) (logs []geo.LogName) {
-	for i := range o.Config.Logs {
-		log := &o.Config.Logs[i]
+	configured := o.DeadLogs.now().Logs
+	for i := range configured {
+		log := &configured[i]
 		if known != nil && known.GivesUp(log.Name, log.Topics) && !g.GivesUp(log.Name, log.Topics) {
 			logs = append(logs, log.Name)
 		}

@@ -1,6 +1,7 @@
 package groups
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -13,6 +14,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/geo/entry"
 	"geomq/geo/group"
 	"geomq/geo/states"
 	"geomq/mirror"
@@ -91,6 +93,7 @@ type served struct {
 	unburied map[string]string // what became no dead letters, and why, by group
 	again    map[string]uint64 // offsets that were given out again, by group
 	made     map[string]bool   // groups that have a consumer, as this node knows
+	waits    map[string]string // for which log a group waits that has strict order
 }
 
 func (k *Keeper) of(log *logs.Log) *served {
@@ -98,7 +101,7 @@ func (k *Keeper) of(log *logs.Log) *served {
 	defer k.mu.Unlock()
 	s := k.logs[log.ID]
 	if s == nil {
-		s = &served{Log: log, keeper: k, problems: map[string]string{}, unburied: map[string]string{}, again: map[string]uint64{}, made: map[string]bool{}}
+		s = &served{Log: log, keeper: k, problems: map[string]string{}, unburied: map[string]string{}, again: map[string]uint64{}, made: map[string]bool{}, waits: map[string]string{}}
 		k.logs[log.ID] = s
 	}
 	return s
@@ -115,6 +118,16 @@ func (k *Keeper) deadLog(log geo.LogName) *logs.Log {
 		}
 	}
 	return nil
+}
+
+// Lapse makes a dead letter of a message that was to come into a log, and whose producer never said whether it shall.
+// It stands among the letters as if a group of the producer's name had given it up.
+func (k *Keeper) Lapse(ctx context.Context, log geo.LogName, producer, from string, e *entry.Entry) error {
+	dead := k.deadLog(log)
+	if dead == nil {
+		return fmt.Errorf("%w: %s has no log %s%s for what its producer does not commit", admin.ErrNotReady, k.Config.Region, log, deadSuffix)
+	}
+	return bury(ctx, k, dead, cmp.Or(producer, "nobody"), from, e)
 }
 
 // Undone says what groups gave up of a log and could not be made dead letters, or nothing.
@@ -141,6 +154,25 @@ func (k *Keeper) logsOf(g *group.Definition) (on []*logs.Log) {
 		}
 	}
 	return on
+}
+
+// Streams are the logs of a group, by whether this region works on them; none where there is no such group.
+func (k *Keeper) Streams(name string) (g *group.Definition, here, elsewhere []string) {
+	g, err := k.named(name)
+	if err != nil {
+		return nil, nil, nil
+	}
+	self := k.Config.Region
+	for _, d := range k.logsOf(g) {
+		part := g.PartOf(d.ID, self)
+		turn := k.Positions.Share(positions.Key{Group: name, Part: part}, g.Start(part), d.ID.Origin).Turn
+		if g.Scope == group.Everywhere || turn.Region == self {
+			here = append(here, d.ID.Stream())
+		} else {
+			elsewhere = append(elsewhere, d.ID.Stream())
+		}
+	}
+	return g, here, elsewhere
 }
 
 func (k *Keeper) named(name string) (*group.Definition, error) {

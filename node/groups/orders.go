@@ -3,6 +3,7 @@ package groups
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
 	"strings"
@@ -38,7 +39,7 @@ func (o Orders) CreateGroup(ctx context.Context, order admin.CreateGroupOrder, r
 	if len(on) == 0 {
 		return admin.Outcome{}, fmt.Errorf("%w: no log in %s has a topic that overlaps %s; see geomq log ls", admin.ErrBadRequest, o.Config.Region, g.Topic)
 	}
-	if err := o.checkDead(g, on); err != nil {
+	if err := errors.Join(checkOrder(g, on), o.checkDead(g, on)); err != nil {
 		return admin.Outcome{}, err
 	}
 	known := o.Positions.Definition(g.Name)

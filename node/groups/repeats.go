@@ -198,7 +198,7 @@ func (s *search) take(e *entry.Entry) (more bool) {
 
 // between hands over what was worked on of a time until no more is wanted.
 func (p *peer) between(ctx context.Context, s span, take func(*entry.Entry) bool) error {
-	first, err := before(ctx, p.held, p.whole, s.from)
+	first, err := logs.Before(ctx, p.held, p.whole, s.from)
 	if err != nil {
 		return err
 	}

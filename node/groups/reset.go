@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"geomq/admin"
 	"geomq/geo"
@@ -131,7 +130,7 @@ func (o Orders) resetIn(ctx context.Context, held logs.Stored, extent geo.Extent
 		part := g.PartOf(id, order.Like)
 		return o.Positions.Share(positions.Key{Group: g.Name, Part: part}, g.Start(part), id.Origin).Done.Floor(), nil
 	case order.Time != nil:
-		return before(ctx, held, extent, *order.Time)
+		return logs.Before(ctx, held, extent, *order.Time)
 	case order.Now:
 		return extent.Last, nil
 	case order.Offset > extent.Last+1:
@@ -140,38 +139,4 @@ func (o Orders) resetIn(ctx context.Context, held logs.Stored, extent geo.Extent
 		return order.Offset - 1, nil
 	}
 	return extent.First - 1, nil
-}
-
-// before is the last offset in front of the first entry that its origin took at that
-// time or later. It asks for a few entries only, as if their times ascended.
-func before(ctx context.Context, held logs.Stored, extent geo.Extent, at time.Time) (geo.Offset, error) {
-	low, high := extent.First-1, extent.Last // what is up to low is older, what is behind high is not
-	for low < high {
-		middle := low + (high-low)/2 + 1
-		found, when, err := firstFrom(ctx, held, geo.Range{First: middle, Last: high})
-		if err != nil {
-			return 0, err
-		}
-		if found > high || !when.Before(at) {
-			high = middle - 1
-			continue
-		}
-		low = found
-	}
-	return low, nil
-}
-
-// firstFrom is the first entry in r and its time, or an offset behind r.
-func firstFrom(ctx context.Context, held logs.Stored, r geo.Range) (geo.Offset, time.Time, error) {
-	// Mostly there is one at r.First, and asking for it costs a fraction of reading.
-	if e, err := held.Entry(ctx, r.First); err == nil {
-		return r.First, e.When(), nil
-	}
-	for e, err := range logs.Entries(ctx, held, r) {
-		if err != nil {
-			return 0, time.Time{}, err
-		}
-		return e.Offset, e.When(), nil
-	}
-	return r.Last + 1, time.Time{}, nil
 }

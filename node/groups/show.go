@@ -58,7 +58,7 @@ func (k *Keeper) Groups(context.Context) ([]admin.Group, error) {
 
 func (k *Keeper) describe(g *group.Definition) admin.Group {
 	shown := admin.Group{
-		Name: g.Name, Topic: g.Topic, Scope: g.Scope, AckWaitSeconds: g.AckWait.Seconds(), MaxDeliver: g.MaxDeliver, MaxAckPending: g.MaxAckPending,
+		Name: g.Name, Topic: g.Topic, Scope: g.Scope, Ordered: g.Ordered, AckWaitSeconds: g.AckWait.Seconds(), MaxDeliver: g.MaxDeliver, MaxAckPending: g.MaxAckPending,
 		Parts: []admin.GroupPart{},
 	}
 	for _, wait := range g.Backoff {
@@ -75,7 +75,7 @@ func (k *Keeper) describe(g *group.Definition) admin.Group {
 			Members: append([]geo.Region{}, s.Members...),
 		}
 		if d := on[log]; d != nil && (own == "" || own == string(k.Config.Region)) {
-			part.Problem, part.Again = k.of(d).news(g.Name)
+			k.of(d).tell(g.Name, &part)
 		}
 		shown.Parts = append(shown.Parts, part)
 	}
@@ -108,11 +108,20 @@ func (d *served) isMade(group string) bool {
 	return d.made[group]
 }
 
-// news is what this node knows of a group's work on the log besides.
-func (d *served) news(group string) (problem string, again uint64) {
+// showWaits keeps which log a group has to finish before it goes on with this one, or nothing.
+func (d *served) showWaits(group, first string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.problems[group], d.again[group]
+	if d.waits[group] = first; first == "" {
+		delete(d.waits, group)
+	}
+}
+
+// tell adds what this node knows of a group's work on the log besides.
+func (d *served) tell(group string, part *admin.GroupPart) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	part.Problem, part.Again, part.WaitsFor = d.problems[group], d.again[group], d.waits[group]
 }
 
 // addAgain counts offsets that are given out again although they were done.

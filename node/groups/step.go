@@ -81,7 +81,11 @@ func (w *work) step(ctx context.Context, g *group.Definition, state *consumer, v
 		return p, w.make(ctx, g, state)
 	case group.Hold:
 		state.paused, state.moved = time.Now(), true
-		return p, w.held.PauseConsumer(ctx, g.Name)
+		err := w.held.PauseConsumer(ctx, g.Name)
+		if err == nil && g.Ordered && v.Worker == w.ID.Origin {
+			state.home, err = w.held.Newest(ctx, g.Topic)
+		}
+		return p, err
 	case group.Resume:
 		if !state.informed || !w.hasArrived() {
 			return p, nil
@@ -111,7 +115,12 @@ func (w *work) step(ctx context.Context, g *group.Definition, state *consumer, v
 		if time.Since(state.paused) < stillPause {
 			return p, nil
 		}
-		p = p.HandOver(v.Worker, v.Own())
+		ahead, err := strict{w, g}.ahead(ctx, state, v.Worker)
+		if err != nil {
+			return p, err
+		}
+		p, state.home = p.HandOver(v.Worker, v.Own()), 0
+		p.Ahead = ahead
 	case group.Take:
 		p = p.Take(v.Self)
 	}

@@ -207,6 +207,10 @@ func (w *work) one(ctx context.Context, g *group.Definition, state *consumer) er
 		state.revision = g.Revision
 		return nil
 	}
+	if exists && c.Shut && !c.Paused {
+		state.moved = true
+		return w.held.PauseConsumer(ctx, g.Name) // as a whole; then it goes on from there
+	}
 	if exists && state.revision != g.Revision {
 		if err := w.make(ctx, g, state); err != nil {
 			return err
@@ -230,6 +234,9 @@ func (w *work) one(ctx context.Context, g *group.Definition, state *consumer) er
 	}
 	state.informed = w.knows(g)
 	share, view := w.view(g, state, c, exists)
+	if view.Waits, err = (strict{w, g}).waits(ctx); err != nil {
+		return err
+	}
 	next, err := w.step(ctx, g, state, view)
 	if err != nil {
 		return err

@@ -2,7 +2,6 @@ package handover
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -38,8 +37,8 @@ type Deps struct {
 	Log    *slog.Logger
 	// Nodes are those of the region that are heard of, this one too.
 	Nodes func() []gossip.Node
-	// TLS is how others are spoken to; nil: in clear.
-	TLS func() *tls.Config
+	// Ask reaches the admin API of another one.
+	Ask func(gossip.Node) (*admin.Client, error)
 	// Unready says which of the node's own logs are not open, or nothing.
 	Unready func() error
 }
@@ -219,7 +218,7 @@ func (k *Keeper) others(ctx context.Context, should func(*admin.Client) bool) fi
 			continue
 		}
 		asking.Go(func() {
-			client, err := admin.NewSecureClient(peer.Admin, k.TLS())
+			client, err := k.Ask(peer)
 			if err != nil {
 				return
 			}

@@ -45,7 +45,7 @@ func load(cfg *configs.Config) (*certs.Identity, error) {
 		err = fmt.Errorf("%w: %s names no host (subject alternative name); make one with all names by which others reach this node", certs.ErrFiles, cfg.TLS.Cert)
 	}
 	if err == nil {
-		err = errors.Join(id.Faults()...)
+		err = errors.Join(append(id.Faults(), id.Speaks(cfg.Region))...)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("tls: %w", err)
@@ -134,14 +134,15 @@ func (k *Keeper) Show() []admin.Certificate {
 }
 
 // Watch tells once what a person should see to with the node's certificate, and
-// when that has been done.
-func (k *Keeper) Watch(ctx context.Context, record func(control.Record) (written <-chan struct{})) {
-	if k.Identity == nil {
-		return
-	}
-	told := ""
+// when that has been done; and of strangers who were refused.
+func (k *Keeper) Watch(ctx context.Context, members func() *gossip.Members, record func(control.Record) (written <-chan struct{})) {
+	told, came := "", strangers{told: map[certs.Stranger]time.Time{}}
 	for {
-		text := k.Show()[0].Problem(time.Now())
+		k.tellOfStrangers(&came, members(), record)
+		text := ""
+		if k.Identity != nil {
+			text = k.Show()[0].Problem(time.Now())
+		}
 		if text != told {
 			told = text
 			if text == "" {

@@ -26,7 +26,7 @@ type Part interface {
 	// Problems are what keeps others from leading the region together with this node, and Copies
 	// what is wrong with its copies of the region's own logs.
 	Problems() []string
-	Copies() []string
+	Copies() []admin.Trouble
 }
 
 // Clients is where clients may go.
@@ -64,7 +64,7 @@ func (Alone) Full(int) string { return "" }
 func (Alone) Problems() []string { return nil }
 
 // Copies implements Part.
-func (Alone) Copies() []string { return nil }
+func (Alone) Copies() []admin.Trouble { return nil }
 
 // Permit implements Clients.
 func (Alone) Permit() error { return nil }

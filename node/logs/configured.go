@@ -11,16 +11,18 @@ import (
 // Configured says what the configuration of a node has its region's logs be.
 type Configured struct {
 	*configs.Config
-	// Dead are the logs for dead letters that no configuration names.
-	Dead func() []configs.Log
+	// Logs are those that its configuration names by now.
+	Logs func() []configs.Log
+	// Made are the logs that no configuration names: for dead letters, and those of buckets.
+	Made func() []configs.Log
 }
 
-// All are the logs of the configuration, and those for dead letters.
-func (c Configured) All() []configs.Log { return slices.Concat(c.Logs, c.Dead()) }
+// All are the logs of the configuration, and the others.
+func (c Configured) All() []configs.Log { return slices.Concat(c.Logs(), c.Made()) }
 
 // Named finds one of them.
 func (c Configured) Named(name geo.LogName) (log configs.Log, known bool) {
-	for _, logs := range [][]configs.Log{c.Logs, c.Dead()} {
+	for _, logs := range [][]configs.Log{c.Logs(), c.Made()} {
 		for i := range logs {
 			if logs[i].Name == name {
 				return logs[i], true
@@ -32,7 +34,7 @@ func (c Configured) Named(name geo.LogName) (log configs.Log, known bool) {
 
 // Own are those that this region writes.
 func (c Configured) Own() []configs.Log {
-	return slices.DeleteFunc(c.All(), func(l configs.Log) bool { return !slices.Contains(l.Regions, c.Region) })
+	return slices.DeleteFunc(c.All(), func(l configs.Log) bool { return !slices.Contains(l.Origins(), c.Region) })
 }
 
 // Topics are those that this region's producers publish to.
@@ -41,6 +43,12 @@ func (c Configured) Topics() (topics []geo.Topic) {
 		topics = append(topics, log.Topics...)
 	}
 	return topics
+}
+
+// History is how many entries of each subject a log keeps; 0: all.
+func (c Configured) History(name geo.LogName) int {
+	log, _ := c.Named(name)
+	return log.History
 }
 
 // Copies is how many brokers of this region keep a copy of a log.
@@ -78,7 +86,8 @@ func (c Configured) Flushes(id geo.CommitLog) bool {
 	return c.SomeFlushed() && (c.Broker.Clustered() || !known || log.Flush == configs.FlushSync)
 }
 
-// SomeFlushed tells whether some log is to be on the disk before entries are acknowledged.
+// SomeFlushed tells whether some log is to be on the disk before entries are acknowledged. That is decided when
+// the broker starts.
 func (c Configured) SomeFlushed() bool {
-	return slices.ContainsFunc(c.Logs, func(l configs.Log) bool { return l.Flush == configs.FlushSync })
+	return slices.ContainsFunc(c.Config.Logs, func(l configs.Log) bool { return l.Flush == configs.FlushSync })
 }

@@ -5,15 +5,16 @@ import (
 	"fmt"
 
 	"geomq/geo"
+	"geomq/geo/entry"
 )
 
 // Unexplained are the offsets between the log's first and last one that hold no entry
 // here though nothing explains it: no epoch skips them, no recorded deletion names
 // them, and no operator gave them up. A power cut leaves such a hole where the file
 // of an older block was not on the disk yet and that of a newer one was. It says
-// nothing of a control log, whose records replace each other.
+// nothing of a compacted log, whose entries replace each other.
 func (l Stored) Unexplained(ctx context.Context) (geo.Ranges, error) {
-	if l.ID().Control() {
+	if l.ID().Compacted() {
 		return nil, nil
 	}
 	extent, err := l.Extent(ctx)
@@ -108,4 +109,18 @@ func (l Stored) SkipTo(ctx context.Context, last, through geo.Offset) error {
 	}
 	defer appender.Close()
 	return appender.Skip(ctx, through)
+}
+
+// Nothing are the deletions, without their numbers, of offsets at which nobody has an entry: they
+// have the digest of nothing.
+func Nothing(at geo.Ranges) (planned []geo.Deletion) {
+	for _, offset := range geo.OffsetsOf(at) {
+		block := geo.BlockOf(offset)
+		if len(planned) == 0 || planned[len(planned)-1].Block != block {
+			planned = append(planned, geo.Deletion{Block: block})
+		}
+		p := &planned[len(planned)-1]
+		p.Offsets, p.Digests = append(p.Offsets, offset), append(p.Digests, entry.Digest{})
+	}
+	return planned
 }

@@ -56,6 +56,7 @@ type State struct {
 	Err     error          // why it could not be opened
 	Opening *admin.Opening // at the origin, until the log is open
 	Began   time.Time      // when the opening began
+	Taking  *admin.Taking  // how far the origin is with a stream that it takes over
 	Undone  string         // what the opening has left undone, for people
 	Home    string         // the broker that leads the stream, as last heard of
 	Away    string         // the broker that alone keeps the log, while it can't be reached

@@ -18,6 +18,8 @@ type Store struct {
 	Window int
 	// Replicas is how many brokers keep a copy.
 	Replicas func(geo.LogName) int
+	// History is how many entries of each subject a log keeps; 0: all.
+	History func(geo.LogName) int
 	// Home is the broker that is to keep a sole copy.
 	Home func(context.Context, geo.CommitLog) string
 	// Creatable is nil where a replica may be made.
@@ -61,7 +63,7 @@ func (c *Store) Create(ctx context.Context, id geo.CommitLog, first geo.Offset, 
 		return nil, err
 	}
 	log, err := c.Broker.OpenReplica(ctx, broker.ReplicaConfig{
-		ID: id, First: first, Epochs: epochs, Replicas: c.Replicas(id.Log), Home: c.Home(ctx, id),
+		ID: id, First: first, Epochs: epochs, Replicas: c.Replicas(id.Log), History: c.History(id.Log), Home: c.Home(ctx, id),
 	})
 	if err != nil {
 		return nil, Translate(err)

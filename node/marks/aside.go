@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"geomq/geo/files"
 )
 
 // asideFile names the folder into which the next start moves what a node kept.
@@ -25,7 +27,7 @@ func kept(folder string) ([]string, error) {
 // PlanAside has the next start of a node in folder begin with nothing: SetAside moves
 // what is there into the folder name inside of it.
 func PlanAside(folder, name string) error {
-	if err := replace(filepath.Join(folder, asideFile), []byte(name)); err != nil {
+	if err := Save(filepath.Join(folder, asideFile), []byte(name)); err != nil {
 		return fmt.Errorf("have the next start set the data folder %s aside: %w", folder, err)
 	}
 	return nil
@@ -45,7 +47,7 @@ func SetAside(folder string) error {
 		err = os.Remove(filepath.Join(folder, asideFile))
 	}
 	if err == nil {
-		err = syncFile(folder)
+		err = files.Sync(folder)
 	}
 	if err != nil {
 		return fmt.Errorf("set aside what is in the data folder %s: %w", folder, err)
@@ -64,7 +66,7 @@ func moveInto(folder, aside string) error {
 		}
 	}
 	if err == nil {
-		err = syncFile(aside)
+		err = files.Sync(aside)
 	}
 	return err
 }

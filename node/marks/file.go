@@ -9,6 +9,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"geomq/geo/files"
 )
 
 // maxFile bounds what is read of a file: marks of 10,000 logs fit.
@@ -49,36 +51,6 @@ func read(path string) ([]byte, error) {
 	return unseal(data)
 }
 
-// replace puts a sealed file in path's place, or leaves what is there.
-func replace(path string, body []byte) (err error) {
-	temporary := path + ".new"
-	file, err := os.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			os.Remove(temporary)
-		}
-	}()
-	_, err = file.Write(seal(body))
-	if err = errors.Join(err, file.Sync(), file.Close()); err != nil {
-		return err
-	}
-	if err = os.Rename(temporary, path); err != nil {
-		return err
-	}
-	return syncFile(filepath.Dir(path))
-}
-
-func syncFile(path string) error {
-	file, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(file.Sync(), file.Close())
-}
-
 // FsyncTree writes everything below folder to disk: files first, then the folders
 // that name them. What vanishes meanwhile is passed over. An error says which
 // file could not be written; the folder must not be marked clean then.
@@ -100,10 +72,10 @@ func FsyncTree(folder string) error {
 		case !entry.Type().IsRegular():
 			return nil
 		}
-		return passOver(syncFile(path))
+		return passOver(files.Sync(path))
 	})
 	for i := len(folders) - 1; i >= 0 && err == nil; i-- {
-		err = passOver(syncFile(folders[i]))
+		err = passOver(files.Sync(folders[i]))
 	}
 	if err != nil {
 		return fmt.Errorf("sync %s: %w", folder, err)
@@ -120,7 +92,7 @@ func passOver(err error) error {
 
 // Save puts a file with a checksum in path's place, or leaves what is there. For what
 // else a node has to know before it reads any log.
-func Save(path string, body []byte) error { return replace(path, body) }
+func Save(path string, body []byte) error { return files.ReplaceSafely(path, seal(body)) }
 
 // Load returns what Save has put there, and nothing where there is none, or none that
 // is whole.

@@ -28,7 +28,7 @@ func identify(path string) (identity, error) {
 	body, err := read(path)
 	if err != nil {
 		body = []byte(rand.Text())
-		if err := replace(path, body); err != nil {
+		if err := Save(path, body); err != nil {
 			return identity{}, err
 		}
 	}

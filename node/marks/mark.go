@@ -309,7 +309,7 @@ func (m *Mark) write() error {
 	m.mu.Unlock()
 	body, err := json.Marshal(next)
 	if err == nil {
-		err = replace(m.path(), body)
+		err = Save(m.path(), body)
 	}
 	if err != nil {
 		return fmt.Errorf("mark of data folder %s: %w", m.folder, err)

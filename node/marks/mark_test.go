@@ -187,8 +187,8 @@ func TestADamagedMarkCountsAsMissing(t *testing.T) {
 // is in place.
 func obstruct(t *testing.T, path string) (end func()) {
 	t.Helper()
-	must(t, os.Mkdir(path+".new", 0o700))
-	return func() { must(t, os.Remove(path+".new")) }
+	must(t, os.MkdirAll(filepath.Join(path+".new", "taken"), 0o700))
+	return func() { must(t, os.RemoveAll(path+".new")) }
 }
 
 func TestAMarkThatCannotBeWrittenStaysAsItIs(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"geomq/geo"
+	"geomq/geo/files"
 )
 
 const (
@@ -203,7 +204,7 @@ func (n *Notes) Removed(stream string) error {
 func (n *Notes) write(stream string, s *slot, next Note) error {
 	body, err := json.Marshal(stored{stream, next})
 	if err == nil {
-		err = replace(filepath.Join(n.folder, fileName(stream)), body)
+		err = Save(filepath.Join(n.folder, fileName(stream)), body)
 	}
 	if err != nil {
 		return fmt.Errorf("note of %s: %w", stream, err)
@@ -218,7 +219,7 @@ func (n *Notes) Forget(stream string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	err := os.Remove(filepath.Join(n.folder, fileName(stream)))
-	if err = errors.Join(passOver(err), syncFile(n.folder)); err != nil {
+	if err = errors.Join(passOver(err), files.Sync(n.folder)); err != nil {
 		return fmt.Errorf("note of %s: %w", stream, err)
 	}
 	s.note, s.ok = Note{}, false

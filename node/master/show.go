@@ -136,18 +136,32 @@ func (l *ownLog) copy(master string, last geo.Offset) admin.Copy {
 	return c
 }
 
-// Copies say what is being done about this slave's copies.
-func (p *Part) Copies() (texts []string) {
+// Copies tell of this slave's copies that are made anew, or have stopped.
+func (p *Part) Copies() (all []admin.Trouble) {
 	for _, l := range p.all() {
-		text := p.Worker.Mending(l.Log)
-		if s := l.Link.Status(); text == "" && !l.IsOrigin() && s.State == mirror.StateHalted {
-			text = fmt.Sprintf("the copy of %s on its slave %s has stopped: %s", l.ID, p.Config.Node, s.Reason)
+		if l.IsOrigin() {
+			continue
 		}
-		if text != "" {
-			texts = append(texts, text)
+		if t := p.copyTrouble(l.ID, l.Link.Status(), p.Worker.Mending(l.Log)); t.Text != "" {
+			all = append(all, t)
 		}
 	}
-	return texts
+	return all
+}
+
+// copyTrouble says what is wrong with a copy, or nothing. One that has stopped waits for a person: a
+// master that dies meanwhile takes with it what came since.
+func (p *Part) copyTrouble(id geo.CommitLog, link mirror.LinkStatus, mending string) admin.Trouble {
+	t := admin.Trouble{Kind: admin.TroubleLog, Region: p.Config.Region, Log: id.Stream(), Node: p.Config.Node, Text: mending}
+	if link.State != mirror.StateHalted {
+		return t
+	}
+	t.Kind, t.Grave = admin.TroubleLink, true
+	if t.Text == "" {
+		t.Text = fmt.Sprintf("the copy of %s on its slave %s has stopped: %s; mend what that names, or start %s with an empty data folder, and it copies everything anew (keep the old one)",
+			id, t.Node, link.Reason, t.Node)
+	}
+	return t
 }
 
 // masterEnd is where the master's log ended when it was heard of last. Another holder, which

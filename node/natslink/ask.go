@@ -18,6 +18,7 @@ import (
 const (
 	askSubject  = "geomq.ask"
 	tellSubject = "geomq.tell"
+	putSubject  = "geomq.put."
 	// askAgain is how long a region that could not be reached counts as
 	// unreachable for all who ask meanwhile: many links ask at the same moment.
 	askAgain = 300 * time.Millisecond
@@ -37,25 +38,31 @@ type asking struct {
 // that of a node. All questions to one share one connection, which is given up when one
 // stays unanswered: a path that is cut shows by silence alone.
 func (d *Dialer) Ask(ctx context.Context, to geo.Region, question []byte) ([]byte, error) {
-	return d.request(ctx, to, askSubject, question)
+	return d.request(ctx, to, &nats.Msg{Subject: d.subject(askSubject, to), Data: question})
 }
 
 // Tell brings a word to all nodes of region to, or to one node, and returns the first
 // answer. It uses the connection of Ask.
 func (d *Dialer) Tell(ctx context.Context, to geo.Region, word []byte) ([]byte, error) {
-	return d.request(ctx, to, tellSubject, word)
+	return d.request(ctx, to, &nats.Msg{Subject: d.subject(tellSubject, to), Data: word})
+}
+
+// Put brings what a client has published to one node of region to, and returns its answer. It uses the
+// connection of Ask.
+func (d *Dialer) Put(ctx context.Context, to geo.Region, m *nats.Msg) ([]byte, error) {
+	return d.request(ctx, to, &nats.Msg{Subject: putSubject + m.Subject, Header: m.Header, Data: m.Data})
 }
 
 // request tries the next of a region's brokers where one has nobody who answers: of several
 // that don't belong to one cluster, one serves.
-func (d *Dialer) request(ctx context.Context, to geo.Region, subject string, question []byte) ([]byte, error) {
+func (d *Dialer) request(ctx context.Context, to geo.Region, question *nats.Msg) ([]byte, error) {
 	a := d.asking(to)
 	for tries := len(d.Addresses(to)); ; tries-- {
 		nc, waited, err := a.connect(ctx, d, to)
 		if err != nil {
 			return nil, err
 		}
-		answer, err := nc.RequestWithContext(ctx, d.subject(subject, to), question)
+		answer, err := nc.RequestMsgWithContext(ctx, question)
 		if err == nil {
 			return answer.Data, nil
 		}
@@ -174,7 +181,7 @@ func (a *asking) dial(d *Dialer, to geo.Region) {
 		if d.isClosed() {
 			break
 		}
-		if nc, err = d.connect(context.Background(), address); err == nil {
+		if nc, err = d.connect(context.Background(), to, address); err == nil {
 			break
 		}
 	}

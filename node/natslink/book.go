@@ -13,6 +13,8 @@ import (
 // one. It is safe for concurrent use.
 type Book struct {
 	Config *configs.Config
+	// Via is link.via by now.
+	Via func() map[geo.Region]string
 	// Members are the nodes that gossip sees.
 	Members func() *gossip.Members
 
@@ -26,18 +28,33 @@ func (b *Book) IsNode(name geo.Region) bool {
 	return slices.Contains(broker.Nodes, string(name)) || broker.Witness != "" && string(name) == broker.Witness
 }
 
+// RegionOf is the region of a node, or of whoever serves in it; empty where a node isn't heard of.
+func (b *Book) RegionOf(name geo.Region) geo.Region {
+	switch {
+	case !b.IsNode(name):
+		return name
+	case string(name) != b.Config.Broker.Witness:
+		return b.Config.Region
+	}
+	nodes := b.Members().Nodes()
+	if at := slices.IndexFunc(nodes, func(n gossip.Node) bool { return n.Name == string(name) }); at >= 0 {
+		return nodes[at].Region
+	}
+	return ""
+}
+
 // Of lists the brokers of a region, or of a node, as host:port or URL.
 func (b *Book) Of(name geo.Region) []string {
 	if b.IsNode(name) {
 		return b.ofNode(name)
 	}
-	cfg := b.Config
-	if address, ok := cfg.Link.Via[name]; ok {
+	cfg, detours := b.Config, b.Via()
+	if address, ok := detours[name]; ok {
 		return []string{address}
 	}
 	var all []string
 	for _, peer := range b.Members().Region(name) {
-		switch via, ok := cfg.Link.Via[geo.Region(peer.Name)]; {
+		switch via, ok := detours[geo.Region(peer.Name)]; {
 		case name == cfg.Region && peer.Name == cfg.Node: // who asks for the master isn't it
 		case name == cfg.Region && ok:
 			all = append(all, via)
@@ -51,7 +68,7 @@ func (b *Book) Of(name geo.Region) []string {
 // ofNode remembers where a node was: gossip forgets those that it can't reach, and an
 // election has to find them when the path has healed.
 func (b *Book) ofNode(name geo.Region) []string {
-	if via, ok := b.Config.Link.Via[name]; ok {
+	if via, ok := b.Via()[name]; ok {
 		return []string{via}
 	}
 	b.mu.Lock()

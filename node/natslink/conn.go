@@ -42,6 +42,9 @@ type conn struct {
 	path *counting // nil at the source
 }
 
+// Peer is the subject at which the other side listens, which nobody else does.
+func (c *conn) Peer() string { return c.peer }
+
 // RoundTrip implements mirror.RoundTripper.
 func (c *conn) RoundTrip() time.Duration { return c.trip }
 

@@ -22,13 +22,19 @@ import (
 type Dialer struct {
 	// Name is shown by the server dialled, e.g. "eu-west-1".
 	Name string
-	// User and Password are those of links in every region.
-	User, Password string
+	// User and Password are those of links in every region; the latter may change.
+	User     string
+	Password func() string
 	// TLS is how connections are encrypted; nil: not.
 	TLS *tls.Config
 	// Clear, if set, has the dialer go on without TLS where that fails for other reasons than
 	// the network. It is told of each attempt at a broker: nil where TLS has worked, else why not.
 	Clear func(address string, why error)
+	// Refused, if set, is told why a broker that was reached wasn't connected to.
+	Refused func(address string, err error)
+	// Region is where a name belongs, a region's or a node's: who answers for it has no certificate of another
+	// one. nil: any will do.
+	Region func(geo.Region) geo.Region
 	// Addresses lists the brokers of a region, or of a node, as host:port or URL.
 	Addresses func(geo.Region) []string
 	// Nodes tells whether a name is a node's: then that node is meant, and not whoever
@@ -59,7 +65,7 @@ func (d *Dialer) Dial(ctx context.Context, to geo.Region, hello []byte) (mirror.
 	}
 	var lost error
 	for _, address := range d.order(addresses) {
-		nc, err := d.connect(ctx, address)
+		nc, err := d.connect(ctx, to, address)
 		if err != nil {
 			lost = fmt.Errorf("connect to %s in %s: %w", address, to, err)
 			continue
@@ -74,7 +80,7 @@ func unheard(to geo.Region) error {
 	return fmt.Errorf("no node of region %s is heard: start one, or look at the path to it; if none ever was, check gossip.join there and here", to)
 }
 
-func (d *Dialer) connect(ctx context.Context, address string) (*nats.Conn, error) {
+func (d *Dialer) connect(ctx context.Context, to geo.Region, address string) (*nats.Conn, error) {
 	timeout := 2 * time.Second
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = min(timeout, time.Until(deadline))
@@ -82,7 +88,14 @@ func (d *Dialer) connect(ctx context.Context, address string) (*nats.Conn, error
 	if timeout <= 0 {
 		return nil, context.DeadlineExceeded
 	}
-	nc, err := d.speak(address, timeout, d.TLS)
+	secure := d.TLS
+	if d.Region != nil {
+		secure = certs.Towards(d.TLS, d.Region(to))
+	}
+	nc, err := d.speak(address, timeout, secure)
+	if err != nil && d.Refused != nil {
+		d.Refused(address, err)
+	}
 	if d.Clear == nil || err != nil && !errors.Is(err, nats.ErrSecureConnWanted) && !certs.Refused(err) {
 		return nc, err
 	}
@@ -98,7 +111,7 @@ func (d *Dialer) connect(ctx context.Context, address string) (*nats.Conn, error
 }
 
 func (d *Dialer) speak(address string, timeout time.Duration, secure *tls.Config) (*nats.Conn, error) {
-	return nats.Connect(address, nats.SetCustomDialer(&counting{timeout: timeout}), broker.Secure(secure), nats.Name("geomq link "+d.Name), nats.UserInfo(d.User, d.Password),
+	return nats.Connect(address, nats.SetCustomDialer(&counting{timeout: timeout}), broker.Secure(secure), nats.Name("geomq link "+d.Name), nats.UserInfo(d.User, d.Password()),
 		nats.Timeout(timeout), nats.FlusherTimeout(writePatience), nats.NoReconnect(), nats.SyncQueueLen(queued), nats.DontRandomize(), nats.IgnoreDiscoveredServers(),
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // errors come back from Receive
 }

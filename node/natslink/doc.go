@@ -16,6 +16,9 @@
 // of the region answers. What regions tell each other about who is there, and what
 // votes need at once, goes to geomq.tell, which all nodes of a region hear.
 //
+// What clients put into buckets whose home is another region goes to geomq.put, with the subject behind it
+// that they have published to.
+//
 // What is meant for one node of a region whose brokers keep copies of their own goes to
 // the same subjects with the node's name behind them. Only the master answers for the
 // region, so whoever dials a broker where nobody does tries the others first for a while.

@@ -3,8 +3,11 @@ package natslink
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"log/slog"
+	"net"
+	"strings"
 	"sync"
 	"time"
 
@@ -31,14 +34,23 @@ type Listener struct {
 	// Hear takes a word that Dialer.Tell sent and answers it at once: one word is
 	// heard after the other. Nil hears none.
 	Hear func(word []byte) []byte
-	Log  *slog.Logger
+	// Put takes what Dialer.Put sent, and answers it. Nil takes none.
+	Put func(ctx context.Context, m *nats.Msg) []byte
+	Log *slog.Logger
+}
+
+func (l *Listener) connect() (*nats.Conn, error) {
+	return nats.Connect(l.URL, broker.Secure(l.TLS), nats.Name("geomq sources "+l.Name), nats.UserInfo(l.User, l.Password),
+		nats.FlusherTimeout(writePatience), nats.SyncQueueLen(queued), nats.MaxReconnects(-1), nats.ReconnectWait(200*time.Millisecond), nats.ReconnectBufSize(-1))
 }
 
 // Run serves sessions until ctx ends, waits for those under way to end, and
 // returns nil then. An error means that the own broker could not be reached.
 func (l *Listener) Run(ctx context.Context) error {
-	nc, err := nats.Connect(l.URL, broker.Secure(l.TLS), nats.Name("geomq sources "+l.Name), nats.UserInfo(l.User, l.Password),
-		nats.FlusherTimeout(writePatience), nats.SyncQueueLen(queued), nats.MaxReconnects(-1), nats.ReconnectWait(200*time.Millisecond), nats.ReconnectBufSize(-1))
+	nc, err := l.connect()
+	for late := (net.Error)(nil); errors.As(err, &late) && late.Timeout() && ctx.Err() == nil; { // on a machine that has too much to do
+		nc, err = l.connect()
+	}
 	if err != nil {
 		return fmt.Errorf("listen for links at %s: %w", l.URL, err)
 	}
@@ -68,6 +80,15 @@ func (l *Listener) Run(ctx context.Context) error {
 	})
 	if err != nil {
 		return fmt.Errorf("listen for questions at %s: %w", l.URL, err)
+	}
+	if l.Put != nil {
+		_, err := nc.QueueSubscribe(putSubject+">", queueGroup, func(m *nats.Msg) {
+			put := &nats.Msg{Subject: strings.TrimPrefix(m.Subject, putSubject), Header: m.Header, Data: m.Data}
+			sessions.Go(func() { _ = m.Respond(l.Put(ctx, put)) }) // who asked tells its client that nobody knows
+		})
+		if err != nil {
+			return fmt.Errorf("listen for puts at %s: %w", l.URL, err)
+		}
 	}
 	if l.Hear != nil {
 		// No queue group: each node of a region hears all.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
 	"log/slog"
 	"net"
 	"strings"
@@ -28,14 +29,14 @@ func region(t *testing.T) (*broker.Broker, *Dialer) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { b.Close() })
-	return b, &Dialer{Name: "eu-west-1", User: broker.LinkUser, Password: broker.LinkPassword(secret),
+	return b, &Dialer{Name: "eu-west-1", User: broker.LinkUser, Password: func() string { return broker.LinkPassword(secret) },
 		Addresses: func(geo.Region) []string { return []string{b.URL()} }}
 }
 
 // listen serves every session with serve until the test ends.
 func listen(t *testing.T, b *broker.Broker, d *Dialer, serve func(context.Context, mirror.Conn, []byte)) {
 	t.Helper()
-	l := &Listener{URL: b.URL(), User: d.User, Password: d.Password, Name: "us-east-1", Serve: serve, Answer: echo, Log: slog.New(slog.DiscardHandler)}
+	l := &Listener{URL: b.URL(), User: d.User, Password: d.Password(), Name: "us-east-1", Serve: serve, Answer: echo, Log: slog.New(slog.DiscardHandler)}
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() {
@@ -250,6 +251,7 @@ func TestASilentRegionIsDialledAnew(t *testing.T) {
 // TestASlowPathIsNoSilence: to connect takes longer than a question may. Questions
 // that are given up meanwhile must not take the connection with them.
 func TestASlowPathIsNoSilence(t *testing.T) {
+	t.Parallel()
 	b, d := region(t)
 	listen(t, b, d, func(context.Context, mirror.Conn, []byte) {})
 	slow := geotest.StartProxy(t, strings.TrimPrefix(b.URL(), "nats://"))
@@ -290,7 +292,7 @@ func TestOneOfSeveralBrokersAnswersForTheRegion(t *testing.T) {
 		_ = c.Send(ctx, hello) // the test waits for it
 		c.Close()
 	})
-	l := &Listener{URL: slave.URL(), User: d.User, Password: d.Password, Node: "us-east-2", Log: slog.New(slog.DiscardHandler),
+	l := &Listener{URL: slave.URL(), User: d.User, Password: d.Password(), Node: "us-east-2", Log: slog.New(slog.DiscardHandler),
 		Answer: func(context.Context, []byte) []byte { return []byte("the slave") },
 		Hear:   func([]byte) []byte { return []byte("the slave's vote") }}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -313,4 +315,47 @@ func TestOneOfSeveralBrokersAnswersForTheRegion(t *testing.T) {
 			t.Errorf("the node answers %q, %v", answer, err)
 		}
 	}
+}
+
+// TestAListenerWaitsForABusyBroker: a node that starts on a machine with too much to do would end otherwise.
+func TestAListenerWaitsForABusyBroker(t *testing.T) {
+	t.Parallel()
+	b, d := region(t)
+	busy, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer busy.Close()
+	l := &Listener{URL: "nats://" + busy.Addr().String(), User: d.User, Password: d.Password(), Name: "us-east-1", Answer: echo, Log: slog.New(slog.DiscardHandler)}
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() {
+		if err := l.Run(ctx); err != nil {
+			t.Error(err)
+		}
+	})
+	defer running.Wait()
+	defer cancel()
+	silent, err := busy.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := silent.Read(make([]byte, 1)); err == nil { // until the listener gives up
+		t.Fatal("it speaks before the server does")
+	}
+	again, err := busy.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	broker, err := net.Dial("tcp", strings.TrimPrefix(b.URL(), "nats://"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer broker.Close()
+	go io.Copy(broker, again)
+	go io.Copy(again, broker)
+	geotest.Await(t, 10*time.Second, func(ctx context.Context) error {
+		_, err := d.Ask(ctx, "us-east", []byte("?"))
+		return err
+	})
 }

@@ -139,17 +139,8 @@ func (o *opener) recordLost(ctx context.Context, lost geo.Ranges) error {
 	if err := o.held.DropSeals(ctx, lost[0].First-1); err != nil {
 		return err
 	}
-	var planned []geo.Deletion
-	for _, offset := range geo.OffsetsOf(lost) {
-		block := geo.BlockOf(offset)
-		if len(planned) == 0 || planned[len(planned)-1].Block != block {
-			planned = append(planned, geo.Deletion{Block: block})
-		}
-		p := &planned[len(planned)-1]
-		p.Offsets, p.Digests = append(p.Offsets, offset), append(p.Digests, entry.Digest{})
-	}
 	l := o.origin
-	if err := o.held.RecordDeletions(ctx, planned, lostReason, func(uint64) {}); err != nil {
+	if err := o.held.RecordDeletions(ctx, logs.Nothing(lost), lostReason, func(uint64) {}); err != nil {
 		return err
 	}
 	l.Record(control.Record{

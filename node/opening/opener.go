@@ -52,11 +52,16 @@ func newOpener(ctx context.Context, l *Origin, fresh bool) (*opener, error) {
 	facts := opening.Facts{
 		Log: l.ID, Own: own,
 		Others:  slices.DeleteFunc(slices.Clone(l.Config.Regions), func(r geo.Region) bool { return r == l.ID.Origin }),
-		AskWait: logs.AskWait, OpenWait: max(l.keeper.Config.Broker.OpenWait, logs.AskWait), Hint: uint64(time.Now().Unix()),
+		AskWait: logs.AskWait, OpenWait: l.openWait(), Hint: uint64(time.Now().Unix()),
 	}
 	if facts.Deletions, err = held.Store.Records.Deletions.Last(ctx, l.ID); err != nil {
 		return nil, err
 	}
+	_, taking, err := held.Taken(ctx)
+	if err != nil {
+		return nil, err
+	}
+	facts.Fed = taking != ""
 	l.Folder.Facts(&facts, l.Pinned)
 	if err := l.recall(ctx, held, &facts.Note); err != nil {
 		return nil, err
@@ -82,6 +87,7 @@ func (o *opener) run(ctx context.Context) error {
 		if err := o.held.RenewCopies(ctx); err != nil {
 			return err
 		}
+		o.hearRegions()
 	}
 	for decision := o.machine.Decision(); ; {
 		var event opening.Event
@@ -119,6 +125,13 @@ func (o *opener) run(ctx context.Context) error {
 			return err
 		}
 		decision = o.machine.Step(event)
+	}
+}
+
+// hearRegions leaves the other regions, which are asked last, time to answer, however long the brokers took.
+func (o *opener) hearRegions() {
+	if start := time.Now().Add(-max(o.origin.openWait()-logs.AskPatience, 0)); o.start.Before(start) {
+		o.start = start
 	}
 }
 

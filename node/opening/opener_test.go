@@ -6,7 +6,9 @@ import (
 	"log/slog"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/opening"
 	"geomq/node/logs"
@@ -37,6 +39,28 @@ func TestAStepThatFailsIsCarriedOutAgain(t *testing.T) {
 		_, _ = o.persist(gone, func() (opening.Event, error) { tries++; return nil, slow })
 		if tries != 1 {
 			t.Errorf("%d tries for nobody", tries)
+		}
+	})
+}
+
+// TestOtherRegionsAreHeardAfterSlowBrokers: the brokers of the region took all of open_wait, and what is lost here
+// may be in another region, which needs more than a moment to say so.
+func TestOtherRegionsAreHeardAfterSlowBrokers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := &configs.Config{Broker: configs.Broker{OpenWait: 30 * time.Second}}
+		facts := opening.Facts{Others: []geo.Region{"eu-west"}, Doubt: "its machine lost power", OpenWait: cfg.Broker.OpenWait, AskWait: logs.AskWait}
+		o := &opener{
+			origin: &Origin{keeper: New(Deps{Now: func() *configs.Config { return cfg }})}, machine: opening.New(facts), start: time.Now(),
+		}
+		time.Sleep(cfg.Broker.OpenWait)
+		o.hearRegions()
+		time.Sleep(time.Second)
+		if next := o.machine.Step(opening.Tick{Elapsed: time.Since(o.start)}); !isWait(next) {
+			t.Errorf("eu-west isn't heard: %s", next)
+		}
+		time.Sleep(logs.AskPatience)
+		if next := o.machine.Step(opening.Tick{Elapsed: time.Since(o.start)}); isWait(next) {
+			t.Errorf("it is waited for longer than it has: %s", next)
 		}
 	})
 }

@@ -82,6 +82,10 @@ func (l *Origin) Seal(ctx context.Context) {
 	l.mu.Lock()
 	sealer := l.sealer
 	l.mu.Unlock()
+	if sealer == nil { // entries of a bucket's log replace each other
+		<-ctx.Done()
+		return
+	}
 	sealer.Run(ctx)
 }
 
@@ -96,6 +100,11 @@ func (l *Origin) Problem() string {
 		return "its broker has not answered yet"
 	}
 	return ""
+}
+
+// openWait is how long a log in doubt waits for who may have more of it.
+func (l *Origin) openWait() time.Duration {
+	return max(l.keeper.Now().Broker.OpenWait, logs.AskWait)
 }
 
 // awaitOpen opens the log when this node leads its stream, and returns when it is open, here
@@ -229,9 +238,9 @@ func (l *Origin) isShut(ctx context.Context, held logs.Stored) (bool, error) {
 // create tries until the stream is there, created at home if it wasn't. A
 // conflict is tried again, too: a person may have mended it.
 func (l *Origin) create(ctx context.Context, home string) bool {
-	cfg := l.keeper.Stream(l.Log)
-	cfg.Home = home
 	for pause := 200 * time.Millisecond; ; pause = min(2*pause, 5*time.Second) {
+		cfg := l.keeper.Stream(l.Log) // each time, since the configuration may change
+		cfg.Home = home
 		held, err := l.keeper.Broker.OpenOrigin(ctx, cfg)
 		if ctx.Err() != nil {
 			return false
@@ -311,6 +320,8 @@ func (l *Origin) settled(held logs.Stored, fenced string) {
 	l.Late.Store(false)
 	if !l.ID.Control() {
 		l.Gate.Look() // it may have changed since it was asked
+	}
+	if !l.ID.Compacted() {
 		l.sealer = &mirror.Sealer{ID: l.ID, Log: logs.AtRest(held, &l.Tail), Logger: l.Logger}
 	}
 }

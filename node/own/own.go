@@ -51,6 +51,7 @@ func Refusal(cfg *configs.Config) string {
 // Deps are what a Keeper needs of its node.
 type Deps struct {
 	Config *configs.Config
+	Now    func() *configs.Config // Config, as it has changed since the start
 	Broker *broker.Broker
 	Gate   *gate.Gate
 	// Speaks tells whether this node is the one of its region that records what all should know, and
@@ -66,9 +67,9 @@ type Keeper struct {
 
 	// Of Run.
 	listed time.Time
-	full   string      // what the disk's word was then
-	shut   string      // why they are closed
-	topics []geo.Topic // that are closed, those of streams that are gone since among them
+	full   string             // what the disk's word was then
+	shut   string             // why they are closed
+	closed []broker.OwnStream // some may be gone since
 
 	mu      sync.Mutex // guards what follows
 	streams []broker.OwnStream
@@ -98,7 +99,7 @@ func (k *Keeper) now() admin.OwnStreams {
 	shown := admin.OwnStreams{Region: k.Config.Region}
 	for i, s := range k.streams {
 		if shown.Bytes += s.Bytes; i < mostNamed {
-			shown.Streams = append(shown.Streams, s.Name)
+			shown.Streams = append(shown.Streams, s.String())
 		}
 	}
 	shown.More = len(k.streams) - len(shown.Streams)
@@ -166,19 +167,17 @@ func (k *Keeper) look(ctx context.Context) error {
 	}
 	k.Log.Warn("clients' own streams", "streams", len(streams), "closed", why)
 	if why == "" {
-		err = k.Broker.AdmitOwn(k.topics)
+		err = k.Broker.AdmitOwn(k.closed)
 	} else {
-		for _, s := range streams {
-			k.topics = append(k.topics, s.Subjects...)
-		}
-		err = k.Broker.ShutOwn(why, k.topics)
+		k.closed = append(k.closed, streams...)
+		err = k.Broker.ShutOwn(why, k.closed)
 	}
 	if err != nil {
 		k.listed = time.Time{} // it is tried again at once
 		return err
 	}
 	if k.shut = why; why == "" {
-		k.topics = nil
+		k.closed = nil
 	}
 	return nil
 }
@@ -189,7 +188,7 @@ func (k *Keeper) why(full string, streams []broker.OwnStream) string {
 	for _, s := range streams {
 		sum += s.Bytes
 	}
-	switch most := k.Config.Own.MaxBytes; {
+	switch most := k.Now().Own.MaxBytes; {
 	case full != "":
 		return fmt.Sprintf("clients' own streams in %s take nothing: %s", k.Config.Region, full)
 	case most > 0 && sum >= uint64(most):

@@ -9,6 +9,7 @@ import (
 
 	"geomq/admin"
 	"geomq/geo"
+	"geomq/geo/certs"
 	"geomq/geo/gossip"
 )
 
@@ -20,11 +21,13 @@ type Peers struct {
 	Members func() *gossip.Members
 	// TLS is how others are spoken to; nil: in clear.
 	TLS func() *tls.Config
+	// Secret is what the nodes of the deployment know each other by, by now.
+	Secret func() []byte
 }
 
 // Client is a node's admin API.
 func (p *Peers) Client(node gossip.Node) (*admin.Client, error) {
-	return admin.NewSecureClient(node.Admin, p.TLS())
+	return admin.Login{Now: p.Secret}.Client(node.Admin, certs.Towards(p.TLS(), node.Region))
 }
 
 // Of are the nodes of a region.

@@ -82,10 +82,10 @@ func (q *Queue) begin(ctx context.Context, held logs.Stored, now logs.Generation
 	return own, nil
 }
 
-// Waits says why a queue stays closed: the log is retired, or another queue has yet to come to
-// its generation. It is nothing when the queue may take entries.
+// Waits says why a queue stays closed: the log is retired, or takes over a stream, or another queue
+// has yet to come to its generation. It is nothing when the queue may take entries.
 func (q *Queue) Waits(ctx context.Context) (why string, err error) {
-	if why, err = q.Stored().Retired(ctx); err != nil || why != "" {
+	if why, err = q.Stored().Closed(ctx); err != nil || why != "" {
 		return why, err
 	}
 	return q.keeper.incomplete(ctx, q.generation())

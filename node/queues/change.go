@@ -73,13 +73,14 @@ func (o Orders) Queues(ctx context.Context, order admin.QueuesOrder, report admi
 // wanted is the log that an order names, and how it is to be spread. What a
 // configuration may not say can't be ordered either.
 func (o Orders) wanted(order admin.QueuesOrder) (log configs.Log, next geo.Spread, err error) {
-	at := slices.IndexFunc(o.Config.Logs, func(l configs.Log) bool {
+	cfg := *o.Now()
+	at := slices.IndexFunc(cfg.Logs, func(l configs.Log) bool {
 		return l.Name == order.Log && slices.Contains(l.Regions, o.Config.Region)
 	})
 	if at < 0 {
 		return log, next, fmt.Errorf("%w: region %s has no log %s", admin.ErrNotFound, order.Region, order.Log)
 	}
-	cfg := *o.Config
+	log = cfg.Logs[at]
 	cfg.Logs = slices.Clone(cfg.Logs)
 	changed := &cfg.Logs[at]
 	changed.Queues = order.Queues
@@ -95,7 +96,7 @@ func (o Orders) wanted(order admin.QueuesOrder) (log configs.Log, next geo.Sprea
 	if problems := cfg.Validate(); len(problems) > 0 {
 		return log, next, fmt.Errorf("%w: %w", admin.ErrRefused, problems)
 	}
-	return o.Config.Logs[at], changed.Spread(), nil
+	return log, changed.Spread(), nil
 }
 
 // changeable refuses to begin what would leave producers waiting.
@@ -106,16 +107,29 @@ func (o Orders) changeable(ctx context.Context, log configs.Log, now logs.Genera
 	if why := o.Gate.Why(); why != "" {
 		return fmt.Errorf("%w: producers are refused already: %s", admin.ErrRefused, why)
 	}
-	var err error
+	held, err := o.Broker.CommitLogs(ctx) // with what those said last whose broker is silent
 	for _, id := range now.CommitLogs(o.Config.Region) {
 		if err == nil && !o.Node.QueueOf(id).Opened() {
 			err = fmt.Errorf("%s is not open: %s", id, cmp.Or(o.Node.Problem(id), "it is being opened"))
+		}
+		if err == nil { // its offsets are those of the stream that it takes over
+			err = taking(held, id)
 		}
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", admin.ErrRefused, err)
 	}
 	return ctx.Err()
+}
+
+// taking says that a queue takes over a stream, or nothing.
+func taking(held []broker.Held, id geo.CommitLog) error {
+	for _, h := range held {
+		if h.ID == id && h.Taking != "" {
+			return fmt.Errorf("%s: %s", id, h.Taking)
+		}
+	}
+	return nil
 }
 
 // await returns when all queues have come to the generation, and those that the log

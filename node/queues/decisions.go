@@ -64,25 +64,31 @@ func (k *Keeper) Start(ctx context.Context) (held []broker.Held, err error) {
 		}
 		return held, nil
 	}
+	err = k.Broker.Await(ctx, "what is decided about its queues", func() error { return k.decideFirst(ctx, held) })
+	return held, err
+}
+
+// decideFirst reads what is decided, and writes down how logs begin of which nothing is.
+func (k *Keeper) decideFirst(ctx context.Context, held []broker.Held) error {
 	if err := k.read(ctx); err != nil {
-		return nil, err
+		return err
 	}
 	firsts := map[string][]byte{}
 	for _, log := range k.Logs() {
-		if _, known := k.Known(log.Name, k.Config.Region); !known && slices.Contains(log.Regions, k.Config.Region) {
+		if _, known := k.Known(log.Name, k.Config.Region); !known && log.Home == "" && slices.Contains(log.Regions, k.Config.Region) { // a bucket's log has one queue
 			g := first(&log, held, k.Config.Region)
 			firsts[g.Key()] = g.Encode()
 		}
 	}
 	if len(firsts) == 0 {
-		return held, nil
+		return nil
 	}
 	// Another broker of the region may have been faster: what it wrote counts.
-	err = k.Journal.PutAll(ctx, maps.All(firsts), func(broker.Record, []byte) error { return nil })
+	err := k.Journal.PutAll(ctx, maps.All(firsts), func(broker.Record, []byte) error { return nil })
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return held, k.read(ctx)
+	return k.read(ctx)
 }
 
 // first is that of a log for which nothing was decided: as its streams are, if it has
@@ -145,7 +151,7 @@ func (k *Keeper) adopt(origin geo.Region, g logs.Generation) {
 // any there is nothing to do.
 func (k *Keeper) Begin(origin geo.Region, g logs.Generation) {
 	log, known := k.LogNamed(g.Log)
-	if !known || len(k.Node.Queues()) == 0 || !slices.Contains(log.Regions, origin) || !slices.Contains(log.Regions, k.Config.Region) {
+	if !known || len(k.Node.Queues()) == 0 || !slices.Contains(log.Origins(), origin) || !slices.Contains(log.Regions, k.Config.Region) {
 		return
 	}
 	k.Node.Begin(log, g.CommitLogs(origin))

@@ -132,7 +132,7 @@ func (o *Orders) Failback(ctx context.Context, order admin.FailbackOrder, report
 			})
 		})
 	}
-	text := fmt.Sprintf("%s does its own work again; gateways take clients home once it has been well for %s (gateway.home_after)", order.Region, k.Config.Gateway.HomeAfter)
+	text := fmt.Sprintf("%s does its own work again; gateways take clients home once it has been well for %s (gateway.home_after)", order.Region, k.Now().Gateway.HomeAfter)
 	if order.DryRun {
 		text = fmt.Sprintf("%s would take its work back from %s", order.Region, before.StandIn)
 	}

@@ -44,7 +44,8 @@ const (
 // Deps are what a Keeper needs of its node.
 type Deps struct {
 	Config    *configs.Config
-	Started   time.Time // of the node
+	Now       func() *configs.Config // Config, as it has changed since the start
+	Started   time.Time              // of the node
 	Decisions *Decisions
 	Places    *places.Register
 	Gate      *gate.Gate

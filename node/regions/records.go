@@ -3,6 +3,7 @@ package regions
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"sync"
 	"time"
 
@@ -175,6 +176,18 @@ func (k *Keeper) readAll(ctx context.Context, region geo.Region) bool {
 		}
 		if !sleep.For(ctx, steps.Pause/4) {
 			return false
+		}
+	}
+}
+
+// Learn returns when what the other regions have decided is known here, as far as they answer.
+func (k *Keeper) Learn(ctx context.Context) {
+	silent := k.Silent()
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	for _, other := range k.Config.Parties() {
+		if other != k.Config.Region && !slices.Contains(silent, other) {
+			asking.Go(func() { k.readAll(ctx, other) })
 		}
 	}
 }

@@ -21,6 +21,7 @@ import (
 // Deps are what a Keeper needs of its node.
 type Deps struct {
 	Config  *configs.Config
+	Now     func() *configs.Config // Config, as it has changed since the start
 	Started time.Time
 	Broker  *broker.Broker
 	Disk    *room.Room

@@ -50,7 +50,7 @@ type mend struct {
 func newMend(c *Copy) *mend {
 	m := &mend{copy: c, may: make(chan struct{}), began: time.Now()}
 	safe, doubt := c.Folder.Mark.TailSafe(c.ID.Stream())
-	if m.doubt = doubt; safe || c.ID.Control() || c.IsOwn() {
+	if m.doubt = doubt; safe || c.ID.Compacted() || c.IsOwn() {
 		m.letLink()
 	}
 	return m

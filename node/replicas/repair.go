@@ -163,8 +163,8 @@ func (r *repair) compare(ctx context.Context) error {
 	if r.extent, err = r.held.Extent(ctx); err != nil {
 		return err
 	}
-	if r.same = r.extent.Entries; r.copy.ID.Control() {
-		// What differs are records that later ones have replaced, or that will come.
+	if r.same = r.extent.Entries; r.copy.ID.Compacted() {
+		// What differs are entries that later ones have replaced, or that will come.
 		return nil
 	}
 	other, err := r.copy.keeper.Node.Holder(ctx, r.from)

@@ -98,7 +98,7 @@ func (l storedLog) PutSeal(ctx context.Context, seal geo.Seal) error {
 }
 
 // rereads tells whether the log's blocks are read again.
-func (c *Copy) rereads() bool { return c.keeper.Pace != nil && !c.ID.Control() }
+func (c *Copy) rereads() bool { return c.keeper.Pace != nil && !c.ID.Compacted() }
 
 // Scrub reads the log's sealed blocks again until ctx ends. When the replica was
 // made anew, nothing counts that was known of its blocks.
@@ -125,7 +125,7 @@ func (c *Copy) scrubOne(ctx context.Context) {
 	}
 	c.Store.Shelves.Put(c.ID, shelf)
 	k, stored := c.keeper, storedLog{c.Store, c.ID, new(atomic.Uint64)}
-	codec, _ := mirror.ParseCodec(string(k.Config.Link.Compression)) // validated
+	codec, _ := mirror.ParseCodec(string(k.Now().Link.Compression)) // validated
 	scrubber := scrub.New(scrub.Config{
 		Log: c.ID, Region: c.Region, Held: stored, Shelf: shelf, Others: c.others, Pace: k.Pace, Logger: c.Logger,
 		Fetcher: scrub.Links{Log: c.ID, To: c.Region, Held: stored, Dialer: k.Dialer, Codec: codec, Heartbeat: k.Config.Link.Heartbeat},

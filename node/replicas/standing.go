@@ -69,10 +69,22 @@ func (s *standing) put(key string, orders []standingOrder) {
 		s.orders = map[string][]standingOrder{}
 	}
 	s.orders[key] = orders
+	s.stir()
+}
+
+// stir has everybody look again; it needs mu.
+func (s *standing) stir() {
 	if s.changed != nil {
 		close(s.changed)
 		s.changed = nil
 	}
+}
+
+// Retune has links go by Now.
+func (k *Keeper) Retune() {
+	k.standing.mu.Lock()
+	defer k.standing.mu.Unlock()
+	k.standing.stir()
 }
 
 // at are the orders of a record that are not over.
@@ -120,7 +132,7 @@ func (o Orders) concerned(from, to geo.Region, log geo.LogName) (named []geo.Log
 	if err := o.Elsewhere(); err != nil {
 		return nil, err
 	}
-	for _, l := range o.Config.Logs {
+	for _, l := range o.Now().Logs {
 		if (log == "" || log == l.Name) && slices.Contains(l.Regions, from) && slices.Contains(l.Regions, to) {
 			named = append(named, l.Name)
 		}

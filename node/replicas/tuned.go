@@ -61,7 +61,7 @@ func (c Tuner) tune() (next time.Time) {
 		return time.Time{}
 	}
 	t := c.now()
-	link := &c.keeper.Config.Link
+	link := &c.keeper.Now().Link
 	codec, _ := mirror.ParseCodec(cmp.Or(t.compression.Compression, string(link.Compression))) // both were checked
 	bank := c.keeper.bank
 	if t.credit.Credit > 0 || link.Credit != configs.Defaults().Link.Credit { // somebody has set it
@@ -145,7 +145,7 @@ func (c Tuner) Settings() []admin.LinkSetting {
 		return nil
 	}
 	t := c.now()
-	link, usual := c.keeper.Config.Link, configs.Defaults().Link
+	link, usual := c.keeper.Now().Link, configs.Defaults().Link
 	setting := func(name, value string, o *standingOrder, file bool) admin.LinkSetting {
 		s := admin.LinkSetting{Name: name, Value: value, Source: "default", At: o.At, Until: o.Until, Reason: o.Reason}
 		if file {

@@ -35,7 +35,7 @@ func (o Orders) RetireLog(ctx context.Context, order admin.RetireOrder, report a
 	}
 	err := s.Do(ctx, name, uint64(len(own)), "", func(ctx context.Context, done func(uint64)) error {
 		for i, log := range own {
-			if err := retire(ctx, log, why); err != nil {
+			if err := Retire(ctx, log, why); err != nil {
 				return err
 			}
 			done(uint64(i) + 1)
@@ -103,8 +103,8 @@ func (o Orders) retireUnnamed(ctx context.Context, order admin.RetireOrder, s st
 	return out, nil
 }
 
-// retire closes a queue for good, or opens it again where there is no reason.
-func retire(ctx context.Context, log *logs.Log, why string) error {
+// Retire closes a queue for good, or opens it again where there is no reason.
+func Retire(ctx context.Context, log *logs.Log, why string) error {
 	held, err := log.Lookup(ctx)
 	if err == nil {
 		err = held.SetRetired(ctx, why)

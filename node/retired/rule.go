@@ -19,7 +19,7 @@ type Rule struct {
 
 // Retired tells whether the configuration gives the region no such log, or view.
 func (r Rule) Retired(id geo.CommitLog) bool {
-	if id.Control() {
+	if id.Compacted() { // package buckets looks after those of buckets
 		return false
 	}
 	log, named := r.Named(id.Log)

@@ -5,28 +5,43 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"time"
 
 	"geomq/admin"
 	"geomq/configs"
+	"geomq/geo/control"
 	"geomq/mirror/scrub"
 	"geomq/node/room"
 )
 
-// File is what became of a node's configuration file since the node was started.
-type File struct {
+// Deps are what a File needs of its node.
+type Deps struct {
 	Disk *room.Room
 	Pace *scrub.Pace // nil: nothing is scrubbed
 	Log  *slog.Logger
+	// Regions gives a file the regions that there are by order.
+	Regions func(*configs.Config) *configs.Config
+	// Record writes into the region's control log.
+	Record func(control.Record) (written <-chan struct{})
+}
+
+// File is what became of a node's configuration file since the node was started.
+type File struct {
+	Deps
 
 	mu      sync.Mutex      // guards what follows
 	file    *configs.Config // by which the node runs
+	now     *configs.Config // the same, with the regions that there are by order
+	since   time.Time       // since when
+	changed chan struct{}   // closed when now is another one
 	refused string          // why the newest one is not taken
 	pending []string        // fields of it that wait for the next start
+	undone  string          // what of now the node could not do yet
 }
 
 // New is the file by which a node begins.
-func New(file *configs.Config, disk *room.Room, pace *scrub.Pace, log *slog.Logger) *File {
-	return &File{Disk: disk, Pace: pace, Log: log, file: file}
+func New(deps Deps, file *configs.Config) *File {
+	return &File{Deps: deps, file: file, now: deps.Regions(file), since: time.Now(), changed: make(chan struct{})}
 }
 
 // GoOn takes over what became of the file while the node ran that this one comes after.
@@ -35,7 +50,7 @@ func (f *File) GoOn(before *File) {
 	defer before.mu.Unlock()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.file, f.refused, f.pending = before.file, before.refused, before.pending
+	f.refused, f.pending = before.refused, before.pending
 }
 
 // Running is the file by which the node runs.
@@ -45,8 +60,22 @@ func (f *File) Running() *configs.Config {
 	return f.file
 }
 
+// Now is Running with the regions that there are by order; the channel is closed when it is another one.
+func (f *File) Now() (now *configs.Config, changed <-chan struct{}) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.now, f.changed
+}
+
+// Since is when the node began to go by Now.
+func (f *File) Since() time.Time {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.since
+}
+
 // Reload has the node go by its file as it is now: cfg, or err where it can't be used. What
-// can't change while the node runs counts from its next start on; the log and the status name
+// can't change while the node runs counts from its next start on; the log, an event and the status name
 // it. An error changes nothing.
 func (f *File) Reload(cfg *configs.Config, err error) {
 	f.mu.Lock()
@@ -54,23 +83,47 @@ func (f *File) Reload(cfg *configs.Config, err error) {
 	if err != nil {
 		f.refused = err.Error()
 		f.Log.Error("the configuration was read again and can't be used; the node goes on with the one of before", "error", err)
+		f.tell("can't use its configuration as it is now, and goes on with the one of before: " + oneLine(f.refused))
 		return
 	}
-	next := *f.file
-	next.Disk, next.Status, next.Alerts = cfg.Disk, cfg.Status, cfg.Alerts
-	f.Disk.Limit(cfg.Disk)
-	if f.Pace != nil && cfg.Scrub.Rate > 0 {
-		next.Scrub = cfg.Scrub
-		f.Pace.Limit(int64(cfg.Scrub.Rate))
+	next := taken(f.file, cfg)
+	f.Disk.Limit(next.Disk)
+	if f.Pace != nil {
+		f.Pace.Limit(int64(next.Scrub.Rate))
 	}
-	taken := f.file.Changes(&next)
-	f.file, f.refused, f.pending = &next, "", next.Changes(cfg)
-	switch {
-	case len(f.pending) > 0:
-		f.Log.Warn("the configuration was read again; restart the node for what it can't take over while it runs",
-			"taken", strings.Join(taken, ", "), "restart_for", strings.Join(f.pending, ", "))
-	default:
-		f.Log.Info("the configuration was read again", "taken", strings.Join(taken, ", "))
+	changes := strings.Join(f.file.Changes(next), ", ")
+	f.file, f.refused, f.pending = next, "", next.Changes(cfg)
+	f.now, f.since = f.Regions(next), time.Now()
+	close(f.changed)
+	f.changed = make(chan struct{})
+	text := "has read its configuration again"
+	if changes != "" {
+		text += ", and goes by it in " + changes
+	}
+	if pending := strings.Join(f.pending, ", "); pending != "" {
+		f.Log.Warn("the configuration was read again; restart the node for what it can't take over while it runs", "taken", changes, "restart_for", pending)
+		text += "; it has to be restarted for " + pending
+	} else {
+		f.Log.Info("the configuration was read again", "taken", changes)
+	}
+	f.tell(text)
+}
+
+func (f *File) tell(text string) {
+	node := f.file.Node
+	f.Record(control.Record{Kind: control.NodeConfiguration, Key: string(control.NodeConfiguration) + "/" + node, Text: "node " + node + " " + text})
+}
+
+// Applied takes note of what the node could not do yet of what Now says; nil: it goes by all of it.
+func (f *File) Applied(err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	before := f.undone
+	if f.undone = ""; err != nil {
+		f.undone = oneLine(err.Error())
+	}
+	if f.undone != "" && f.undone != before {
+		f.Log.Error("the node can't go by all of its configuration yet, trying again", "error", err)
 	}
 }
 
@@ -83,15 +136,20 @@ func Agreed(cfg *configs.Config) (all []admin.Setting) {
 }
 
 // Problems tells of a file that the node does not go by, or not wholly.
-func (f *File) Problems(node string) []string {
+func (f *File) Problems(node string) (all []string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
 	case f.refused != "":
-		return []string{fmt.Sprintf("%s was told to read its configuration again, and goes on with the one of before: %s; mend the file and tell it again, since the node would not start with it",
-			node, strings.NewReplacer(":\n", ": ", "\n", "; ").Replace(f.refused))}
+		all = append(all, fmt.Sprintf("%s was told to read its configuration again, and goes on with the one of before: %s; mend the file and tell it again, since the node would not start with it",
+			node, oneLine(f.refused)))
 	case len(f.pending) > 0:
-		return []string{fmt.Sprintf("%s has to be restarted for what its file says now of %s", node, strings.Join(f.pending, ", "))}
+		all = append(all, fmt.Sprintf("%s has to be restarted for what its file says now of %s", node, strings.Join(f.pending, ", ")))
 	}
-	return nil
+	if f.undone != "" {
+		all = append(all, fmt.Sprintf("%s can't go by all of its configuration yet, and goes on trying: %s", node, f.undone))
+	}
+	return all
 }
+
+func oneLine(text string) string { return strings.NewReplacer(":\n", ": ", "\n", "; ").Replace(text) }

@@ -9,7 +9,7 @@ import (
 
 	"geomq/broker/disk"
 	"geomq/configs"
-	"geomq/geo"
+	"geomq/geo/control"
 	"geomq/mirror/scrub"
 	"geomq/node/room"
 )
@@ -22,10 +22,14 @@ func TestAFileIsReadAgain(t *testing.T) {
 	file.FillDefaults()
 	var log bytes.Buffer
 	room := room.New(room.Config{Limits: file.Disk, Measure: func(string) (disk.Usage, error) { return disk.Usage{Free: 1, Total: 1}, nil }, Log: slog.New(slog.DiscardHandler)})
-	f := New(&file, room, scrub.NewPace(1), slog.New(slog.NewTextHandler(&log, nil)))
+	var told []string
+	f := New(Deps{
+		Disk: room, Pace: scrub.NewPace(1), Log: slog.New(slog.NewTextHandler(&log, nil)), Regions: func(c *configs.Config) *configs.Config { return c },
+		Record: func(r control.Record) <-chan struct{} { told = append(told, r.Text); return nil },
+	}, &file)
 	next := file
 	next.Disk, next.Scrub.Rate = configs.Disk{StopReplicas: 20, FenceOrigins: 2}, 1<<20
-	next.Logs = []configs.Log{{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}}}
+	next.Broker.MaxStore = 1 << 30
 	f.Reload(&next, nil)
 	room.Look()
 	if disk := room.Now(); disk.StopReplicas != 20 || disk.FenceOrigins != 2 {
@@ -37,18 +41,21 @@ func TestAFileIsReadAgain(t *testing.T) {
 			t.Errorf("%+v, want %q", got, text)
 		}
 	}
-	says("us-east-1 has to be restarted for what its file says now of logs[ORDERS]")
+	says("us-east-1 has to be restarted for what its file says now of broker.max_store")
 	f.Reload(nil, errors.New("geomq.yaml is no valid configuration:\nline 7: a tab\nline 8: another"))
 	says("goes on with the one of before: geomq.yaml is no valid configuration: line 7: a tab; line 8: another; mend the file")
 	if running := f.Running(); running.Disk != next.Disk {
 		t.Errorf("%+v", running)
 	}
-	next.Logs = nil
+	next.Broker.MaxStore = 0
 	f.Reload(&next, nil)
 	if got := f.Problems("us-east-1"); got != nil {
 		t.Errorf("%+v", got)
 	}
-	for _, text := range []string{`taken="disk.stop_replicas, disk.fence_origins, scrub.rate" restart_for=logs[ORDERS]`, "goes on with the one of before"} {
+	if len(told) != 3 || !strings.Contains(told[0], "node us-east-1 has read its configuration again, and goes by it in disk.stop_replicas") || !strings.Contains(told[0], "restarted for broker.max_store") {
+		t.Errorf("%q", told)
+	}
+	for _, text := range []string{`taken="disk.stop_replicas, disk.fence_origins, scrub.rate" restart_for=broker.max_store`, "goes on with the one of before"} {
 		if !strings.Contains(log.String(), text) {
 			t.Errorf("%q isn't in\n%s", text, &log)
 		}

@@ -22,6 +22,8 @@ type Log struct {
 	// Problem says why the log could not be opened or does not go on, Undone what was left undone
 	// of it for people, and Note what the configuration had better say of it; or nothing.
 	Problem, Undone, Note func() string
+	// Waiting is what waits in the log for later, nil where none does.
+	Waiting func() *admin.Waiting
 	// Late tells whether the log came while the node was running, which doesn't wait for it.
 	Late func() bool
 
@@ -100,7 +102,7 @@ func (k *Keeper) describe(l *Log) admin.Log {
 		log.Problem = left
 	}
 	now := l.Now()
-	log.Opening, log.Fenced = now.Opening, now.Fenced
+	log.Opening, log.Fenced, log.Taking, log.Waiting = now.Opening, now.Fenced, now.Taking, l.Waiting()
 	return log
 }
 
@@ -115,6 +117,8 @@ func (k *Keeper) measure(l *Log, log admin.Log, held broker.Held) admin.Log {
 			log.Problem = why
 		} else if log.State = l.state(held.Fenced); log.State == admin.LogFenced && held.Retired != "" {
 			log.State = admin.LogRetired
+		} else if log.State == admin.LogFenced && held.Taking != "" {
+			log.State, log.Problem = admin.LogTaking, ""
 		}
 	}
 	if log.State == admin.LogOpen && log.Fenced != "" { // who leads it now has let producers in again

@@ -56,8 +56,8 @@ type Config struct {
 	Tell func(problem string)
 	// Notes is a file that a Builder may use.
 	Notes string
-	// MaxAge is how old entries of the view may become; 0 sets no limit.
-	MaxAge time.Duration
+	// MaxAge is how old entries of the view may become by now; 0 or nil sets no limit.
+	MaxAge func() time.Duration
 	Logger *slog.Logger
 }
 

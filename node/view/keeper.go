@@ -24,7 +24,9 @@ import (
 
 // Deps are what a Keeper needs of its node.
 type Deps struct {
-	Logs   logs.Configured
+	Logs logs.Configured
+	// Now is the configuration by now, and closes a channel with the next one.
+	Now    func() (*configs.Config, <-chan struct{})
 	Broker *broker.Broker
 	Lead   lead.Lead
 	Log    *slog.Logger
@@ -46,17 +48,44 @@ func New(deps Deps) *Keeper { return &Keeper{Deps: deps} }
 
 // Run has each log's view merged, or removed, until ctx ends.
 func (k *Keeper) Run(ctx context.Context) {
-	var group sync.WaitGroup
-	defer group.Wait()
-	for _, log := range k.Logs.Logs {
-		switch {
-		case !slices.Contains(log.Regions, k.Logs.Region):
-		case log.View:
-			group.Go(func() { k.merge(ctx, log) })
-		default:
-			group.Go(func() { k.Drop(ctx, log.Name) })
+	all := map[geo.LogName]*work{}
+	for ctx.Err() == nil {
+		now, changed := k.Now()
+		for _, log := range now.Logs {
+			before := all[log.Name]
+			if !slices.Contains(log.Regions, k.Logs.Region) || before != nil && before.view == log.View {
+				continue
+			}
+			if before != nil {
+				before.end()
+			}
+			do := func(ctx context.Context) { k.Drop(ctx, log.Name) }
+			if log.View {
+				do = func(ctx context.Context) { k.merge(ctx, log) }
+			}
+			all[log.Name] = begin(ctx, log.View, do)
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
 		}
 	}
+	for _, w := range all {
+		w.end()
+	}
+}
+
+// work is what is done about one log: its view is merged, or removed.
+type work struct {
+	view bool
+	end  func() // returns when it has ended
+}
+
+func begin(ctx context.Context, view bool, do func(context.Context)) *work {
+	ctx, stop := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { do(ctx) })
+	return &work{view, func() { stop(); running.Wait() }}
 }
 
 func viewOf(log geo.LogName) geo.CommitLog {
@@ -186,6 +215,9 @@ func (k *Keeper) builder(of *logs.Log, log configs.Log) *Builder {
 		Settle: func() error { return of.Folder.Mark.Settle(id.Stream()) },
 		Notes:  k.notes(id),
 		Tell:   func(problem string) { k.troubles.tell(log.Name, problem) },
-		MaxAge: log.Retention.MaxAge,
+		MaxAge: func() time.Duration {
+			now, _ := k.Logs.Named(log.Name)
+			return now.Retention.MaxAge
+		},
 	}}
 }

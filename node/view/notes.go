@@ -10,6 +10,7 @@ import (
 
 	"geomq/dedupe"
 	"geomq/geo"
+	"geomq/geo/files"
 )
 
 const (
@@ -110,10 +111,7 @@ func (m *merging) note(ctx context.Context) error {
 	if !m.applied.await(ctx, m.last, m.appender.Done()) {
 		return nil // next time
 	}
-	if err = os.WriteFile(m.Notes+".new", text, 0o600); err == nil {
-		err = os.Rename(m.Notes+".new", m.Notes)
-	}
-	if err != nil {
+	if err = files.Replace(m.Notes, text); err != nil {
 		return fmt.Errorf("write the notes of the merged view: %w", err)
 	}
 	m.points = points

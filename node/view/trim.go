@@ -11,10 +11,14 @@ import (
 // forget); those of a lost region keep what they had.
 func (m *merging) trim(ctx context.Context) error {
 	extent, err := m.view.Extent(ctx)
-	if err != nil || extent.Entries < 2 || m.MaxAge == 0 {
+	if err != nil || extent.Entries < 2 || m.MaxAge == nil {
 		return err
 	}
-	since, first := time.Now().Add(-m.MaxAge), extent.First
+	age := m.MaxAge()
+	if age == 0 {
+		return nil
+	}
+	since, first := time.Now().Add(-age), extent.First
 	for e, err := range m.Entries(ctx, m.View, geo.Range{First: first, Last: extent.Last}) {
 		if err != nil {
 			return err

@@ -27,6 +27,9 @@ const (
 	metaRole    = "geomq.role"
 	metaEscaped = "geomq.escaped"
 
+	// timeLine is among the headers of every entry in escaped form.
+	timeLine = "Geomq-Time"
+
 	retryWait = 200 * time.Millisecond
 )
 
@@ -73,7 +76,7 @@ func (s *Stream) Entry(ctx context.Context, m ordered.Message) (e entry.Entry, e
 	if !s.replica && header[timeLine] == nil {
 		return e, false, nil
 	}
-	e, err = entry.FromStored(m.Offset, []byte(m.Subject()), block(header), m.Data())
+	e, err = entry.FromStored(m.Offset, []byte(m.Subject()), entry.Block(header), m.Data())
 	if s.replica {
 		return e, true, err
 	}

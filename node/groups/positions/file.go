@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 
+	"geomq/geo/files"
 	"geomq/geo/group"
 )
 
@@ -29,10 +30,7 @@ func (b *Table) Save(file string) error {
 	b.mu.Unlock()
 	text, err := json.Marshal(s)
 	if err == nil {
-		err = os.WriteFile(file+".new", text, 0o600)
-	}
-	if err == nil {
-		err = os.Rename(file+".new", file)
+		err = files.Replace(file, text)
 	}
 	if err != nil {
 		return fmt.Errorf("keep the positions of groups: %w", err)

@@ -66,7 +66,7 @@ func (m *memory) replace(path string, whole bool, last map[vote.Kind]vote.Record
 	}
 	body, err := json.Marshal(next)
 	if err == nil {
-		err = marks.ReplaceSealed(path, body)
+		err = marks.Save(path, body)
 	}
 	if err == nil {
 		*m = next

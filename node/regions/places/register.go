@@ -64,15 +64,24 @@ func Open(file *configs.Config) (*Register, error) {
 
 // Config is what the node runs by. One whose region was taken out goes on by itself,
 // closed to producers, until it is stopped.
-func (p *Register) Config(known states.Places) *configs.Config {
+func (p *Register) Config(known states.Places) *configs.Config { return with(p.file, known) }
+
+func with(file *configs.Config, known states.Places) *configs.Config {
 	if len(known) == 0 {
-		return p.file
+		return file
 	}
-	regions := known.Regions(p.file.Regions)
-	if own := p.file.Region; known[own].Gone {
+	regions := known.Regions(file.Regions)
+	if own := file.Region; known[own].Gone {
 		regions = append(regions, own)
 	}
-	return p.file.WithRegions(regions, known.Spares)
+	return file.WithRegions(regions, known.Spares)
+}
+
+// With is what the node runs by where its file has changed since its start.
+func (p *Register) With(file *configs.Config) *configs.Config {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return with(file, p.InForce)
 }
 
 // Take takes in an order, and keeps it.

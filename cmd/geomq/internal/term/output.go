@@ -37,6 +37,12 @@ func Open(w io.Writer, lookup func(string) (string, bool)) Output {
 	}}
 }
 
+// Asks tells whether a person at a terminal answers what r is read for.
+func Asks(r io.Reader) bool {
+	f, ok := r.(*os.File)
+	return ok && term.IsTerminal(int(f.Fd()))
+}
+
 // Fixed is a terminal of a fixed size over w.
 func Fixed(w io.Writer, columns, rows int, colour bool) Output {
 	return Output{Writer: w, Terminal: true, Colour: colour, size: func() (int, int) { return columns, rows }}

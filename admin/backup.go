@@ -1,0 +1,179 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"geomq/geo"
+	"geomq/geo/saved"
+	"geomq/geo/users"
+)
+
+// SavedQuery names a node of a region, empty for any, and what a backup wants of it.
+type SavedQuery struct {
+	Region geo.Region
+	Node   string
+	// Team and Stream name a stream, Range a stretch of it.
+	Team, Stream string
+	Range        geo.Range
+}
+
+// Saver is a Backend of which backups can be made.
+type Saver interface {
+	// Saved is what the node can give.
+	Saved(context.Context) (saved.Region, error)
+	// SavedStream is all that is known of a stream now but its messages. It wraps ErrNotFound where none of
+	// that name lies at this node.
+	SavedStream(ctx context.Context, team, stream string) (saved.Stream, error)
+	// SavedMessages writes those of a stretch, as package mirror/frames does.
+	SavedMessages(ctx context.Context, q SavedQuery, to io.Writer) error
+}
+
+// serveSaved answers one question of a backup, if who asks may have all that there is.
+func (s *Server) serveSaved(answer func(Saver, http.ResponseWriter, *http.Request) error) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		asker := askerOf(r.Context())
+		if lacks := s.lacks(asker, users.Admin, "making a backup"); lacks != "" {
+			refuse(w, http.StatusForbidden, codeForbidden, lacks)
+			return
+		}
+		if !s.trusts(r, asker) {
+			refuse(w, http.StatusForbidden, codeForbidden, fmt.Sprintf(
+				"this node listens at %s, beyond loopback, and you have shown no certificate: it gives backups there only with tls.verify, or with insecure: true, in its configuration", s.Addr()))
+			return
+		}
+		if s.elsewhere(w, r) {
+			return
+		}
+		saver, ok := s.cfg.Backend.(Saver)
+		if !ok {
+			fail(w, fmt.Errorf("%w: this node has nothing to back up", ErrNotReady))
+			return
+		}
+		if err := answer(saver, w, r); err != nil {
+			fail(w, err)
+		}
+	}
+}
+
+func serveSavedRegion(saver Saver, w http.ResponseWriter, r *http.Request) error {
+	region, err := saver.Saved(r.Context())
+	if err == nil {
+		writeJSON(w, http.StatusOK, region)
+	}
+	return err
+}
+
+func serveSavedStream(saver Saver, w http.ResponseWriter, r *http.Request) error {
+	http.NewResponseController(w).SetWriteDeadline(time.Now().Add(2 * savedPatience))
+	stream, err := saver.SavedStream(r.Context(), r.URL.Query().Get("team"), r.URL.Query().Get("stream"))
+	if err == nil {
+		writeJSON(w, http.StatusOK, stream)
+	}
+	return err
+}
+
+func serveSavedMessages(saver Saver, w http.ResponseWriter, r *http.Request) error {
+	values := r.URL.Query()
+	q := SavedQuery{Team: values.Get("team"), Stream: values.Get("stream")}
+	if err := errors.Join(offsetParam(values, "first", &q.Range.First), offsetParam(values, "last", &q.Range.Last)); err != nil {
+		return err
+	}
+	if q.Range.First == 0 || q.Range.Len() == 0 {
+		return fmt.Errorf("%w: first and last name a stretch of the stream", ErrBadRequest)
+	}
+	out := &longAnswer{w: w}
+	err := saver.SavedMessages(r.Context(), q, out)
+	if err != nil && out.begun { // an answer that is cut off must not look like a whole one
+		panic(http.ErrAbortHandler)
+	}
+	return err
+}
+
+// longAnswer is one that may take long as a whole, while somebody reads it.
+type longAnswer struct {
+	w     http.ResponseWriter
+	begun bool
+}
+
+func (a *longAnswer) Write(p []byte) (int, error) {
+	if !a.begun {
+		a.begun = true
+		a.w.Header().Set("Content-Type", "application/octet-stream")
+	}
+	http.NewResponseController(a.w).SetWriteDeadline(time.Now().Add(2 * writeTimeout))
+	return a.w.Write(p)
+}
+
+// savedPatience is how long a node may take to say all about a stream.
+const savedPatience = time.Minute
+
+func (q SavedQuery) values() url.Values {
+	values := url.Values{}
+	setIf(values, "region", string(q.Region))
+	setIf(values, "node", q.Node)
+	setIf(values, "team", q.Team)
+	setIf(values, "stream", q.Stream)
+	return values
+}
+
+// Saved asks a node what it can give to a backup.
+func (c *Client) Saved(ctx context.Context, q SavedQuery) (region saved.Region, err error) {
+	err = c.readWithin(ctx, savedPatience, apiPath+"backup?"+q.values().Encode(), &region)
+	return region, err
+}
+
+// SavedStream asks a node for all that is known of a stream but its messages.
+func (c *Client) SavedStream(ctx context.Context, q SavedQuery) (stream saved.Stream, err error) {
+	err = c.readWithin(ctx, savedPatience, apiPath+"backup/stream?"+q.values().Encode(), &stream)
+	return stream, err
+}
+
+// SavedMessages asks a node for a stretch of a stream, to be read by package mirror/frames. A node that falls
+// silent ends it with an error.
+func (c *Client) SavedMessages(ctx context.Context, q SavedQuery) (io.ReadCloser, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	values := q.values()
+	values.Set("first", strconv.FormatUint(uint64(q.Range.First), 10))
+	values.Set("last", strconv.FormatUint(uint64(q.Range.Last), 10))
+	response, err := c.open(ctx, apiPath+"backup/messages?"+values.Encode())
+	if err != nil {
+		cancel(nil)
+		return nil, err
+	}
+	return &listened{ctx: ctx, client: c, body: response.Body, quiet: time.AfterFunc(c.silence, func() { cancel(errSilent) }), cancel: cancel}, nil
+}
+
+// listened is an answer that ends where the node is silent for too long.
+type listened struct {
+	ctx    context.Context
+	client *Client
+	body   io.ReadCloser
+	quiet  *time.Timer
+	cancel context.CancelCauseFunc
+}
+
+func (h *listened) Read(p []byte) (int, error) {
+	h.quiet.Reset(h.client.silence)
+	n, err := h.body.Read(p)
+	h.quiet.Stop() // the time that the reader takes is not the node's
+	if err != nil && err != io.EOF {
+		if h.ctx.Err() != nil {
+			err = context.Cause(h.ctx)
+		}
+		err = &UnreachableError{URL: h.client.base, Err: err}
+	}
+	return n, err
+}
+
+func (h *listened) Close() error {
+	h.quiet.Stop()
+	h.cancel(nil)
+	return h.body.Close()
+}

@@ -1,0 +1,27 @@
+package admin
+
+import (
+	"strings"
+	"testing"
+)
+
+// TestLeafNodesThatStoreTwice are told once each, however many nodes of a region see them.
+func TestLeafNodesThatStoreTwice(t *testing.T) {
+	s := Status{Leafs: []Leaf{
+		{Region: "us-east", Node: "us-east-1", Name: "old-1", ID: "A", Domain: "old", Streams: []string{"SALES"}},
+		{Region: "us-east", Node: "us-east-2", Name: "old-2", ID: "B", Domain: "old", Streams: []string{"SALES"}},
+		{Region: "us-east", Node: "us-east-2", Name: "bare", ID: "C", Unknown: true},
+		{Region: "eu-west", Node: "eu-west-1", Name: "old-2", ID: "B", Domain: "old"},
+		{Region: "eu-west", Node: "eu-west-1", Name: "old-1", ID: "D"}, // another one of that name
+	}}
+	want := []string{"domain old, at leaf nodes of us-east, take", "bare, a leaf node of us-east, listens", "old-2 is a leaf node of us-east and of eu-west"}
+	all := s.leafTroubles()
+	if len(all) != len(want) {
+		t.Fatalf("told %+v", all)
+	}
+	for i, trouble := range all {
+		if !strings.Contains(trouble.Text, want[i]) || trouble.Grave {
+			t.Errorf("%+v, want %s", trouble, want[i])
+		}
+	}
+}

@@ -1,0 +1,37 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+)
+
+// reaching is a node that says whose ports it was asked to try.
+type reaching struct{ *node }
+
+func (reaching) Reach(_ context.Context, to Ports) Reached {
+	return Reached{Ports: Ports{Node: "here"}, At: time.Unix(1, 0), Tried: []Attempt{{Port: "NATS", Address: to.NATS, Problem: to.Node}}}
+}
+
+// TestOnlyNodesHavePortsTried: others could have a node find out what listens in its network.
+func TestOnlyNodesHavePortsTried(t *testing.T) {
+	s := serve(t, reaching{orders("us-east", 1)}, func(cfg *Config) { cfg.Secret = []byte("ours") })
+	for name, login := range map[string]Login{"node": {Secret: []byte("ours")}, "other key": {Secret: []byte("theirs")}, "somebody": {}} {
+		c, err := login.Client(s.URL(), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		got, err := c.Reach(t.Context(), Ports{Region: "eu-west", Node: "a&b", NATS: "b:4222"})
+		if name != "node" {
+			if !errors.Is(err, ErrForbidden) || got.Tried != nil {
+				t.Errorf("%s: %+v, %v", name, got, err)
+			}
+			continue
+		}
+		if err != nil || got.Node != "here" || len(got.Tried) != 1 || got.Tried[0] != (Attempt{"NATS", "b:4222", "a&b"}) {
+			t.Errorf("%+v, %v", got, err)
+		}
+	}
+}

@@ -1,0 +1,310 @@
+package admin
+
+import (
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"golang.org/x/crypto/bcrypt"
+
+	"geomq/geo"
+	"geomq/geo/certs"
+	"geomq/geo/users"
+)
+
+// staff is a users file that refuses everybody else: each has a name as password.
+type staff struct {
+	atomic.Pointer[users.Directory]
+}
+
+func newStaff(t *testing.T, refuse bool, roles map[string]users.Role) *staff {
+	t.Helper()
+	s := &staff{}
+	s.list(t, refuse, roles)
+	return s
+}
+
+func (s *staff) list(t *testing.T, refuse bool, roles map[string]users.Role) {
+	t.Helper()
+	var all []users.User
+	for name, role := range roles {
+		hash, err := bcrypt.GenerateFromPassword([]byte(name), bcrypt.MinCost)
+		if err != nil {
+			t.Fatal(err)
+		}
+		all = append(all, users.User{Name: name, Password: string(hash), Admin: role, Certificate: "CN=" + name})
+	}
+	directory, err := users.New(all, nil, refuse)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Store(directory)
+}
+
+// guards has a server go by the file, with a secret that its nodes share.
+func (s *staff) guards(cfg *Config) { cfg.Users, cfg.Secret = s.Load, []byte("of the deployment") }
+
+var everybody = map[string]users.Role{"app": "", "viewer": users.View, "operator": users.Operate, "root": users.Admin}
+
+// as dials the node as a user whose password is the name.
+func as(t *testing.T, s *Server, name string) *Client {
+	t.Helper()
+	c, err := Login{User: name, Password: name}.Client(s.URL(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	return c
+}
+
+// TestEachRouteTakesARole walks all that stand in routes.go, so that none is left open by mistake.
+func TestEachRouteTakesARole(t *testing.T) {
+	source, err := os.ReadFile("routes.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := serve(t, &operator{node: orders("us-east", 5)}, newStaff(t, true, everybody).guards)
+	ask := func(path, user string) int {
+		method, order := http.MethodGet, strings.HasPrefix(path, orderPath)
+		if order {
+			method = http.MethodPost
+		}
+		request, err := http.NewRequestWithContext(t.Context(), method, s.URL()+path, strings.NewReader("{}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		request.Header.Set("Content-Type", "application/json")
+		request.Header.Set(orderHeader, "1")
+		if user != "" {
+			request.SetBasicAuth(user, user)
+		}
+		answer, err := http.DefaultTransport.RoundTrip(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		answer.Body.Close()
+		if login := answer.Header.Get("WWW-Authenticate") != ""; login != (answer.StatusCode == http.StatusUnauthorized) {
+			t.Errorf("%s answers %s %d, and has a browser ask for a password: %v", path, user, answer.StatusCode, login)
+		}
+		return answer.StatusCode
+	}
+	destroy := []string{"log/purge", "log/delete", "log/remove", "log/queues", "link/accept-gap", "group/delete", "bucket/delete", "region/promote", "region/remove", "region/rebuild"}
+	found := 0
+	for _, route := range regexp.MustCompile(`mux\.Handle(?:Func)?\((apiPath|orderPath|)\+?"([^"]+)"`).FindAllStringSubmatch(string(source), -1) {
+		found++
+		path := map[string]string{"apiPath": apiPath, "orderPath": orderPath}[route[1]] + route[2]
+		path = strings.NewReplacer("{stream}", "ORDERS@us-east", "{offset}", "1", "{name}", "BILLING", "{$}", "").Replace(path)
+		may := []string{"viewer", "operator", "root"}
+		switch {
+		case slices.Contains(openPaths, path):
+			may = []string{"", "app", "viewer", "operator", "root"}
+		case route[2] == "reach": // for nodes alone
+			may = nil
+		case slices.Contains(destroy, route[2]), strings.HasPrefix(route[2], "backup"): // which tells everything, secrets too
+			may = []string{"root"}
+		case route[1] == "orderPath":
+			may = []string{"operator", "root"}
+		}
+		for _, user := range []string{"", "app", "viewer", "operator", "root"} {
+			code := ask(path, user)
+			if refused := code == http.StatusUnauthorized || code == http.StatusForbidden; refused == slices.Contains(may, user) || user == "" && refused && code != http.StatusUnauthorized {
+				t.Errorf("%s answers %q with %d", path, user, code)
+			}
+		}
+	}
+	if found < 40 {
+		t.Errorf("only %d routes stand in routes.go", found)
+	}
+	if code := ask(apiPath+"status", "stranger"); code != http.StatusUnauthorized {
+		t.Errorf("a wrong password: %d", code)
+	}
+}
+
+func TestARefusalNamesWhoMay(t *testing.T) {
+	s := serve(t, &operator{node: orders("us-east", 5)}, newStaff(t, true, everybody).guards)
+	_, err := as(t, s, "operator").Do(t.Context(), purge, nil)
+	if !errors.Is(err, ErrForbidden) || !strings.Contains(err.Error(), "operator has the role operate, and log purge takes the role admin; ask root") {
+		t.Errorf("%v", err)
+	}
+	if _, err := as(t, s, "app").Status(t.Context(), ScopeLocal); !errors.Is(err, ErrForbidden) || !strings.Contains(err.Error(), "app has no role here") {
+		t.Errorf("%v", err)
+	}
+}
+
+// TestUsersComeInStepByStep: who isn't listed goes on as before, until the file says otherwise. Who is taken
+// out of it is refused at once.
+func TestUsersComeInStepByStep(t *testing.T) {
+	file, b := newStaff(t, false, everybody), &operator{node: orders("us-east", 5)}
+	s := serve(t, b, file.guards)
+	stranger, root := dial(t, s.URL()), as(t, s, "root")
+	for _, c := range []*Client{stranger, root} {
+		if _, err := c.Do(t.Context(), purge, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if len(b.kept) != 2 || b.kept[0].User != "somebody at 127.0.0.1" || b.kept[1].User != "root" {
+		t.Errorf("%+v", b.kept)
+	}
+	file.list(t, true, map[string]users.Role{"viewer": users.View})
+	for _, c := range []*Client{stranger, root} {
+		if _, err := c.Do(t.Context(), purge, nil); !errors.Is(err, ErrForbidden) {
+			t.Errorf("%v", err)
+		}
+	}
+	if err := stranger.Ready(t.Context()); err != nil {
+		t.Errorf("health is for everybody: %v", err)
+	}
+	b.tell(Status{Region: "us-east", Node: "n1", Unlisted: []Unlisted{{Region: "us-east", Node: "n1", Refuses: true}}})
+	st, err := as(t, s, "viewer").Status(t.Context(), ScopeLocal)
+	if err != nil || len(st.Unlisted[0].Came) != 1 || len(st.Unlisted[0].Refused) != 2 || !slices.ContainsFunc(st.Unlisted[0].Refused, func(v Visitor) bool { return v.User == "root" }) {
+		t.Errorf("%v: who came isn't named: %+v", err, st.Unlisted)
+	}
+}
+
+// TestAnOrderThatIsPassedOnIsStillItsUsers, as the file says where it is carried out; and only a node can say
+// for whom it asks.
+func TestAnOrderThatIsPassedOnIsStillItsUsers(t *testing.T) {
+	all, here, there := operators("us-east", "eu-west"), newStaff(t, true, everybody), newStaff(t, true, everybody)
+	servers := map[geo.Region]*Server{"us-east": serve(t, all["us-east"], there.guards), "eu-west": serve(t, all["eu-west"], here.guards)}
+	introduce(all, servers)
+	root := as(t, servers["eu-west"], "root")
+	if _, err := root.Do(t.Context(), purge, nil); err != nil {
+		t.Fatal(err)
+	}
+	if kept := all["us-east"].kept; len(kept) != 1 || kept[0].User != "root" {
+		t.Errorf("%+v", kept)
+	}
+	if st, err := root.Status(t.Context(), ScopeAll); err != nil || strings.Contains(strings.Join(st.Problems, ""), "us-east") {
+		t.Errorf("nodes don't answer each other: %v %q", err, st.Problems)
+	}
+	there.list(t, true, map[string]users.Role{"root": users.View})
+	if _, err := root.Do(t.Context(), purge, nil); !errors.Is(err, ErrForbidden) {
+		t.Errorf("us-east lists root as somebody who may look: %v", err)
+	}
+	there.list(t, true, everybody)
+
+	body, err := json.Marshal(purge)
+	if err != nil {
+		t.Fatal(err)
+	}
+	path := pathOf(purge.Verb())
+	overheard := signature([]byte("of the deployment"), http.MethodPost, path, "root", []byte(`{"log":"ORDERS@us-east","keep":5}`))
+	for _, signed := range []string{"", "1", signature([]byte("guessed"), http.MethodPost, path, "root", body), overheard} {
+		request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, servers["us-east"].URL()+path, strings.NewReader(string(body)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for name, value := range map[string]string{"Content-Type": "application/json", orderHeader: "1", forwardHeader: "1", userHeader: "root", nodeHeader: signed} {
+			request.Header.Set(name, value)
+		}
+		answer, err := http.DefaultClient.Do(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		answer.Body.Close()
+		if answer.StatusCode != http.StatusUnauthorized {
+			t.Errorf("whoever says to be a node, with the signature %q: %d", signed, answer.StatusCode)
+		}
+	}
+}
+
+// TestWhoAsksOverTLS is known by the certificate, or by a password where a browser has none.
+func TestWhoAsksOverTLS(t *testing.T) {
+	folder := t.TempDir()
+	identity := func(name string, hosts ...string) *certs.Identity {
+		files, err := certs.Create(folder, name, hosts)
+		if err != nil {
+			t.Fatal(err)
+		}
+		id, err := certs.Load(files)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return id
+	}
+	node, bare := identity("node", "127.0.0.1"), &tls.Config{}
+	bare.RootCAs = node.Client().RootCAs
+	viewer, laptop := identity("viewer").Client(), identity("laptop").Client()
+	file := newStaff(t, true, everybody)
+	for _, verify := range []bool{false, true} {
+		s := serve(t, &operator{node: orders("us-east", 5)}, file.guards, func(cfg *Config) { cfg.Identity, cfg.Verify = node, verify })
+		for name, c := range map[string]struct {
+			login  Login
+			secure *tls.Config
+			user   string
+		}{
+			"a certificate":                   {Login{}, viewer, "viewer"},
+			"a certificate that isn't listed": {Login{}, laptop, ""},
+			"a password":                      {Login{User: "root", Password: "root"}, bare, "root"},
+			"both":                            {Login{User: "root", Password: "root"}, viewer, "root"},
+			"nothing":                         {Login{}, bare, ""},
+		} {
+			client, err := c.login.Client(s.URL(), c.secure)
+			if err != nil {
+				t.Fatal(err)
+			}
+			var told self
+			err = client.read(t.Context(), apiPath+"self", &told)
+			client.Close()
+			if told.User != c.user || (err == nil) != (c.user != "") {
+				t.Errorf("%s, verify %v: %+v, %v", name, verify, told, err)
+			}
+			if purges := slices.Contains(told.Orders, "log/purge"); purges != (c.user == "root") {
+				t.Errorf("%s may order %q", name, told.Orders)
+			}
+		}
+	}
+}
+
+// TestNoPasswordGoesInClear to another machine, nor is one taken from there.
+func TestNoPasswordGoesInClear(t *testing.T) {
+	root := Login{User: "root", Password: "root"}
+	for base, taken := range map[string]bool{"http://10.0.0.5:8300": false, "10.0.0.5:8300": false, "https://10.0.0.5:8300": true, "localhost:8300": true, "http://[::1]:8300": true} {
+		if _, err := root.Client(base, nil); (err == nil) != taken || err != nil && !strings.Contains(err.Error(), "https://") {
+			t.Errorf("%s: %v", base, err)
+		}
+	}
+	s := &Server{cfg: Config{Users: newStaff(t, false, everybody).Load}}
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "/", http.NoBody)
+	if err != nil {
+		t.Fatal(err)
+	}
+	request.SetBasicAuth("root", "root")
+	for from, taken := range map[string]bool{"10.0.0.9:5000": false, "127.0.0.1:5000": true, "[::1]:5000": true} {
+		request.RemoteAddr = from
+		if _, err := s.who(nil, request); (err == nil) != taken {
+			t.Errorf("from %s: %v", from, err)
+		}
+	}
+}
+
+// TestABrowserMayLogInBeforeItHasTo, so that people can try their users.
+func TestABrowserMayLogInBeforeItHasTo(t *testing.T) {
+	s := serve(t, orders("us-east", 5), newStaff(t, false, everybody).guards)
+	for user, want := range map[string]int{"": http.StatusUnauthorized, "viewer": http.StatusSeeOther} {
+		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, s.URL()+"/login", http.NoBody)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if user != "" {
+			request.SetBasicAuth(user, user)
+		}
+		answer, err := http.DefaultTransport.RoundTrip(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		io.Copy(io.Discard, answer.Body)
+		answer.Body.Close()
+		if answer.StatusCode != want {
+			t.Errorf("%q: %d", user, answer.StatusCode)
+		}
+	}
+}

@@ -1,0 +1,35 @@
+package admin
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+// TestWhoIsNotListedIsNamed: before the unlisted are refused, and after that while they try to come back.
+func TestWhoIsNotListedIsNamed(t *testing.T) {
+	now := time.Now()
+	app := Visitor{Address: "10.0.0.7", Client: "old app", Certificate: "CN=shop", Last: now}
+	lost := Visitor{Address: "10.0.0.8", User: "billing", Reason: "no user has this name and password", Last: now}
+	long := Visitor{Address: "10.0.0.9", Reason: "no user has this nkey", Last: now.Add(-time.Hour)}
+	for _, c := range []struct {
+		of   Unlisted
+		want []string
+	}{
+		{Unlisted{}, []string{"nobody such came in the last day: write unlisted: refuse"}},
+		{Unlisted{Came: []Visitor{app, app, app, app, app, app}}, []string{`"old app" from 10.0.0.7 with certificate "CN=shop", "old app"`, "and 1 more"}},
+		{Unlisted{Refuses: true, Refused: []Visitor{long}}, nil},
+		{Unlisted{Refuses: true, Refused: []Visitor{lost, long}}, []string{`turned away in the last minutes: 10.0.0.8 as "billing" (no user has this name and password)`}},
+	} {
+		st := Status{At: now, Unlisted: []Unlisted{c.of}}
+		found := troubles(st)
+		if len(found) != min(1, len(c.want)) || len(found) > 0 && found[0].Grave {
+			t.Fatalf("%+v gives %+v", c.of, found)
+		}
+		for _, text := range c.want {
+			if !strings.Contains(found[0].Text, text) {
+				t.Errorf("%q is not in %q", text, found[0].Text)
+			}
+		}
+	}
+}

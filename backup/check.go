@@ -1,0 +1,267 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"geomq/backup/store"
+	"geomq/broker"
+	"geomq/broker/archives"
+	"geomq/geo"
+	"geomq/geo/entry"
+	"geomq/geo/saved"
+	"geomq/mirror"
+	"geomq/node/deletions"
+)
+
+// Report is what Check has found.
+type Report struct {
+	Messages uint64 `json:"messages"`
+	Bytes    uint64 `json:"bytes"`
+	// Sealed are the blocks of logs that were found equal to their origins' seals. Entries without a seal are
+	// the newest of each log, and those of control logs.
+	Sealed uint64 `json:"sealed_blocks"`
+	// Damage says what is wrong, as sentences; empty: nothing.
+	Damage []string `json:"damage,omitempty"`
+}
+
+// Check reads all of a backup: each object has to be the one that was written, and each sealed block of a log
+// what its origin has sealed. The error says that it could not be read on; what is damaged stands in the Report.
+func Check(ctx context.Context, from store.Store, x *Index, tell func(Progress)) (*Report, error) {
+	c := &checking{from: from, index: x, report: &Report{}, tell: tell}
+	c.progress.Total, _ = x.Totals()
+	if err := c.learnDeletions(ctx); err != nil {
+		return c.report, err
+	}
+	for i := range x.Streams {
+		s := &x.Streams[i]
+		c.progress.Stream = s.String()
+		before := c.report.Messages
+		err := c.stream(ctx, s)
+		if come := c.report.Messages - before; err == nil && come != s.Messages {
+			c.report.Damage = append(c.report.Damage, fmt.Sprintf("stream %s has %d of its %d messages", s, come, s.Messages))
+		}
+		var bad *SegmentError
+		if errors.As(err, &bad) && errors.Is(err, ErrDamaged) {
+			c.report.Damage = append(c.report.Damage, bad.Error())
+			_ = keep(ctx, from, damaged+bad.Segment.Object, struct{}{}) // a single file takes nothing, and has no later backup
+			err = nil
+		}
+		if err != nil {
+			return c.report, err
+		}
+	}
+	return c.report, nil
+}
+
+// CheckNew is Check for what was written for this backup, and the records that prove it.
+func CheckNew(ctx context.Context, from store.Store, x *Index, tell func(Progress)) (*Report, error) {
+	fresh := *x
+	fresh.Streams = slices.Clone(x.Streams)
+	for i := range fresh.Streams {
+		s := &fresh.Streams[i]
+		if s.Role == saved.Seals || s.Role == saved.Journal {
+			continue
+		}
+		first := slices.IndexFunc(s.Segments, func(segment Segment) bool { return strings.HasPrefix(segment.Object, data+x.ID+"/") })
+		if first < 0 {
+			s.First, s.Segments = s.Last+1, nil
+		} else if first > 0 {
+			s.First, s.Segments = s.Segments[first].First, s.Segments[first:]
+		}
+		s.Stream = upTo(s.Stream, s.Last)
+	}
+	return Check(ctx, from, &fresh, tell)
+}
+
+type checking struct {
+	from      store.Store
+	index     *Index
+	report    *Report
+	tell      func(Progress)
+	progress  Progress
+	deletions *deletions.Journal
+}
+
+func (c *checking) count(e *entry.Entry) {
+	c.report.Messages++
+	c.report.Bytes += size(e)
+	if c.progress.Messages++; c.tell != nil && c.progress.Messages%1024 == 0 {
+		c.progress.Bytes = c.report.Bytes
+		c.tell(c.progress)
+	}
+}
+
+func (c *checking) stream(ctx context.Context, s *Stream) error {
+	if _, is := s.Log(); is {
+		return c.log(ctx, s)
+	}
+	for e, err := range Messages(ctx, c.from, s) {
+		if err != nil {
+			return err
+		}
+		c.count(e)
+	}
+	return nil
+}
+
+// log compares a log with its seals on the way.
+func (c *checking) log(ctx context.Context, s *Stream) error {
+	id, _ := s.Log()
+	form, err := archives.FormOf(s.Stream)
+	if err != nil {
+		return err
+	}
+	p := &proof{check: c, judge: mirror.NewBlockReader(mirror.ProveConfig{
+		Log: id, At: c.index.Region.Region, Held: held{c.deletions, id, form.Extent}, Gaps: form.Gaps,
+	})}
+	if p.due, err = c.seals(ctx, id, s.Range()); err != nil {
+		return err
+	}
+	for m, err := range Messages(ctx, c.from, s) {
+		if err != nil {
+			return err
+		}
+		c.count(m)
+		e, is, err := form.Entry(m)
+		if err != nil {
+			c.report.Damage = append(c.report.Damage, fmt.Sprintf("offset %d of %s: %v", m.Offset, id, err))
+		}
+		if err != nil || !is {
+			continue
+		}
+		if err := p.reach(ctx, geo.BlockOf(e.Offset)); err != nil {
+			return err
+		}
+		p.digests.Set(e.Offset, p.hasher.Entry(&e))
+	}
+	return p.reach(ctx, geo.BlockOf(s.Last)+1)
+}
+
+// proof compares blocks of a log, whose entries come in order, with the seals that are due.
+type proof struct {
+	check   *checking
+	judge   *mirror.BlockReader
+	due     []geo.Seal
+	at      geo.Block
+	digests mirror.BlockDigests
+	hasher  entry.Hasher
+}
+
+// reach says that nothing more comes of blocks before next.
+func (p *proof) reach(ctx context.Context, next geo.Block) error {
+	if next == p.at {
+		return nil
+	}
+	for ; len(p.due) > 0 && p.due[0].Block < next; p.due = p.due[1:] {
+		if p.due[0].Block != p.at { // nothing has come of it: all was deleted, or is missing
+			p.digests.Begin(p.due[0].Block)
+		}
+		err := p.judge.Judge(ctx, p.due[0], &p.digests)
+		var differs *mirror.BlockError
+		switch {
+		case err == nil:
+			p.check.report.Sealed++
+		case errors.As(err, &differs):
+			p.check.report.Damage = append(p.check.report.Damage, differs.Error())
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		} // else it lacks what was given up, and proves nothing
+	}
+	p.at = next
+	p.digests.Begin(next)
+	return nil
+}
+
+// find is another stream of the backup.
+func (c *checking) find(role saved.Role, name string) *Stream {
+	at := slices.IndexFunc(c.index.Streams, func(s Stream) bool { return s.Role == role && s.Name == name })
+	if at < 0 {
+		return nil
+	}
+	return &c.index.Streams[at]
+}
+
+// seals are those of the blocks that lie in r as a whole.
+func (c *checking) seals(ctx context.Context, log geo.CommitLog, r geo.Range) (all []geo.Seal, err error) {
+	s := c.find(saved.Seals, archives.SealsOf(log))
+	if s == nil {
+		return nil, nil
+	}
+	for m, err := range Messages(ctx, c.from, s) {
+		if err != nil {
+			return nil, err
+		}
+		seal, err := archives.Seal(m)
+		if err != nil {
+			return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
+		}
+		if block := seal.Block.Range(); r.Contains(block.First) && r.Contains(block.Last) {
+			all = append(all, seal)
+		}
+	}
+	slices.SortFunc(all, func(a, b geo.Seal) int { return cmp.Compare(a.Block, b.Block) })
+	return all, nil
+}
+
+// learnDeletions reads which entries were removed on purpose.
+func (c *checking) learnDeletions(ctx context.Context) error {
+	records := journal{}
+	c.deletions = deletions.New(records, false)
+	s := c.find(saved.Journal, deletionsStream)
+	if s == nil {
+		return nil
+	}
+	for m, err := range Messages(ctx, c.from, s) {
+		if err != nil {
+			return err
+		}
+		record, err := archives.Record(m)
+		if err != nil {
+			return fmt.Errorf("%w: %w", ErrDamaged, err)
+		}
+		record.Data = slices.Clone(record.Data)
+		record.Key = strings.Clone(record.Key)
+		records[record.Key] = record
+	}
+	return nil
+}
+
+// deletionsStream is where a region keeps them.
+const deletionsStream = "GEOMQ-DELETIONS"
+
+// journal is a deletions.Store that only reads.
+type journal map[string]broker.Record
+
+func (j journal) RecordOf(_ context.Context, key string) (broker.Record, bool, error) {
+	record, ok := j[key]
+	return record, ok, nil
+}
+
+func (journal) Put(context.Context, string, []byte) (uint64, error) { return 0, errors.ErrUnsupported }
+func (journal) Delete(context.Context, uint64) error                { return errors.ErrUnsupported }
+
+// held is a saved log, as who judges its blocks asks about it.
+type held struct {
+	deletions *deletions.Journal
+	log       geo.CommitLog
+	extent    geo.Extent
+}
+
+func (h held) Extent(context.Context) (geo.Extent, error) { return h.extent, nil }
+
+func (h held) Deletions(ctx context.Context, after uint64) ([]geo.Deletion, error) {
+	return h.deletions.After(ctx, h.log, after)
+}
+
+func (held) Read(context.Context, geo.Offset) (mirror.Reader, error) {
+	return nil, errors.ErrUnsupported
+}
+
+func (held) Seals(context.Context, geo.Block, geo.Block) ([]geo.Seal, error) {
+	return nil, errors.ErrUnsupported
+}

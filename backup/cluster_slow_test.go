@@ -1,0 +1,150 @@
+//go:build slow
+
+package backup_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/backup/restoring"
+	"geomq/configs"
+	"geomq/geo/users"
+	"geomq/geotest"
+	"geomq/geotest/sidebyside"
+)
+
+// TestSlowAClusterComesBack: a region of three brokers loses all disks, and gets its log back, with streams, buckets
+// and object stores of a client and of a team, and where their readers were.
+func TestSlowAClusterComesBack(t *testing.T) {
+	sidebyside.Deploy(t, 3)
+	listed := filepath.Join(t.TempDir(), "users.yaml")
+	text := fmt.Sprintf("users: [{name: buyer, password: %q, team: shop}]\nteams: [{name: shop, read: [ORDERS]}]\n", must(users.Hash("secret"))(t))
+	if err := os.WriteFile(listed, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var routes []string
+	for range 3 {
+		routes = append(routes, geotest.FreePort(t))
+	}
+	brokers := func(key string) (all []*configs.Config) {
+		for i := range routes {
+			cfg := alone(t)
+			cfg.Node, cfg.Data = fmt.Sprintf("us-east-%d", i+1), filepath.Join(t.TempDir(), "data")
+			cfg.Broker.Brokers, cfg.Broker.Routes, cfg.Listen.Cluster = 3, routes, routes[i]
+			if cfg.Logs[0].Mode = ""; len(all) > 0 {
+				cfg.Gossip.Join = []string{all[0].Listen.Gossip}
+			}
+			cfg.Gossip.Key, cfg.UsersFile = configs.GossipKey(key), listed
+			cfg.FillDefaults()
+			all = append(all, cfg)
+		}
+		return all
+	}
+	live := together(t, brokers("MDEyMzQ1Njc4OWFiY2RlZg=="))
+	live[1].publish(t, 1, 3000)
+	owners := func(of []*region) map[string]jetstream.JetStream {
+		return map[string]jetstream.JetStream{"a client": of[0].js, "a team": of[1].as(t, "buyer")}
+	}
+	for owner, js := range owners(live) {
+		own(t, js, owner)
+	}
+	at := t.TempDir()
+	index := live[2].backUp(t, at, 0)
+	if r := check(t, at, index); len(r.Damage) > 0 {
+		t.Errorf("%+v", r)
+	}
+	for _, r := range live {
+		r.stop()
+	}
+
+	anew := brokers("ZmVkY2JhOTg3NjU0MzIxMA==")
+	if err := restoring.Into(t.Context(), restoring.Config{Store: folder(t, at), Index: index}, anew...); err != nil {
+		t.Fatal(err)
+	}
+	again := together(t, anew)
+	stream := must(again[0].js.Stream(t.Context(), "ORDERS@us-east"))(t)
+	for _, offset := range []uint64{1, 1500, 3000} {
+		if m := must(stream.GetMsg(t.Context(), offset))(t); string(m.Data) != fmt.Sprintf("order %d", offset) {
+			t.Errorf("offset %d has %q", offset, m.Data)
+		}
+	}
+	for owner, js := range owners(again) {
+		isBack(t, js, owner)
+	}
+	if ack := must(again[2].js.Publish(t.Context(), "orders.1", nil))(t); ack.Sequence <= 3000 {
+		t.Errorf("offset %d is given again", ack.Sequence)
+	}
+}
+
+// together starts the nodes of one region.
+func together(t *testing.T, cfgs []*configs.Config) (all []*region) {
+	t.Helper()
+	for _, cfg := range cfgs {
+		all = append(all, launch(t, cfg))
+	}
+	for _, r := range all {
+		r.await(t)
+	}
+	return all
+}
+
+// readers is how many consumers a stream has beside the one that works.
+const readers = 30
+
+// own makes what an owner has beside logs: the stream STOCK at one broker, read up to 7 of 10 messages, and a bucket
+// and an object store at all. Each has the owner's name in it.
+func own(t *testing.T, js jetstream.JetStream, owner string) {
+	t.Helper()
+	must(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "STOCK", Subjects: []string{"stock"}}))(t)
+	for range 10 {
+		must(js.Publish(t.Context(), "stock", []byte(owner)))(t)
+	}
+	reader := must(js.CreateConsumer(t.Context(), "STOCK", jetstream.ConsumerConfig{Durable: "reader", AckPolicy: jetstream.AckExplicitPolicy}))(t)
+	for m := range must(reader.Fetch(7))(t).Messages() {
+		if err := m.DoubleAck(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for i := range readers { // a cluster learns of them one by one, behind their stream
+		must(js.CreateConsumer(t.Context(), "STOCK", jetstream.ConsumerConfig{Durable: fmt.Sprint("reader-", i), AckPolicy: jetstream.AckExplicitPolicy}))(t)
+	}
+	var bucket jetstream.KeyValue
+	await(t, "the brokers know each other", func() (known bool) {
+		made, err := js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "conf", Replicas: 3})
+		bucket = made
+		return err == nil
+	})
+	must(bucket.PutString(t.Context(), "owner", owner))(t)
+	store := must(js.CreateObjectStore(t.Context(), jetstream.ObjectStoreConfig{Bucket: "files", Replicas: 3}))(t)
+	must(store.PutString(t.Context(), "large", strings.Repeat(owner, 100_000)))(t)
+}
+
+func isBack(t *testing.T, js jetstream.JetStream, owner string) {
+	t.Helper()
+	next := must(must(js.Consumer(t.Context(), "STOCK", "reader"))(t).Next())(t)
+	if meta := must(next.Metadata())(t); meta.Sequence.Stream != 8 || string(next.Data()) != owner {
+		t.Errorf("the reader of %s goes on at %d, with what %s has published", owner, meta.Sequence.Stream, next.Data())
+	}
+	for i := range readers {
+		if _, err := js.Consumer(t.Context(), "STOCK", fmt.Sprint("reader-", i)); err != nil {
+			t.Errorf("consumer %d of %s: %v", i, owner, err)
+		}
+	}
+	if e := must(must(js.KeyValue(t.Context(), "conf"))(t).Get(t.Context(), "owner"))(t); string(e.Value()) != owner {
+		t.Errorf("the bucket of %s has %q", owner, e.Value())
+	}
+	large := ""
+	await(t, "the object can be read", func() bool { // not while the brokers elect
+		text, err := must(js.ObjectStore(t.Context(), "files"))(t).GetString(t.Context(), "large")
+		large = text
+		return err == nil
+	})
+	if large != strings.Repeat(owner, 100_000) {
+		t.Errorf("%s has an object of %d bytes that is another one", owner, len(large))
+	}
+}

@@ -1,0 +1,205 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"geomq/admin"
+	"geomq/backup/store"
+	"geomq/geo"
+	"geomq/geo/saved"
+)
+
+// Config says what is backed up, and where.
+type Config struct {
+	Source Source
+	Store  store.Store
+	// Keep is how many backups of the region stay, this one included; 0: all.
+	Keep int
+	// Tell, if set, hears how far it is.
+	Tell func(Progress)
+	// Now is the time; time.Now where it is nil.
+	Now func() time.Time
+}
+
+// Progress is how far something is with the messages of all streams.
+type Progress struct {
+	Stream          string
+	Messages, Bytes uint64
+	// Total is how many messages there are; some need not be read again.
+	Total uint64
+}
+
+// making is one backup on its way.
+type making struct {
+	Config
+	index    Index
+	before   map[string][]Segment // by identity
+	number   int
+	progress Progress
+}
+
+func (m *making) tell() {
+	if m.Tell != nil {
+		m.Tell(m.progress)
+	}
+}
+
+// Make makes a backup, of what is new since the last one where there is one. The store is left open.
+func Make(ctx context.Context, cfg Config) (*Index, error) {
+	if cfg.Now == nil {
+		cfg.Now = time.Now
+	}
+	region, err := cfg.Source.Region(ctx)
+	if err != nil {
+		return nil, err
+	}
+	now := cfg.Now()
+	m := &making{Config: cfg, index: Index{Format: format, ID: newID(now, region.Region), Began: now.UTC(), Region: region}}
+	streams := inOrder(region.Streams)
+	m.index.Region.Streams = nil
+	// Who removes old backups meanwhile sees this, and leaves what they shared with others.
+	if err := keep(ctx, m.Store, running+m.index.ID+"/begun", struct{}{}); err != nil {
+		return nil, err
+	}
+	if err := m.learn(ctx); err != nil {
+		return nil, err
+	}
+	for _, s := range streams {
+		m.progress.Total += s.Messages
+	}
+	for _, s := range streams {
+		if err := m.save(ctx, s); err != nil {
+			return nil, fmt.Errorf("back up stream %s: %w", s.String(), err)
+		}
+	}
+	m.index.Ended = m.Now().UTC()
+	if err := keep(ctx, m.Store, indexes+m.index.ID, &m.index); err != nil {
+		return nil, err
+	}
+	return &m.index, m.tidy(ctx)
+}
+
+// inOrder has what refers to others before them, and geomq's own records last: why a log has no entry at an offset
+// is recorded before the entry goes.
+func inOrder(streams []saved.Stream) []saved.Stream {
+	rank := func(s saved.Stream) int {
+		switch log, is := s.Log(); {
+		case is && log.Origin == viewed:
+			return 0
+		case s.Role == saved.Seals:
+			return 2
+		case s.Role == saved.Journal:
+			return 3
+		}
+		return 1
+	}
+	streams = slices.Clone(streams)
+	slices.SortStableFunc(streams, func(a, b saved.Stream) int { return rank(a) - rank(b) })
+	return streams
+}
+
+// viewed stands for an origin in the name of a log's merged view.
+const viewed = geo.Region("all")
+
+// learn finds the segments that are there already.
+func (m *making) learn(ctx context.Context) error {
+	m.before = map[string][]Segment{}
+	all, err := List(ctx, m.Store)
+	if len(all) == 0 && err != nil {
+		return err // one that can't be read keeps nobody from making another
+	}
+	for _, x := range slices.Backward(all) {
+		if x.Region.Region != m.index.Region.Region || x.Region.Deployment != m.index.Region.Deployment {
+			continue
+		}
+		for _, s := range x.Streams {
+			m.before[identity(s.Stream)] = s.Segments
+		}
+		break
+	}
+	for object, err := range m.Store.List(ctx, running) {
+		if err != nil {
+			return err
+		}
+		if strings.HasSuffix(object.Name, "/begun") {
+			continue
+		}
+		var p part
+		if err := load(ctx, m.Store, object.Name, &p); err == nil { // else its backup has just ended
+			m.before[p.Stream] = append(m.before[p.Stream], p.Segment)
+		}
+	}
+	for object, err := range m.Store.List(ctx, damaged) {
+		if err != nil {
+			return err
+		}
+		for stream, segments := range m.before {
+			m.before[stream] = slices.DeleteFunc(segments, func(s Segment) bool { return damaged+s.Object == object.Name })
+		}
+	}
+	return nil
+}
+
+// save brings what the stream has now into the backup.
+func (m *making) save(ctx context.Context, brief saved.Stream) error {
+	m.progress.Stream = brief.String()
+	m.tell()
+	s, err := m.Source.Stream(ctx, brief)
+	if errors.Is(err, admin.ErrNotFound) {
+		return nil // deleted meanwhile
+	}
+	if err != nil {
+		return err
+	}
+	segments, err := m.reusable(ctx, s)
+	if err != nil {
+		return err
+	}
+	for _, segment := range segments {
+		m.progress.Messages += segment.Messages
+	}
+	m.tell()
+	todo := lacking(s, segments)
+	for _, r := range todo {
+		segment, err := m.write(ctx, s, r)
+		if err != nil {
+			return err
+		}
+		segments = append(segments, segment)
+	}
+	last := s.Last
+	if len(todo) > 0 { // entries may have gone meanwhile, for a reason that the journals have by now
+		now, err := m.Source.Stream(ctx, brief)
+		if errors.Is(err, admin.ErrNotFound) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if !now.Created.Equal(s.Created) || now.Last < last {
+			return errors.New("it was made anew while it was read: start the backup again")
+		}
+		s = now
+	}
+	s = upTo(s, last)
+	slices.SortFunc(segments, func(a, b Segment) int { return int(a.First) - int(b.First) })
+	m.index.Streams = append(m.index.Streams, Stream{Stream: s, Segments: segments})
+	return nil
+}
+
+// upTo is a stream without what stands behind last.
+func upTo(s saved.Stream, last geo.Offset) saved.Stream {
+	s.Last = last
+	s.First = min(s.First, last+1)
+	s.Gaps = s.Gaps.Intersect(s.Range())
+	was := s.Messages
+	if s.Messages = s.Range().Len() - s.Gaps.Len(); was > 0 {
+		s.Bytes = uint64(float64(s.Bytes) / float64(was) * float64(s.Messages))
+	}
+	return s
+}

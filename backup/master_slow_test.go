@@ -1,0 +1,90 @@
+//go:build slow
+
+package backup_test
+
+import (
+	"errors"
+	"path/filepath"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/admin"
+	"geomq/backup/restoring"
+	"geomq/configs"
+	"geomq/geotest/sidebyside"
+)
+
+// TestSlowAMasterIsBackedUp: of a region whose nodes elect a master that one's records count. The region comes back with
+// whichever node is elected then, and a copy of it is a single node.
+func TestSlowAMasterIsBackedUp(t *testing.T) {
+	sidebyside.Deploy(t, 3)
+	names := []string{"us-east-1", "us-east-2", "us-east-3"}
+	var cfgs []*configs.Config
+	for _, name := range names {
+		cfg := alone(t)
+		cfg.Node, cfg.Data, cfg.Broker.Nodes = name, filepath.Join(t.TempDir(), "data"), names
+		if cfg.Logs[0].Mode = ""; len(cfgs) > 0 {
+			cfg.Gossip.Join = []string{cfgs[0].Listen.Gossip}
+		}
+		cfg.FillDefaults()
+		cfgs = append(cfgs, cfg)
+	}
+	live := together(t, cfgs)
+	master := masterOf(t, live)
+	master.publish(t, 1, 3000)
+	reader := must(master.js.CreateConsumer(t.Context(), "ORDERS@us-east", jetstream.ConsumerConfig{Durable: "reader", AckPolicy: jetstream.AckExplicitPolicy}))(t)
+	for m := range must(reader.Fetch(5))(t).Messages() {
+		if err := m.DoubleAck(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	at := t.TempDir()
+	index := live[2].backUp(t, at, 0)
+	if r := check(t, at, index); len(r.Damage) > 0 || r.Messages < 3000 {
+		t.Errorf("%+v", r)
+	}
+	for _, r := range live {
+		r.stop()
+	}
+	for _, cfg := range cfgs {
+		cfg.Data = filepath.Join(t.TempDir(), "anew")
+	}
+	r := restoring.Config{Store: folder(t, at), Index: index, Rejoin: true}
+	if err := restoring.Into(t.Context(), r, cfgs[0]); !errors.Is(err, restoring.ErrConfig) {
+		t.Errorf("one of several nodes that elect a master is restored: %v", err)
+	}
+	if err := restoring.Into(t.Context(), r, cfgs...); err != nil {
+		t.Fatal(err)
+	}
+	back := together(t, cfgs)
+	next := masterOf(t, back)
+	await(t, "the next master has opened the log", func() bool {
+		ack, err := next.js.Publish(t.Context(), "orders.1", []byte("new"))
+		return err == nil && ack.Sequence > 3000
+	})
+	if m := must(must(next.js.Consumer(t.Context(), "ORDERS@us-east", "reader"))(t).Next())(t); string(m.Data()) != "order 6" {
+		t.Errorf("the reader goes on with %q", m.Data())
+	}
+	for _, r := range back {
+		r.stop()
+	}
+	again := start(t, must(restoring.Beside(t.Context(), t.TempDir(), restoring.Config{Store: folder(t, at), Index: index}))(t))
+	if m := must(must(again.js.Stream(t.Context(), "ORDERS@us-east"))(t).GetMsg(t.Context(), 3000))(t); string(m.Data) != "order 3000" {
+		t.Errorf("the copy has %q", m.Data)
+	}
+}
+
+// masterOf is the one that its region's nodes have elected.
+func masterOf(t *testing.T, all []*region) (master *region) {
+	t.Helper()
+	await(t, "one is the master", func() bool {
+		for _, r := range all {
+			if saved := must(must(admin.NewClient(r.Admin()))(t).Saved(t.Context(), admin.SavedQuery{Node: r.Name()}))(t); saved.Slave == "" {
+				master = r
+			}
+		}
+		return master != nil
+	})
+	return master
+}

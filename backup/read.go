@@ -1,0 +1,92 @@
+package backup
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"iter"
+
+	"geomq/backup/store"
+	"geomq/geo/entry"
+	"geomq/mirror/frames"
+)
+
+// SegmentError says which messages of a backup can't be had, and why.
+type SegmentError struct {
+	Stream  string
+	Segment Segment
+	Err     error
+}
+
+func (e *SegmentError) Error() string {
+	return fmt.Sprintf("messages %d to %d of stream %s (%s): %v", e.Segment.First, e.Segment.Last, e.Stream, e.Segment.Object, e.Err)
+}
+
+// Unwrap gives why.
+func (e *SegmentError) Unwrap() error { return e.Err }
+
+// Messages are those that a stream had when it was backed up. Each is good until the next one. An error is the
+// last that comes; where a segment is damaged it is a *SegmentError, maybe behind some of its messages.
+func Messages(ctx context.Context, from store.Store, s *Stream) iter.Seq2[*entry.Entry, error] {
+	return func(yield func(*entry.Entry, error) bool) {
+		left := s.Gaps
+		for _, segment := range s.Segments {
+			err := eachOf(ctx, from, segment, func(e *entry.Entry) bool {
+				for len(left) > 0 && left[0].Last < e.Offset {
+					left = left[1:]
+				}
+				if !s.Range().Contains(e.Offset) || len(left) > 0 && left[0].Contains(e.Offset) {
+					return true
+				}
+				return yield(e, nil)
+			})
+			if errors.Is(err, errEnough) {
+				return
+			}
+			if err != nil {
+				yield(nil, &SegmentError{Stream: s.String(), Segment: segment, Err: err})
+				return
+			}
+		}
+	}
+}
+
+var errEnough = errors.New("nobody reads on")
+
+// eachOf gives what an object has, and then whether it is what was written.
+func eachOf(ctx context.Context, from store.Store, segment Segment, each func(*entry.Entry) bool) error {
+	object, err := from.Get(ctx, segment.Object)
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%w: it is missing", ErrDamaged)
+	}
+	if err != nil {
+		return err
+	}
+	defer object.Close()
+	sum, count := sha256.New(), uint64(0)
+	for messages, err := range frames.Read(io.TeeReader(object, sum)) {
+		if errors.Is(err, frames.ErrDamaged) {
+			return fmt.Errorf("%w: %w", ErrDamaged, err)
+		}
+		if err != nil {
+			return err
+		}
+		count += uint64(len(messages))
+		for i := range messages {
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			if !each(&messages[i]) {
+				return errEnough
+			}
+		}
+	}
+	if hex.EncodeToString(sum.Sum(nil)) != segment.Sum || count != segment.Messages {
+		return fmt.Errorf("%w: it is another object than was written", ErrDamaged)
+	}
+	return nil
+}

@@ -1,0 +1,116 @@
+package restoring
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"time"
+
+	"geomq/configs"
+	"geomq/geo/files"
+	"geomq/geo/ports"
+	"geomq/geo/saved"
+)
+
+// ConfigFile is where Beside writes the configuration of a region's copy.
+func ConfigFile(folder, region string) string {
+	return filepath.Join(folder, region, saved.Configuration)
+}
+
+// Beside makes a copy of the region in a folder, with a configuration by which it runs on this machine alone: one
+// node, on loopback, with a gossip key that no other deployment has. Regions that are restored into the same folder
+// are one deployment.
+func Beside(ctx context.Context, folder string, r Config) (*configs.Config, error) {
+	folder, err := filepath.Abs(folder)
+	if err != nil {
+		return nil, err
+	}
+	region := r.Index.Region.Region
+	cfg, err := configs.Parse(r.Index.Region.Files[saved.Configuration])
+	if err != nil {
+		return nil, fmt.Errorf("the configuration in the backup: %w", err)
+	}
+	path := ConfigFile(folder, string(region))
+	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%s: %w: restore into an empty folder", filepath.Dir(path), errors.Join(ErrNotEmpty, err))
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return nil, err
+	}
+	if cfg.Gossip.Key, err = key(filepath.Join(folder, "key")); err != nil {
+		return nil, err
+	}
+	if err := alone(cfg, folder); err != nil {
+		return nil, err
+	}
+	cfg.Data = filepath.Join(filepath.Dir(path), "data")
+	if users, is := r.Index.Region.Files[saved.Users]; is {
+		cfg.UsersFile = filepath.Join(filepath.Dir(path), saved.Users)
+		if err := files.ReplaceSafely(cfg.UsersFile, users); err != nil {
+			return nil, err
+		}
+	}
+	if err := Into(ctx, r, cfg); err != nil {
+		return nil, err
+	}
+	text, err := cfg.Marshal()
+	if err != nil {
+		return nil, err
+	}
+	return cfg, files.ReplaceSafely(path, text) // last: without it there is no copy
+}
+
+// key is that of the folder's deployment, made where there is none.
+func key(path string) (configs.GossipKey, error) {
+	text, err := os.ReadFile(path)
+	if err == nil {
+		return configs.GossipKey(text), nil
+	}
+	if !errors.Is(err, fs.ErrNotExist) {
+		return "", err
+	}
+	raw := make([]byte, 32)
+	rand.Read(raw) // never fails
+	made := base64.StdEncoding.EncodeToString(raw)
+	return configs.GossipKey(made), files.ReplaceSafely(path, []byte(made))
+}
+
+// alone takes out of a configuration what leads to other machines, or needs them.
+func alone(cfg *configs.Config, folder string) error {
+	var listen configs.Listen
+	for _, to := range []*string{&listen.NATS, &listen.Cluster, &listen.Gossip, &listen.Admin} {
+		port, err := ports.Any()
+		if err != nil {
+			return err
+		}
+		defer ports.Release(port)
+		*to = net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
+	}
+	cfg.Listen, cfg.Advertise, cfg.TLS, cfg.Insecure = listen, configs.Advertise{}, configs.TLS{}, false
+	cfg.Gossip.KeyFile, cfg.Gossip.Join = "", []string{listen.Gossip}
+	cfg.Link.Via, cfg.Alerts, cfg.UsersFile = nil, configs.Alerts{}, ""
+	cfg.Broker.Brokers, cfg.Broker.Routes, cfg.Broker.Nodes, cfg.Broker.Witness = 1, nil, nil, ""
+	cfg.Logs = slices.Clone(cfg.Logs)
+	for i := range cfg.Logs {
+		cfg.Logs[i].Mode, cfg.Logs[i].Copies = configs.ModeSingle, 0
+		cfg.Logs[i].MaxUnreplicated = configs.MaxUnreplicated{}
+	}
+	for _, region := range cfg.Regions { // that were restored into the folder before
+		if other, err := configs.Load(ConfigFile(folder, string(region))); err == nil {
+			cfg.Gossip.Join = append([]string{other.Listen.Gossip}, cfg.Gossip.Join...)
+		}
+	}
+	if len(cfg.Gossip.Join) == 1 { // there is nobody to wait for
+		cfg.Broker.OpenWait = min(cfg.Broker.OpenWait, time.Second)
+	}
+	cfg.FillDefaults()
+	return cfg.Validate().Err()
+}

@@ -1,0 +1,471 @@
+package backup_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/admin"
+	"geomq/backup"
+	"geomq/backup/restoring"
+	"geomq/backup/store"
+	"geomq/broker"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/group"
+	"geomq/geo/saved"
+	"geomq/geo/users"
+	"geomq/geotest"
+	"geomq/geotest/sidebyside"
+	"geomq/node"
+)
+
+// region is a node that runs in this process.
+type region struct {
+	*node.Node
+	cfg   *configs.Config
+	js    jetstream.JetStream
+	stop  func()
+	lives chan *node.Node
+	ended chan error
+}
+
+func start(t *testing.T, cfg *configs.Config) *region {
+	t.Helper()
+	r := launch(t, cfg)
+	r.await(t)
+	return r
+}
+
+// launch returns before the node is ready.
+func launch(t *testing.T, cfg *configs.Config) *region {
+	t.Helper()
+	ctx, cancel := context.WithCancel(context.Background())
+	r := &region{cfg: cfg, lives: make(chan *node.Node, 9), ended: make(chan error, 1)}
+	var log *slog.Logger
+	if os.Getenv("GEOMQ_TEST_LOG") != "" {
+		log = slog.New(slog.NewTextHandler(os.Stderr, nil))
+	}
+	go func() {
+		r.ended <- node.Run(ctx, cfg, node.Options{Version: "test", Log: log}, func(_ context.Context, n *node.Node) { r.lives <- n })
+	}()
+	r.stop = sync.OnceFunc(func() {
+		if r.js != nil {
+			r.js.Conn().Close()
+		}
+		cancel()
+		if err := <-r.ended; err != nil {
+			t.Error(err)
+		}
+	})
+	t.Cleanup(r.stop)
+	return r
+}
+
+// await returns when the node answers.
+func (r *region) await(t *testing.T) {
+	t.Helper()
+	select {
+	case r.Node = <-r.lives:
+	case err := <-r.ended:
+		r.ended <- nil
+		t.Fatal(err)
+	}
+	select {
+	case <-r.Ready():
+	case <-time.After(2 * time.Minute):
+		t.Fatal("the node is not ready")
+	}
+	nc := must(nats.Connect(r.NATS()))(t)
+	r.js = must(jetstream.New(nc))(t)
+}
+
+func must[T any](value T, err error) func(testing.TB) T {
+	return func(t testing.TB) T {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return value
+	}
+}
+
+// alone is a deployment of one region.
+func alone(t *testing.T) *configs.Config {
+	cfg := configs.Defaults()
+	cfg.Region, cfg.Regions = "us-east", []geo.Region{"us-east"}
+	cfg.Data = filepath.Join(t.TempDir(), "data")
+	cfg.Listen = configs.Listen{NATS: "127.0.0.1:0", Cluster: "127.0.0.1:0", Gossip: geotest.FreePort(t), Admin: "127.0.0.1:0"}
+	cfg.Gossip.Join, cfg.Gossip.Key = []string{cfg.Listen.Gossip}, "MDEyMzQ1Njc4OWFiY2RlZg=="
+	cfg.Gossip.OtherKeys = []configs.GossipKey{"c2l4dGVlbiBieXRlcyBvaw=="}
+	cfg.Broker.OpenWait = time.Second
+	cfg.Logs = []configs.Log{{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}}}
+	cfg.FillDefaults()
+	return &cfg
+}
+
+func (r *region) publish(t *testing.T, first, last int) {
+	t.Helper()
+	for i := first; i <= last; i++ {
+		must(r.js.PublishMsgAsync(&nats.Msg{Subject: fmt.Sprintf("orders.%d", i%7), Data: fmt.Appendf(nil, "order %d", i), Header: nats.Header{"Number": {fmt.Sprint(i)}}}))(t)
+		if i%1000 != 0 && i != last {
+			continue
+		}
+		select {
+		case <-r.js.PublishAsyncComplete():
+		case <-time.After(time.Minute):
+			t.Fatal("no acks")
+		}
+	}
+}
+
+// as is a user's way in.
+func (r *region) as(t *testing.T, user string) jetstream.JetStream {
+	t.Helper()
+	nc := must(nats.Connect(r.NATS(), nats.UserInfo(user, "secret"), nats.Timeout(time.Minute)))(t)
+	t.Cleanup(nc.Close)
+	return must(jetstream.New(nc))(t)
+}
+
+// work has the group BILLING finish n entries, and is the offset of the last one.
+func (r *region) work(t *testing.T, n int) (last uint64) {
+	t.Helper()
+	var member jetstream.Consumer
+	await(t, "the group has its consumer", func() (there bool) {
+		c, err := r.js.Consumer(t.Context(), "ORDERS@us-east", "BILLING")
+		member = c
+		return err == nil
+	})
+	for range n {
+		m := must(member.Next(jetstream.FetchMaxWait(time.Minute)))(t)
+		if err := m.DoubleAck(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		last = must(m.Metadata())(t).Sequence.Stream
+	}
+	return last
+}
+
+func (r *region) source(t *testing.T) *backup.Nodes {
+	return &backup.Nodes{Client: must(admin.NewClient(r.Admin()))(t)}
+}
+
+func folder(t *testing.T, path string) store.Store {
+	return must(store.Open(t.Context(), path))(t)
+}
+
+func (r *region) backUp(t *testing.T, to string, keep int) *backup.Index {
+	t.Helper()
+	in := folder(t, to)
+	index := must(backup.Make(t.Context(), backup.Config{Source: r.source(t), Store: in, Keep: keep}))(t)
+	if err := in.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return index
+}
+
+func check(t *testing.T, at string, index *backup.Index) *backup.Report {
+	t.Helper()
+	return must(backup.Check(t.Context(), folder(t, at), index, nil))(t)
+}
+
+// TestARegionComesBackBeside: a region works while it is backed up twice, and a copy of it has everything, and
+// nothing to do with it.
+func TestARegionComesBackBeside(t *testing.T) {
+	t.Parallel()
+	if testing.Short() {
+		t.Skip("a region with a broker of its own is not what a short run is for")
+	}
+	sidebyside.Deploy(t, 1)
+	cfg := alone(t)
+	cfg.UsersFile = filepath.Join(t.TempDir(), "users.yaml")
+	listed := fmt.Sprintf("users:\n  - {name: buyer, password: %q, team: shop}\n  - {name: guest, password: %[1]q, admin: operate}\nteams:\n  - {name: shop, read: [ORDERS]}\n", must(users.Hash("secret"))(t))
+	if err := os.WriteFile(cfg.UsersFile, []byte(listed), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	live := start(t, cfg)
+	live.publish(t, 1, 3000)
+	cart := must(live.as(t, "buyer").CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "cart"}))(t)
+	must(cart.PutString(t.Context(), "item", "book"))(t)
+	reader := must(live.js.CreateConsumer(t.Context(), "ORDERS@us-east", jetstream.ConsumerConfig{Durable: "reader", AckPolicy: jetstream.AckExplicitPolicy}))(t)
+	batch := must(reader.Fetch(10))(t)
+	for m := range batch.Messages() {
+		if err := m.DoubleAck(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	bucket := must(live.js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "conf"}))(t)
+	must(bucket.PutString(t.Context(), "color", "red"))(t)
+	client := must(admin.NewClient(live.Admin()))(t)
+	must(client.Do(t.Context(), admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: time.Minute, MaxAckPending: 100}, nil))(t)
+	awaitSeals(t, client, 2048)
+	if got := live.work(t, 20); got != 20 {
+		t.Fatalf("the group has worked up to %d", got)
+	}
+	guest := must(admin.Login{User: "guest", Password: "secret"}.Client(live.Admin(), nil))(t)
+	if _, err := (&backup.Nodes{Client: guest}).Region(t.Context()); !errors.Is(err, admin.ErrForbidden) {
+		t.Errorf("who may not have everything gets a backup: %v", err)
+	}
+
+	at := t.TempDir()
+	first := live.backUp(t, at, 0)
+	if r := check(t, at, first); len(r.Damage) > 0 || r.Sealed != 2 {
+		t.Errorf("%+v", r)
+	}
+	must(client.Do(t.Context(), admin.DeleteOrder{Log: "ORDERS@us-east", Offsets: geo.Ranges{{First: 5, Last: 6}}}, nil))(t)
+	live.publish(t, 3001, 3010)
+	must(bucket.PutString(t.Context(), "color", "blue"))(t)
+	second := live.backUp(t, at, 0)
+	if second.Written > first.Written/10 {
+		t.Errorf("%d bytes were read again of %d", second.Written, first.Written)
+	}
+	if r := check(t, at, second); len(r.Damage) > 0 || r.Sealed != 2 {
+		t.Errorf("%+v", r)
+	}
+
+	to := t.TempDir()
+	cfg = must(restoring.Beside(t.Context(), to, restoring.Config{Store: folder(t, at), Index: second}))(t)
+	written := string(second.Region.Files[saved.Configuration])
+	if cfg.Gossip.Key == "" || !strings.Contains(written, "ORDERS") || strings.Contains(written, string(live.cfg.Gossip.Key)) || strings.Contains(written, string(live.cfg.Gossip.OtherKeys[0])) {
+		t.Errorf("the copy has no key of its own, or the backup has one of the deployment:\n%s", written)
+	}
+	again := start(t, cfg)
+	stream := must(again.js.Stream(t.Context(), "ORDERS@us-east"))(t)
+	for _, offset := range []uint64{1, 4, 7, 1024, 3000, 3010} {
+		m := must(stream.GetMsg(t.Context(), offset))(t)
+		was := must(must(live.js.Stream(t.Context(), "ORDERS@us-east"))(t).GetMsg(t.Context(), offset))(t)
+		if string(m.Data) != fmt.Sprintf("order %d", offset) || !m.Time.Equal(was.Time) || m.Header.Get("Number") != fmt.Sprint(offset) {
+			t.Errorf("offset %d has %v", offset, m)
+		}
+	}
+	if _, err := stream.GetMsg(t.Context(), 5); err == nil {
+		t.Error("a deleted entry is back")
+	}
+	if e := must(must(again.js.KeyValue(t.Context(), "conf"))(t).Get(t.Context(), "color"))(t); string(e.Value()) != "blue" || e.Revision() != 2 {
+		t.Errorf("the key has %q at revision %d", e.Value(), e.Revision())
+	}
+	next := must(must(must(again.js.Consumer(t.Context(), "ORDERS@us-east", "reader"))(t).Next())(t).Metadata())(t)
+	if next.Sequence.Stream != 11 {
+		t.Errorf("the reader goes on at %d", next.Sequence.Stream)
+	}
+	if got := again.work(t, 1); got != 21 {
+		t.Errorf("the group goes on at %d", got)
+	}
+	if e := must(must(again.as(t, "buyer").KeyValue(t.Context(), "cart"))(t).Get(t.Context(), "item"))(t); string(e.Value()) != "book" {
+		t.Errorf("the team's bucket has %q", e.Value())
+	}
+	if ack := must(again.js.Publish(t.Context(), "orders.1", nil))(t); ack.Sequence <= 3010 {
+		t.Errorf("the copy's log goes on at %d", ack.Sequence)
+	}
+	if _, err := restoring.Beside(t.Context(), to, restoring.Config{Store: folder(t, at), Index: second}); !errors.Is(err, restoring.ErrNotEmpty) {
+		t.Errorf("a second copy in the same place: %v", err)
+	}
+	if err := restoring.Into(t.Context(), restoring.Config{Store: folder(t, at), Index: second, Rejoin: true}, live.cfg); !errors.Is(err, broker.ErrDataInUse) {
+		t.Errorf("into the folder of a node that runs: %v", err)
+	}
+	strangers(t, live, again)
+}
+
+// strangers have nothing to do with each other, though each is told to join the other one.
+func strangers(t *testing.T, live, again *region) {
+	t.Helper()
+	for _, r := range []*region{live, again} {
+		r.stop()
+	}
+	live.cfg.Gossip.Join, again.cfg.Gossip.Join = []string{again.cfg.Listen.Gossip}, []string{live.cfg.Listen.Gossip}
+	live, again = start(t, live.cfg), start(t, again.cfg)
+	for _, pair := range [][2]*region{{live, again}, {again, live}} {
+		one, other := pair[0], pair[1]
+		secret := must(other.cfg.Gossip.Key.Derived())(t)
+		if nc, err := nats.Connect(one.NATS(), nats.UserInfo(broker.LinkUser, broker.LinkPassword(secret))); err == nil {
+			nc.Close()
+			t.Error("a link of one is let in by the other one")
+		}
+		client := must(admin.NewClient(one.Admin()))(t)
+		await(t, "it says that it refuses the other one's gossip", func() bool {
+			st := must(client.Status(t.Context(), admin.ScopeAll))(t)
+			if n := len(st.Regions[0].Nodes); n != 1 {
+				t.Fatalf("%d nodes are one region", n)
+			}
+			return slices.ContainsFunc(st.Verdict.Troubles, func(trouble admin.Trouble) bool { return strings.Contains(fmt.Sprint(trouble), "refuses gossip") })
+		})
+	}
+}
+
+// failing is a source that is cut off in the middle of a stream.
+type failing struct {
+	*backup.Nodes
+	in string
+}
+
+func (f *failing) Messages(ctx context.Context, s saved.Stream, r geo.Range) (io.ReadCloser, error) {
+	body, err := f.Nodes.Messages(ctx, s, r)
+	if err != nil || s.Name != f.in {
+		return body, err
+	}
+	return struct {
+		io.Reader
+		io.Closer
+	}{io.LimitReader(body, 100), body}, nil
+}
+
+// TestWhatGoesWrongOnTheWay: a backup that is broken off leaves none and is taken up again, and a damaged one is
+// found, and not restored.
+func TestWhatGoesWrongOnTheWay(t *testing.T) {
+	t.Parallel()
+	if testing.Short() {
+		t.Skip("a region with a broker of its own is not what a short run is for")
+	}
+	sidebyside.Deploy(t, 1)
+	live := start(t, alone(t))
+	live.publish(t, 1, 1500)
+	at := t.TempDir()
+	whole := live.backUp(t, at, 0)
+	live.publish(t, 1501, 9000)
+	must(live.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "STOCK", Subjects: []string{"stock"}}))(t)
+	must(live.js.Publish(t.Context(), "stock", []byte("of a client's own stream, which comes behind ORDERS")))(t)
+
+	cut := &failing{Nodes: live.source(t), in: "STOCK"}
+	if x, err := backup.Make(t.Context(), backup.Config{Source: cut, Store: folder(t, at)}); err == nil {
+		t.Fatalf("a backup that was cut off is there: %v", x)
+	}
+	if all := must(backup.List(t.Context(), folder(t, at)))(t); len(all) != 1 || len(check(t, at, whole).Damage) > 0 {
+		t.Fatalf("the backup from before is not what it was: %v", all)
+	}
+	taken := live.backUp(t, at, 1)
+	if _, bytes := taken.Totals(); taken.Written > bytes/2 {
+		t.Errorf("%d of %d bytes were read again", taken.Written, bytes)
+	}
+	if r := check(t, at, taken); len(r.Damage) > 0 || r.Messages < 9000 {
+		t.Errorf("%+v", r)
+	}
+	if all := must(backup.List(t.Context(), folder(t, at)))(t); len(all) != 1 || all[0].ID != taken.ID {
+		t.Errorf("%v were kept", all)
+	}
+
+	file := filepath.Join(at, largest(taken))
+	bytes := must(os.ReadFile(file))(t)
+	bytes[len(bytes)/2] ^= 1
+	if err := os.WriteFile(file, bytes, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if r := check(t, at, taken); len(r.Damage) == 0 || !strings.Contains(r.Damage[0], "messages") {
+		t.Errorf("the damage isn't found: %+v", r)
+	}
+	to := t.TempDir()
+	if _, err := restoring.Beside(t.Context(), to, restoring.Config{Store: folder(t, at), Index: taken}); !errors.Is(err, backup.ErrDamaged) {
+		t.Errorf("a damaged backup is restored: %v", err)
+	}
+	if left, _ := filepath.Glob(filepath.Join(to, "us-east", "data", "jetstream")); len(left) > 0 {
+		t.Error("a part of it is left")
+	}
+	if r := check(t, at, live.backUp(t, at, 1)); len(r.Damage) > 0 {
+		t.Errorf("the next backup uses what is damaged: %v", r.Damage)
+	}
+	if err := backup.Prune(t.Context(), folder(t, at), "us-east", taken.Region.Deployment, 1, time.Now().AddDate(0, 1, 0)); err != nil {
+		t.Fatal(err)
+	}
+	if left, _ := filepath.Glob(filepath.Join(at, "damaged", "data", "*", "*")); len(left) > 0 {
+		t.Errorf("%v are remembered, and no backup has them any more", left)
+	}
+}
+
+func largest(x *backup.Index) string {
+	var found backup.Segment
+	for _, s := range x.Streams {
+		for _, segment := range s.Segments {
+			if segment.Size > found.Size {
+				found = segment
+			}
+		}
+	}
+	return found.Object
+}
+
+// TestALostRegionComesBack: its disk is lost, its last backup is old, and the other region has more. No offset names
+// two entries, and what only the region had is there.
+func TestALostRegionComesBack(t *testing.T) {
+	t.Parallel()
+	if testing.Short() {
+		t.Skip("regions with brokers of their own are not what a short run is for")
+	}
+	sidebyside.Deploy(t, 2)
+	east := alone(t)
+	east.Regions, east.Logs[0].Regions = []geo.Region{"us-east", "eu-west"}, nil
+	east.FillDefaults()
+	west := *east
+	west.Region, west.Node, west.Data = "eu-west", "", filepath.Join(t.TempDir(), "west")
+	west.Listen.Gossip, west.Advertise = "127.0.0.1:0", configs.Advertise{}
+	west.FillDefaults()
+	lost, other := start(t, east), start(t, &west)
+	lost.publish(t, 1, 100)
+	must(must(lost.js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "conf"}))(t).PutString(t.Context(), "a", "b"))(t)
+	at := t.TempDir()
+	index := lost.backUp(t, at, 0)
+	lost.publish(t, 101, 150)
+	await(t, "the other region has all", func() bool {
+		s, err := other.js.Stream(t.Context(), "ORDERS@us-east")
+		return err == nil && s.CachedInfo().State.LastSeq == 150
+	})
+	lost.stop()
+	if err := os.RemoveAll(east.Data); err != nil {
+		t.Fatal(err)
+	}
+	r := restoring.Config{Store: folder(t, at), Index: index}
+	if err := restoring.Into(t.Context(), r, east); !errors.Is(err, restoring.ErrSame) {
+		t.Fatalf("it would join by accident: %v", err)
+	}
+	r.Rejoin = true
+	if err := restoring.Into(t.Context(), r, east); err != nil {
+		t.Fatal(err)
+	}
+	east.Broker.OpenWait = time.Minute // for the other region to be found
+	back := start(t, east)
+	stream := must(back.js.Stream(t.Context(), "ORDERS@us-east"))(t)
+	for _, offset := range []uint64{1, 100, 101, 150} {
+		if m := must(stream.GetMsg(t.Context(), offset))(t); !strings.HasSuffix(string(m.Data), fmt.Sprint(" ", offset)) {
+			t.Errorf("offset %d has %q", offset, m.Data)
+		}
+	}
+	ack := must(back.js.Publish(t.Context(), "orders.1", []byte("new")))(t)
+	if ack.Sequence <= 150 {
+		t.Errorf("offset %d is given again", ack.Sequence)
+	}
+	if e := must(must(back.js.KeyValue(t.Context(), "conf"))(t).Get(t.Context(), "a"))(t); string(e.Value()) != "b" {
+		t.Errorf("the bucket has %q", e.Value())
+	}
+	await(t, "the other region goes on with it", func() bool {
+		s, err := other.js.Stream(t.Context(), "ORDERS@us-east")
+		return err == nil && s.CachedInfo().State.LastSeq == ack.Sequence
+	})
+}
+
+func await(t *testing.T, what string, condition func() bool) {
+	t.Helper()
+	for late := time.Now().Add(time.Minute); !condition(); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(late) {
+			t.Fatalf("not within a minute: %s", what)
+		}
+	}
+}
+
+// awaitSeals waits until ORDERS@us-east is sealed up to an offset.
+func awaitSeals(t *testing.T, client *admin.Client, to geo.Offset) {
+	t.Helper()
+	await(t, "the log is sealed", func() bool {
+		logs := must(client.Status(t.Context(), admin.ScopeLocal))(t).Logs
+		return slices.ContainsFunc(logs, func(l admin.Log) bool { return l.Stream == "ORDERS@us-east" && l.SealedTo >= to })
+	})
+}

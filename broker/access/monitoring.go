@@ -1,0 +1,52 @@
+package access
+
+import (
+	"net/http"
+	"net/url"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// page is one of NATS's own monitoring, with the questions that may be put to it: none that lists
+// subscriptions or the configurations of streams, which name Tokens.
+type page struct {
+	serve func(*server.Server, http.ResponseWriter, *http.Request)
+	may   []string
+}
+
+var pages = map[string]page{
+	"/varz":    {(*server.Server).HandleVarz, nil},
+	"/connz":   {(*server.Server).HandleConnz, []string{"sort", "limit", "offset", "cid", "state", "acc"}},
+	"/leafz":   {(*server.Server).HandleLeafz, []string{"acc"}},
+	"/routez":  {(*server.Server).HandleRoutez, nil},
+	"/jsz":     {(*server.Server).HandleJsz, []string{"acc", "accounts", "streams", "offset", "limit", "leader-only", "stream-leader-only"}},
+	"/healthz": {(*server.Server).HandleHealthz, []string{"js-enabled-only", "js-server-only", "js-meta-only", "details"}},
+}
+
+// Monitoring answers as the monitoring port of the server that runs would, but for what nobody is to know.
+func Monitoring(running func() *server.Server) http.Handler {
+	mux := http.NewServeMux()
+	for path, p := range pages {
+		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
+			asked, may := r.URL.Query(), url.Values{}
+			for _, name := range p.may {
+				if asked.Has(name) {
+					may.Set(name, asked.Get(name))
+				}
+			}
+			r = r.Clone(r.Context())
+			r.URL.RawQuery = may.Encode()
+			p.serve(running(), discreet{w}, r)
+		})
+	}
+	return mux
+}
+
+// discreet leaves Tokens out of answers, each of which is written at once.
+type discreet struct{ http.ResponseWriter }
+
+// Write implements io.Writer.
+func (d discreet) Write(answer []byte) (int, error) {
+	_, err := d.ResponseWriter.Write(withoutTokens(answer))
+	return len(answer), err
+}

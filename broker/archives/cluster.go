@@ -1,0 +1,140 @@
+package archives
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"geomq/broker/jsapi"
+	"geomq/geo/saved"
+	"geomq/geo/sleep"
+)
+
+// chunk is how much of a stream is sent at once.
+const chunk = 48 << 10
+
+// send has a cluster restore a stream, and returns when all copies of it and its consumers are whole.
+func (a *Archives) send(ctx context.Context, s saved.Stream, cfg server.StreamConfig, from io.Reader) error {
+	conn := a.API.Conn
+	if s.Team != "" { // the server listens for the stream in its account
+		var err error
+		if conn, err = a.Connect(account(s.Team)); err != nil {
+			return fmt.Errorf("its team is in no users file: %w", err)
+		}
+		defer conn.Close()
+	}
+	var begun server.JSApiStreamRestoreResponse
+	request := server.JSApiStreamRestoreRequest{Config: cfg, State: stateOf(s)}
+	err := jsapi.Retry(ctx, func() error { return a.api(s.Team).Call(ctx, "STREAM.RESTORE."+s.Name, request, &begun) })
+	if err != nil {
+		return err
+	}
+	piece := make([]byte, chunk)
+	for {
+		n, err := io.ReadFull(from, piece)
+		if n > 0 {
+			if failed := hand(ctx, conn, begun.DeliverSubject, piece[:n]); failed != nil {
+				return failed
+			}
+		}
+		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+			break
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if err := hand(ctx, conn, begun.DeliverSubject, nil); err != nil {
+		return err
+	}
+	return a.whole(ctx, s)
+}
+
+// hand gives the server a piece, nothing at the end. It answers with an error, if there is one.
+func hand(ctx context.Context, conn *nats.Conn, to string, piece []byte) error {
+	answer, err := conn.RequestWithContext(ctx, to, piece)
+	// That the server listens comes here on another way than its answer: nobody has the piece yet.
+	for began := time.Now(); errors.Is(err, nats.ErrNoResponders) && time.Since(began) < jsapi.Timeout && sleep.For(ctx, levelPause); {
+		answer, err = conn.RequestWithContext(ctx, to, piece)
+	}
+	if err != nil {
+		return err
+	}
+	var outcome server.ApiResponse
+	if len(answer.Data) > 0 {
+		err = json.Unmarshal(answer.Data, &outcome)
+	}
+	if err == nil && outcome.Error != nil {
+		err = outcome.Error
+	}
+	return err
+}
+
+// whole returns when every broker that keeps a copy has all of it: the next start may make any of them lead. The
+// cluster is told of a stream's consumers behind that.
+func (a *Archives) whole(ctx context.Context, s saved.Stream) error {
+	copies := 0
+	err := settled(ctx, func() (bool, error) {
+		info, err := a.api(s.Team).StreamInfo(ctx, s.Name)
+		if err != nil {
+			return false, err
+		}
+		copies = info.Config.Replicas
+		return level(info.Cluster, copies), nil
+	})
+	for i := 0; i < len(s.Consumers) && err == nil; i++ {
+		err = a.consumerWhole(ctx, s, s.Consumers[i], copies)
+	}
+	return err
+}
+
+func (a *Archives) consumerWhole(ctx context.Context, of saved.Stream, text []byte, copies int) error {
+	c, err := consumerOf(text)
+	if err != nil {
+		return err
+	}
+	began := time.Now()
+	return settled(ctx, func() (bool, error) {
+		var info server.JSApiConsumerInfoResponse
+		err := a.api(of.Team).Read(ctx, "CONSUMER.INFO."+of.Name+"."+nameOf(c), nil, &info)
+		if jsapi.HasCode(err, jsapi.CodeConsumerNotFound) { // not yet, or again: one that nobody uses may go
+			return c.InactiveThreshold > 0 && time.Since(began) > c.InactiveThreshold, nil
+		}
+		return err == nil && level(info.Cluster, copies), err
+	})
+}
+
+// settled asks until is says yes.
+func settled(ctx context.Context, is func() (bool, error)) error {
+	for {
+		yes, err := is()
+		if yes || err != nil && !jsapi.Temporary(err) && !jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
+			return err
+		}
+		if !sleep.For(ctx, levelPause) {
+			return fmt.Errorf("wait for all copies: %w", context.Cause(ctx))
+		}
+	}
+}
+
+// level tells whether so many brokers are there and have the same.
+func level(c *server.ClusterInfo, copies int) bool {
+	if copies <= 1 {
+		return true
+	}
+	if c == nil || len(c.Replicas) != copies-1 {
+		return false
+	}
+	for _, peer := range c.Replicas {
+		if !peer.Current || peer.Lag > 0 {
+			return false
+		}
+	}
+	return true
+}

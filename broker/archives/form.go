@@ -1,0 +1,77 @@
+package archives
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/journals"
+	"geomq/broker/metadata"
+	"geomq/broker/reading"
+	"geomq/broker/seals"
+	"geomq/broker/streams"
+	"geomq/geo"
+	"geomq/geo/entry"
+	"geomq/geo/saved"
+)
+
+// Form says what the messages of a log's stream mean, without any broker.
+type Form struct {
+	Extent geo.Extent
+	// Gaps were given up for this copy.
+	Gaps geo.Ranges
+	log  reading.Log
+}
+
+// FormOf is that of a saved log.
+func FormOf(s saved.Stream) (*Form, error) {
+	var cfg server.StreamConfig
+	log, is := s.Log()
+	if !is {
+		return nil, fmt.Errorf("%s is no log", s.String())
+	}
+	if err := json.Unmarshal(s.Config, &cfg); err != nil {
+		return nil, fmt.Errorf("the configuration of %s: %w", s.String(), err)
+	}
+	epochs, err := geo.ParseEpochs(cfg.Metadata[metadata.EpochsKey])
+	if err != nil {
+		return nil, err
+	}
+	gaps, err := metadata.ParseRanges(cfg.Metadata[metadata.GapsKey])
+	if err != nil {
+		return nil, err
+	}
+	return &Form{
+		Extent: geo.Extent{First: s.First, Last: s.Last, Entries: s.Messages, Bytes: s.Bytes, Epochs: epochs},
+		Gaps:   gaps,
+		log: reading.Log{
+			ID: log, Replica: s.Role == saved.Replica,
+			End:     func(context.Context) (geo.Offset, error) { return s.Last, nil },
+			Escaped: func(context.Context) (geo.Ranges, error) { return streams.Escaped(&cfg) },
+		},
+	}, nil
+}
+
+// Entry is what a message means; is says that it is none that only takes an offset.
+func (f *Form) Entry(m *entry.Entry) (e entry.Entry, is bool, err error) {
+	if bytes.HasPrefix(m.Subject, []byte(reading.FillerPrefix)) {
+		return e, false, nil
+	}
+	e, err = f.log.Canonical(m)
+	return e, true, err
+}
+
+// SealsOf is the name of the stream with a log's seals, Seal what one of its messages says.
+func SealsOf(log geo.CommitLog) string { return seals.Stream(log) }
+
+// Seal reads a message of such a stream.
+func Seal(m *entry.Entry) (geo.Seal, error) { return seals.Decode(m.Body) }
+
+// Record reads a message of a journal.
+func Record(m *entry.Entry) (journals.Record, error) {
+	return journals.RecordFrom(uint64(m.Offset), string(m.Subject), m.Body, time.Unix(0, m.Time))
+}

@@ -1,0 +1,156 @@
+package archives
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"maps"
+	"time"
+
+	"github.com/klauspost/compress/s2"
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats-server/v2/server/archive"
+
+	"geomq/broker/streams"
+	"geomq/geo"
+	"geomq/geo/entry"
+	"geomq/geo/saved"
+)
+
+// Restore makes a stream that is not there yet, with its consumers and the messages given, in ascending order.
+func (a *Archives) Restore(ctx context.Context, s saved.Stream, messages iter.Seq2[*entry.Entry, error]) error {
+	cfg, err := a.config(s)
+	if err != nil {
+		return fmt.Errorf("restore stream %s: %w", s.String(), err)
+	}
+	out, in := io.Pipe()
+	written := make(chan error, 1)
+	go func() {
+		err := write(in, s, messages)
+		in.CloseWithError(err)
+		written <- err
+	}()
+	stop := context.AfterFunc(ctx, func() { out.CloseWithError(context.Cause(ctx)) })
+	defer stop()
+	if a.API.Alone {
+		err = a.give(s, cfg, out)
+	} else {
+		err = a.send(ctx, s, cfg, out)
+	}
+	out.CloseWithError(io.ErrClosedPipe)
+	if failed := <-written; failed != nil && err != nil && ctx.Err() == nil { // it says more
+		err = failed
+	}
+	if err != nil {
+		return fmt.Errorf("restore stream %s: %w", s.String(), err)
+	}
+	return nil
+}
+
+// give has the server in this process restore a stream.
+func (a *Archives) give(s saved.Stream, cfg server.StreamConfig, from io.Reader) error {
+	to, err := a.Server().LookupAccount(account(s.Team))
+	if err != nil {
+		return fmt.Errorf("its team is in no users file: %w", err)
+	}
+	_, err = to.RestoreStreamV2(&cfg, from)
+	return err
+}
+
+// config is what the stream is like here, with this deployment's secret.
+func (a *Archives) config(s saved.Stream) (cfg server.StreamConfig, err error) {
+	if err := json.Unmarshal(s.Config, &cfg); err != nil {
+		return cfg, fmt.Errorf("its configuration: %w", err)
+	}
+	if cfg.Placement = nil; a.API.Alone {
+		cfg.Replicas = 1
+	}
+	cfg.Metadata = maps.Clone(cfg.Metadata)
+	log, is := s.Log()
+	switch {
+	case s.Role == "":
+	case !is: // a journal, or seals: they get their subjects when they are opened
+		cfg.Subjects = []string{"geomq.restored." + s.Name}
+	case s.Role == saved.Replica:
+		like := streams.OfReplica(streams.ReplicaConfig{ID: log}, a.Secret)
+		cfg.Subjects, cfg.SubjectTransform = like.Subjects, like.SubjectTransform
+	default:
+		cfg = streams.Fence(cfg, log, a.Secret)
+	}
+	return cfg, nil
+}
+
+// write writes the stream as the server reads it.
+func write(to io.Writer, s saved.Stream, messages iter.Seq2[*entry.Entry, error]) error {
+	packed := s2.NewWriter(to, s2.WriterUncompressed(), s2.WriterConcurrency(1))
+	out := archive.NewWriter(packed)
+	text, err := json.Marshal(stateOf(s))
+	if err == nil {
+		err = put(out, archive.Header{Name: "state.json", Timestamp: time.Now().UnixNano()}, nil, text)
+	}
+	for _, consumer := range s.Consumers {
+		if err == nil {
+			err = putConsumer(out, consumer, s.Last)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	for m, err := range messages {
+		if err == nil {
+			err = put(out, archive.Header{Name: string(m.Subject), Timestamp: m.Time, Sequence: uint64(m.Offset)}, m.Header, m.Body)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if err := out.WriteHeader(&archive.Header{}); err != nil { // the end
+		return err
+	}
+	return packed.Close()
+}
+
+func stateOf(s saved.Stream) server.StreamState {
+	return server.StreamState{Msgs: s.Messages, Bytes: s.Bytes, FirstSeq: uint64(s.First), LastSeq: uint64(s.Last), Consumers: len(s.Consumers)}
+}
+
+func put(out *archive.Writer, h archive.Header, header, body []byte) error {
+	h.HeaderSize, h.PayloadSize = int64(len(header)), int64(len(body))
+	err := out.WriteHeader(&h)
+	if err == nil {
+		_, err = out.Write(header)
+	}
+	if err == nil {
+		_, err = out.Write(body)
+	}
+	return err
+}
+
+// putConsumer writes a consumer that may have read on while its stream was saved up to last.
+func putConsumer(out *archive.Writer, text []byte, last geo.Offset) error {
+	c, err := consumerOf(text)
+	if err != nil {
+		return err
+	}
+	c.Delivered.Stream, c.AckFloor.Stream = min(c.Delivered.Stream, uint64(last)), min(c.AckFloor.Stream, uint64(last))
+	maps.DeleteFunc(c.Pending, func(number uint64, _ *server.Pending) bool { return number > uint64(last) })
+	maps.DeleteFunc(c.Redelivered, func(number, _ uint64) bool { return number > uint64(last) })
+	c.ConsumerConfig.Replicas = 0 // as many as its stream has
+	if text, err = json.Marshal(c); err != nil {
+		return err
+	}
+	return put(out, archive.Header{Name: "consumers/" + nameOf(c), Timestamp: time.Now().UnixNano()}, nil, text)
+}
+
+func consumerOf(text []byte) (c server.SnapshotConsumerState, err error) {
+	if err = json.Unmarshal(text, &c); err != nil || c.ConsumerConfig == nil || c.ConsumerState == nil {
+		err = fmt.Errorf("a consumer of it can't be read: %w", cmp.Or(err, errors.New("it has no configuration, or no state")))
+	}
+	return c, err
+}
+
+func nameOf(c server.SnapshotConsumerState) string { return cmp.Or(c.Name, c.Durable) }

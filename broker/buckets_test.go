@@ -1,0 +1,222 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/geo"
+	"geomq/geo/entry"
+)
+
+// conf is the log of a bucket at home in us-east.
+var conf = geo.CommitLog{Log: geo.Bucket("conf").Log(1), Queue: geo.SoleQueue, Origin: "us-east"}
+
+// openBucket opens the bucket's log and shows it.
+func openBucket(t testing.TB, b *Broker, open func(context.Context) (*CommitLog, error)) *CommitLog {
+	t.Helper()
+	log, err := open(deadline(t))
+	if err == nil {
+		b.Reserve("conf")
+		err = b.OpenBucket(deadline(t), conf)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return log
+}
+
+func atHome(t *testing.T) (*Broker, *CommitLog) {
+	b := openBroker(t, testConfig(t, "us-east"))
+	return b, openBucket(t, b, func(ctx context.Context) (*CommitLog, error) {
+		return b.OpenOrigin(ctx, LogConfig{ID: conf, Topics: []geo.Topic{"$KV.conf.>"}, History: 2})
+	})
+}
+
+func keyValue(t *testing.T, b *Broker) jetstream.KeyValue {
+	t.Helper()
+	js, err := jetstream.New(connect(t, b))
+	if err != nil {
+		t.Fatal(err)
+	}
+	kv, err := js.KeyValue(deadline(t), "conf")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return kv
+}
+
+// shows waits until a key has so many revisions in a bucket's history, the newest of which is that one.
+func shows(t *testing.T, kv jetstream.KeyValue, key string, want ...uint64) {
+	t.Helper()
+	await(t, func() bool {
+		var got []uint64
+		entries, err := kv.History(deadline(t), key)
+		for _, e := range entries {
+			got = append(got, e.Revision())
+		}
+		return err == nil && slices.Equal(got, want)
+	})
+}
+
+// TestABucketAtHome does what any NATS server's does, with the log's offsets as its revisions.
+func TestABucketAtHome(t *testing.T) {
+	t.Parallel()
+	b, _ := atHome(t)
+	kv := keyValue(t, b)
+	ctx := deadline(t)
+	revision, err := kv.Create(ctx, "color", []byte("red"))
+	if err != nil || revision != 1 {
+		t.Fatal(revision, err)
+	}
+	if revision, err = kv.Update(ctx, "color", []byte("blue"), revision); err != nil || revision != 2 {
+		t.Fatal(revision, err)
+	}
+	var refused *jetstream.APIError
+	if _, err = kv.Update(ctx, "color", []byte("green"), 1); !errors.As(err, &refused) || refused.ErrorCode != jetstream.JSErrCodeStreamWrongLastSequence {
+		t.Errorf("an old revision: %v", err)
+	}
+	if _, err = kv.Create(ctx, "color", nil); !errors.Is(err, jetstream.ErrKeyExists) {
+		t.Errorf("create it again: %v", err)
+	}
+	if _, err = kv.Create(ctx, "short", nil, jetstream.KeyTTL(1e9)); err == nil {
+		t.Error("a time to live is taken, and nobody would keep it")
+	}
+	if _, err = kv.Put(ctx, "color", []byte("green")); err != nil {
+		t.Fatal(err)
+	}
+	shows(t, kv, "color", 2, 3)
+	if err = kv.Purge(ctx, "color"); err != nil {
+		t.Fatal(err)
+	}
+	shows(t, kv, "color", 4)
+	if revision, err = kv.Create(ctx, "color", []byte("new")); err != nil || revision != 5 {
+		t.Errorf("create it after a purge: %d, %v", revision, err)
+	}
+}
+
+// TestABucketElsewhere shows what the replica holds, under the same revisions, and is taken for no mirror.
+func TestABucketElsewhere(t *testing.T) {
+	t.Parallel()
+	home, origin := atHome(t)
+	first := keyValue(t, home)
+	for _, key := range []string{"a", "b", "a", "a"} {
+		if _, err := first.Put(deadline(t), key, []byte(key)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := first.Purge(deadline(t), "b"); err != nil {
+		t.Fatal(err)
+	}
+	b := openBroker(t, testConfig(t, "eu-west"))
+	replica := openBucket(t, b, func(ctx context.Context) (*CommitLog, error) {
+		return b.OpenReplica(ctx, ReplicaConfig{ID: conf, History: 2, First: 3})
+	})
+	entries := readTo(t, origin, 3, 5)
+	appendAll(t, replica, AppendConfig{Last: 2}, slices.Collect(func(yield func(entry.Entry) bool) {
+		for _, e := range entries {
+			yield(e)
+		}
+	}))
+	kv := keyValue(t, b)
+	shows(t, kv, "a", 3, 4)
+	shows(t, kv, "b", 5)
+	if stream := kv.(interface{ Bucket() string }).Bucket(); stream != "conf" {
+		t.Errorf("clients take it for %s", stream)
+	}
+}
+
+// TestABucketThatAllRegionsHaveIsNoClients: it may be made again by who wants the same, and nothing else.
+func TestABucketThatAllRegionsHaveIsNoClients(t *testing.T) {
+	t.Parallel()
+	b, _ := atHome(t)
+	js, err := jetstream.New(connect(t, b))
+	if err != nil {
+		t.Fatal(err)
+	}
+	same := jetstream.KeyValueConfig{Bucket: "conf", History: 2}
+	if _, err := js.CreateKeyValue(deadline(t), same); err != nil {
+		t.Errorf("make the same: %v", err)
+	}
+	kv, err := js.CreateOrUpdateKeyValue(deadline(t), same)
+	if err != nil {
+		t.Fatalf("make the same again: %v", err)
+	}
+	if _, err := kv.Put(deadline(t), "a", nil); err != nil {
+		t.Errorf("put: %v", err)
+	}
+	if _, err := js.CreateKeyValue(deadline(t), jetstream.KeyValueConfig{Bucket: "conf", History: 5}); err == nil || !strings.Contains(err.Error(), "history of 2") {
+		t.Errorf("make another: %v", err)
+	}
+	if err := js.DeleteKeyValue(deadline(t), "conf"); err == nil || !strings.Contains(err.Error(), "geomq bucket delete conf") {
+		t.Errorf("delete: %v", err)
+	}
+	if own, err := b.OwnStreams(deadline(t)); err != nil || len(own) > 0 {
+		t.Errorf("it counts as a client's own: %v, %v", own, err)
+	}
+	if err := b.CloseBucket(deadline(t), "conf"); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestAClientsBucketIsInTheWay of one that all regions are to have, and is left alone.
+func TestAClientsBucketIsInTheWay(t *testing.T) {
+	t.Parallel()
+	b := openBroker(t, testConfig(t, "eu-west"))
+	js, err := jetstream.New(connect(t, b))
+	if err == nil {
+		_, err = js.CreateKeyValue(deadline(t), jetstream.KeyValueConfig{Bucket: "conf"})
+	}
+	if err == nil {
+		_, err = b.OpenReplica(deadline(t), ReplicaConfig{ID: conf, History: 1})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := b.OpenBucket(deadline(t), conf); !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), "nats kv del conf") {
+		t.Errorf("open it: %v", err)
+	}
+	if err := b.CloseBucket(deadline(t), "conf"); err != nil {
+		t.Error(err)
+	}
+	if _, err := js.KeyValue(deadline(t), "conf"); err != nil {
+		t.Errorf("the client's is gone: %v", err)
+	}
+	b.Reserve("conf")
+	if err := js.DeleteKeyValue(deadline(t), "conf"); err != nil {
+		t.Errorf("a client can't take its own out of the way: %v", err)
+	}
+}
+
+// TestABucketsLogKeepsItsHistoryThroughAFence: while holes are made in it, nothing is discarded.
+func TestABucketsLogKeepsItsHistoryThroughAFence(t *testing.T) {
+	t.Parallel()
+	b, log := atHome(t)
+	kv := keyValue(t, b)
+	put := func() {
+		t.Helper()
+		for range 3 {
+			if _, err := kv.Put(deadline(t), "a", nil); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	put()
+	if _, err := log.Fence(deadline(t)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := kv.Put(deadline(t), "a", nil); err == nil {
+		t.Error("a put gets past the fence")
+	}
+	if err := log.Unfence(deadline(t), []geo.Topic{"$KV.conf.>"}); err != nil {
+		t.Fatal(err)
+	}
+	put()
+	if e := extentOf(t, log); e.Entries != 2 || e.Last != 6 {
+		t.Errorf("the log holds %+v", e)
+	}
+}

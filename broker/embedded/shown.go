@@ -1,0 +1,31 @@
+package embedded
+
+import (
+	"crypto/x509"
+	"net"
+	"strconv"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/access"
+)
+
+// Shown is the certificate of the link that listens to a subject nobody else does, and where it comes from;
+// nil where it has none, or is connected to another broker.
+func (e *Server) Shown(subject string) (address string, shown *x509.Certificate) {
+	s := e.Running()
+	if s == nil {
+		return "", nil
+	}
+	found, err := s.Connz(&server.ConnzOptions{Account: access.LinkAccount, Username: true, User: access.Link, FilterSubject: subject, Limit: 1})
+	if err != nil || len(found.Conns) == 0 {
+		return "", nil
+	}
+	from := found.Conns[0]
+	if client := s.GetClient(from.Cid); client != nil {
+		if state := client.GetTLSConnectionState(); state != nil && len(state.VerifiedChains) > 0 {
+			return net.JoinHostPort(from.IP, strconv.Itoa(from.Port)), state.VerifiedChains[0][0]
+		}
+	}
+	return "", nil
+}

@@ -1,0 +1,60 @@
+package broker
+
+import (
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"geomq/geo/group"
+)
+
+// TestATeamFetchesForItsGroups, and nobody else does. What a Courier brings looks as if JetStream had
+// brought it.
+func TestATeamFetchesForItsGroups(t *testing.T) {
+	t.Parallel()
+	b, _, _ := teamRegion(t)
+	asked, err := b.Conn().SubscribeSync(FetchSubject + "*")
+	if err == nil {
+		err = b.Conn().Flush()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, team := range []string{"stock", "shop"} {
+		c, _ := inTeam(t, b, team)
+		inbox, err := c.SubscribeSync(c.NewInbox())
+		if err == nil {
+			err = c.PublishRequest(group.FetchSubject(billing.Name), inbox.Subject, []byte(team))
+		}
+		if err == nil {
+			err = c.Flush()
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if team == "stock" {
+			continue // the next one's is the first to come
+		}
+		m, err := asked.NextMsg(5 * time.Second)
+		if err != nil || string(m.Data) != "shop" {
+			t.Fatalf("%+v, %v", m, err)
+		}
+		if !b.Reads(m.Reply, orders.Stream()) || b.Reads(m.Reply, "STOCK@us-east") || !b.Reads("_INBOX.anybody", "STOCK@us-east") {
+			t.Error("a team reads other logs than its own")
+		}
+		courier, err := b.Courier([]string{"NOTHING", orders.Stream()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !courier.Hears(m.Reply) || courier.Hears(m.Reply+".x") {
+			t.Errorf("who listens at %s is not known", m.Reply)
+		}
+		const ack = "$JS.ACK.ORDERS@us-east.billing.1.1.1.0.0"
+		courier.Bring(m.Reply, &nats.Msg{Subject: "orders.created.1", Reply: ack, Data: []byte("x"), Header: nats.Header{"total": {"5", "6"}}})
+		got, err := inbox.NextMsg(5 * time.Second)
+		if err != nil || got.Subject != "orders.created.1" || got.Reply != ack || string(got.Data) != "x" || len(got.Header["total"]) != 2 {
+			t.Errorf("%+v, %v", got, err)
+		}
+	}
+}

@@ -1,0 +1,59 @@
+package broker
+
+import (
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"geomq/broker/access"
+)
+
+// TestKeysChangeWhileABrokerRuns: links come in by those that count, and ordinary clients notice nothing of them.
+func TestKeysChangeWhileABrokerRuns(t *testing.T) {
+	old, next := []byte("old"), []byte("next")
+	cfg := testConfig(t, "us-east")
+	cfg.Keys = [][]byte{old}
+	b := openBroker(t, cfg)
+	connect := func(user, password string) (*nats.Conn, error) {
+		nc, err := nats.Connect(b.URL(), nats.UserInfo(user, password), nats.NoReconnect())
+		if err == nil {
+			t.Cleanup(nc.Close)
+		}
+		return nc, err
+	}
+	client, err := connect("", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if client.AuthRequired() {
+		t.Error("clients are told that they have to log in")
+	}
+	link, err := connect(LinkUser, LinkPassword(old))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, who := range [][2]string{
+		{LinkUser, LinkPassword(next)}, {"somebody", ""}, {"", "x"}, {access.Agent, access.Password(old, access.Agent)}, {access.Agent, access.Password(cfg.Secret, access.Agent)},
+	} {
+		if _, err := connect(who[0], who[1]); err == nil {
+			t.Errorf("%q is let in with the password %q", who[0], who[1])
+		}
+	}
+	b.SetKeys([][]byte{next, old})
+	if _, err := connect(LinkUser, LinkPassword(next)); err != nil || !link.IsConnected() {
+		t.Errorf("with both keys: %v", err)
+	}
+	b.SetKeys([][]byte{next})
+	for began := time.Now(); !link.IsClosed(); time.Sleep(time.Millisecond) {
+		if time.Since(began) > time.Minute {
+			t.Fatal("who came by the old key stays")
+		}
+	}
+	if _, err := connect(LinkUser, LinkPassword(old)); err == nil {
+		t.Error("the old key is taken")
+	}
+	if !client.IsConnected() {
+		t.Error("a client was cut off")
+	}
+}

@@ -1,0 +1,396 @@
+package broker
+
+import (
+	"bufio"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/broker/access"
+	"geomq/broker/seals"
+	"geomq/broker/streams"
+	"geomq/geo"
+	"geomq/geo/certs"
+	"geomq/geotest"
+)
+
+// leafConfig is testConfig with a place for leaf nodes.
+func leafConfig(t testing.TB, region string) Config {
+	cfg := testConfig(t, region)
+	cfg.LeafListen = geotest.FreePort(t)
+	return cfg
+}
+
+// attached is a plain NATS server with JetStream in a domain, attached to a region by one remote that
+// names some of its brokers.
+func attached(t testing.TB, domain string, identity *certs.Identity, brokers ...*Broker) *server.Server {
+	t.Helper()
+	remote := &server.RemoteLeafOpts{}
+	for _, b := range brokers {
+		remote.URLs = append(remote.URLs, &url.URL{Scheme: "nats-leaf", Host: b.cfg.LeafListen})
+	}
+	if identity != nil {
+		remote.TLS, remote.TLSConfig, remote.TLSTimeout = true, identity.Client(), 5
+	}
+	s := plainServer(t, domain, remote)
+	_, _, far := at(t, s)
+	await(t, func() bool { _, err := far.AccountInfo(deadline(t)); return err == nil })
+	return s
+}
+
+func plainServer(t testing.TB, domain string, remotes ...*server.RemoteLeafOpts) *server.Server {
+	t.Helper()
+	s, err := server.NewServer(&server.Options{
+		ServerName: "old-" + domain, Host: "127.0.0.1", Port: server.RANDOM_PORT, NoSigs: true, NoLog: true,
+		JetStream: true, JetStreamDomain: domain, StoreDir: t.TempDir(),
+		LeafNode: server.LeafNodeOpts{Remotes: remotes, ReconnectInterval: 50 * time.Millisecond},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Start()
+	t.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
+	if !s.ReadyForConnections(30 * time.Second) {
+		t.Fatal("a plain server does not start")
+	}
+	return s
+}
+
+// at is a client of a plain server, as it is, and one that names the region's domain.
+func at(t testing.TB, s *server.Server) (nc *nats.Conn, own, region jetstream.JetStream) {
+	t.Helper()
+	nc, err := nats.Connect(s.ClientURL())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(nc.Close)
+	own, err = jetstream.New(nc)
+	if err == nil {
+		region, err = jetstream.NewWithDomain(nc, "us-east")
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return nc, own, region
+}
+
+// worksFromALeaf: applications stay at their server. They publish into the log, get its acks, and consume
+// it by the region's domain; they may have streams there, too.
+func worksFromALeaf(t *testing.T, leaf *server.Server, replicas int) {
+	t.Helper()
+	_, js, far := at(t, leaf)
+	var ack *jetstream.PubAck
+	var err error
+	await(t, func() bool { ack, err = js.Publish(deadline(t), "orders.leaf", []byte("from afar")); return err == nil })
+	if ack.Stream != orders.Stream() || ack.Domain != "us-east" {
+		t.Errorf("the ack is %+v", ack)
+	}
+	consumer, err := far.CreateOrUpdateConsumer(deadline(t), orders.Stream(), jetstream.ConsumerConfig{Durable: "afar", FilterSubject: "orders.leaf"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var m jetstream.Msg
+	await(t, func() bool { m, err = consumer.Next(); return err == nil }) // brokers hear of a new consumer one by one
+	if string(m.Data()) != "from afar" || m.DoubleAck(deadline(t)) != nil {
+		t.Errorf("a consumer at the leaf gets %v, %v", m, err)
+	}
+	useOwn(t, far, replicas)
+}
+
+func TestLeafNodesUseARegion(t *testing.T) {
+	t.Parallel()
+	b := openBroker(t, leafConfig(t, "us-east"))
+	openOrigin(t, b)
+	for _, domain := range []string{"old", ""} {
+		worksFromALeaf(t, attached(t, domain, nil, b), 1)
+	}
+}
+
+// TestLeafNodesShowACertificate where clients have to.
+func TestLeafNodesShowACertificate(t *testing.T) {
+	t.Parallel()
+	cfg := leafConfig(t, "us-east")
+	cfg.Identity, cfg.Verify = brokersIdentity(t), true
+	b := openBroker(t, cfg)
+	openOrigin(t, b)
+	worksFromALeaf(t, attached(t, "old", cfg.Identity, b), 1)
+	_, _, clear := rawLeaf(t, b, nil, "")
+	if _, err := clear.ReadString('\n'); err == nil {
+		t.Error("a leaf node without TLS is let in")
+	}
+}
+
+// leafsOfACluster have no more rights than those of one broker, and go on at another one when theirs ends.
+func leafsOfACluster(t *testing.T, brokers []*Broker) {
+	var origin *CommitLog
+	for _, b := range brokers {
+		var err error
+		if origin, err = b.OpenOrigin(deadline(t), LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	replica, err := brokers[0].OpenReplica(deadline(t), ReplicaConfig{ID: foreign, Replicas: 3})
+	if err != nil {
+		t.Fatal(err)
+	}
+	rulesHold(t, brokers, origin, replica)
+	leaf := attached(t, "moving", brokers[0].cfg.Identity, brokers...)
+	worksFromALeaf(t, leaf, 3)
+	for _, b := range brokers {
+		if b.server().NumLeafNodes() > 0 {
+			if err := b.Restart(deadline(t)); err != nil {
+				t.Fatal(err)
+			}
+			break
+		}
+	}
+	worksFromALeaf(t, leaf, 3)
+}
+
+// rawLeaf speaks as a leaf node whose server refuses its clients nothing, as old versions do. More goes
+// into what it says of itself.
+func rawLeaf(t testing.TB, b *Broker, identity *certs.Identity, more string) (conn net.Conn, send func(subject, reply, body string), lines *bufio.Reader) {
+	t.Helper()
+	conn, err := net.Dial("tcp", b.cfg.LeafListen)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	_ = conn.SetDeadline(time.Now().Add(30 * time.Second))
+	lines = bufio.NewReader(conn)
+	if _, err := lines.ReadString('\n'); err != nil {
+		t.Fatal(err)
+	}
+	if identity != nil {
+		secure := identity.Client().Clone()
+		secure.ServerName = "127.0.0.1"
+		conn = tls.Client(conn, secure)
+		lines = bufio.NewReader(conn)
+	}
+	fmt.Fprintf(conn, "CONNECT {\"name\":\"raw\",\"server_id\":\"RAW\",\"domain\":\"raw\",\"headers\":true%s}\r\n", more)
+	send = func(subject, reply, body string) {
+		fmt.Fprintf(conn, "LMSG %s %s %d\r\n%s\r\n", subject, reply, len(body), body)
+	}
+	return conn, send, lines
+}
+
+// TestRulesHoldForLeafNodes: what a client can't do, one behind a leaf node can't, by whatever way.
+func TestRulesHoldForLeafNodes(t *testing.T) {
+	t.Parallel()
+	b := openBroker(t, leafConfig(t, "us-east"))
+	origin := openOrigin(t, b)
+	replica, err := b.OpenReplica(deadline(t), ReplicaConfig{ID: foreign})
+	if err != nil {
+		t.Fatal(err)
+	}
+	appendAll(t, replica, AppendConfig{}, made(1, 10))
+	rulesHold(t, []*Broker{b}, origin, replica)
+}
+
+// rulesHold tries everything at the brokers of a region. Nothing else writes the logs meanwhile.
+func rulesHold(t *testing.T, brokers []*Broker, origin, replica *CommitLog) {
+	t.Helper()
+	for _, b := range brokers {
+		if err := b.Shut([]geo.Topic{"later.>"}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	b := brokers[0]
+	leaf := attached(t, "old", b.cfg.Identity, b)
+	nc, _, far := at(t, leaf)
+	for subject, body := range map[string]string{"orders.nothing": "", "orders.empty": "{}", "orders.reset": `{"seq":1}`, "orders.pause": `{"pause_until":"2999-01-01T00:00:00Z"}`} {
+		if _, err := far.Publish(deadline(t), subject, []byte(body)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	group := workedOn(t, origin, far)
+	before, copied := extentOf(t, origin), extentOf(t, replica)
+	copied.Last, copied.Entries = copied.Last+2, copied.Entries+2 // by rawOrders
+	t.Run("orders to JetStream", func(t *testing.T) { ordersAreRefused(t, nc, "$JS.us-east.API.") })
+	t.Run("streams at the region", func(t *testing.T) { logsAreUntouched(t, far) })
+	t.Run("streams at the leaf node", func(t *testing.T) { mirrorsAtALeaf(t, b, leaf) })
+	for _, more := range []string{"", `,"is_hub":true`} {
+		t.Run("whatever is sent"+more, func(t *testing.T) { rawOrders(t, b, replica, group, more) })
+	}
+	if o, r := extentOf(t, origin), extentOf(t, replica); o.Range() != before.Range() || o.Entries != before.Entries || r.Range() != copied.Range() || r.Entries != copied.Entries {
+		t.Errorf("the origin was %+v and is %+v, the replica was %+v and is %+v", before, o, copied, r)
+	}
+	if info, err := far.Consumer(deadline(t), origin.ID().Stream(), group); err != nil || info.CachedInfo().AckFloor.Stream != 2 || info.CachedInfo().Paused {
+		t.Errorf("somebody else's consumer was moved: %+v, %v", info.CachedInfo(), err)
+	}
+}
+
+// workedOn makes a consumer that has acknowledged two entries.
+func workedOn(t *testing.T, origin *CommitLog, js jetstream.JetStream) (name string) {
+	t.Helper()
+	c, err := js.CreateConsumer(deadline(t), origin.ID().Stream(), jetstream.ConsumerConfig{Durable: "others", AckPolicy: jetstream.AckExplicitPolicy})
+	for range 2 {
+		if err == nil {
+			var m jetstream.Msg
+			if m, err = c.Next(); err == nil {
+				err = m.DoubleAck(deadline(t))
+			}
+		}
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return "others"
+}
+
+// mirrorsAtALeaf: a server may have what it likes of a log, and answers for it to nobody else.
+func mirrorsAtALeaf(t *testing.T, b *Broker, leaf *server.Server) {
+	_, own, _ := at(t, leaf)
+	external := &jetstream.ExternalStream{APIPrefix: "$JS.us-east.API"}
+	mirror, err := own.CreateStream(deadline(t), jetstream.StreamConfig{Name: "COPY", Mirror: &jetstream.StreamSource{Name: orders.Stream(), External: external}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	await(t, func() bool { info, err := mirror.Info(deadline(t)); return err == nil && info.State.Msgs > 0 })
+	js, err := connect(t, b).JetStream()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 50 {
+		if _, err := js.GetMsg(orders.Stream(), 1, nats.DirectGet()); err != nil {
+			t.Fatalf("the mirror at a leaf node answers for the log: %v", err)
+		}
+	}
+	for _, target := range []string{"$JS.us-east.API.STREAM.PURGE." + orders.Stream(), "geomq.judged.STREAM.PURGE." + orders.Stream()} {
+		again, err := own.CreateStream(deadline(t), jetstream.StreamConfig{
+			Name: "AGAIN", Subjects: []string{"again"}, RePublish: &jetstream.RePublish{Source: ">", Destination: target},
+		})
+		if err != nil {
+			continue // the leaf node's own server refuses it
+		}
+		if _, err := own.Publish(deadline(t), "again", nil); err != nil {
+			t.Fatal(err)
+		}
+		if err := own.DeleteStream(deadline(t), again.CachedInfo().Config.Name); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// rawOrders sends what a server that refuses its clients nothing would pass on.
+func rawOrders(t *testing.T, b *Broker, replica *CommitLog, group, more string) {
+	reset := "CONSUMER.RESET." + orders.Stream() + "." + group
+	for _, subject := range []string{
+		streams.IngestPrefix(replica.id, secret) + "x", seals.Subject(access.Token(secret, seals.Stream(replica.id)), 1), "geomq.raw.STREAM.PURGE." + orders.Stream(),
+		"$JS.API." + reset, "$JS.us-east.API." + reset, "geomq.raw." + reset, "$JS.SNAPSHOT.ACK.S.x", "$SYS.REQ.SERVER.PING.JSZ", "$SYS.REQ.ACCOUNT.PING.SUBSZ",
+	} {
+		conn, send, lines := rawLeaf(t, b, b.cfg.Identity, more)
+		send(subject, "_INBOX.raw", `{"seq":1}`)
+		fmt.Fprint(conn, "PING\r\n")
+		for line, err := "", error(nil); err == nil && !strings.HasPrefix(line, "PONG"); line, err = lines.ReadString('\n') {
+			if strings.HasPrefix(line, "LMSG _INBOX.raw") {
+				t.Errorf("%s is answered by %s", subject, line)
+			}
+		}
+		conn.Close()
+	}
+	conn, send, lines := rawLeaf(t, b, b.cfg.Identity, more)
+	fmt.Fprint(conn, "LS+ >\r\nLS+ $JS.>\r\nLS+ *.*.*.*.*.>\r\n")
+	askForCouriers(send)
+	for _, stored := range []string{"orders.reset", "orders.empty"} {
+		for _, prefix := range []string{"$JS.API.", "$JS.us-east.API.", "geomq.raw."} {
+			send("$JS.us-east.API.DIRECT.GET."+orders.Stream()+"."+stored, prefix+reset, "")
+		}
+	}
+	appendAll(t, replica, AppendConfig{Last: extentOf(t, replica).Last}, made(extentOf(t, replica).Last+1, extentOf(t, replica).Last+1))
+	send("$JS.us-east.API.STREAM.INFO."+replica.id.Stream(), "_INBOX.raw", "")
+	for told := false; !told; {
+		line, err := lines.ReadString('\n')
+		if err != nil {
+			t.Fatal(err)
+		}
+		if strings.Contains(line, access.Token(secret, replica.id.Stream())) {
+			t.Errorf("a leaf node learns a token: %s", line)
+		}
+		told = strings.Contains(line, `"name":"`+replica.id.Stream())
+	}
+}
+
+// TestStreamsThatTakeWhatALogTakes are found at a leaf node, unless its JetStream has no domain.
+func TestStreamsThatTakeWhatALogTakes(t *testing.T) {
+	t.Parallel()
+	b := openBroker(t, leafConfig(t, "us-east"))
+	openOrigin(t, b)
+	topics := []geo.Topic{"orders.>", "payments.>"}
+	if all, err := b.Leafs(deadline(t), topics); err != nil || len(all) > 0 {
+		t.Errorf("without any: %+v, %v", all, err)
+	}
+	for _, domain := range []string{"old", ""} {
+		leaf := attached(t, domain, nil, b)
+		_, js, _ := at(t, leaf)
+		for name, subject := range map[string]string{"SALES": "orders.sold", "OTHER": "other.>"} {
+			if _, err := js.CreateStream(deadline(t), jetstream.StreamConfig{Name: name, Subjects: []string{subject}}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		var all []Leaf
+		await(t, func() bool {
+			var err error
+			all, err = b.Leafs(deadline(t), topics)
+			return err == nil && len(all) == 1 && (len(all[0].Streams) > 0 || all[0].Unknown)
+		})
+		got := all[0]
+		if got.Name != leaf.Name() || got.ID != leaf.ID() || got.Domain != domain || got.Unknown != (domain == "") || !got.Unknown && !slices.Equal(got.Streams, []string{"SALES"}) {
+			t.Errorf("a leaf node with the domain %q is seen as %+v", domain, got)
+		}
+		leaf.Shutdown()
+		await(t, func() bool { return b.server().NumLeafNodes() == 0 })
+	}
+}
+
+// TestMonitoringTellsNoTokens, whatever it is asked, and no passwords.
+func TestMonitoringTellsNoTokens(t *testing.T) {
+	t.Parallel()
+	b := openBroker(t, leafConfig(t, "us-east"))
+	openOrigin(t, b)
+	replica, err := b.OpenReplica(deadline(t), ReplicaConfig{ID: foreign})
+	if err != nil {
+		t.Fatal(err)
+	}
+	appendAll(t, replica, AppendConfig{}, made(1, 10))
+	pages := httptest.NewServer(b.Monitoring())
+	defer pages.Close()
+	all := "?subs=detail&subscriptions=1&streams=1&config=1&consumers=1&accounts=1&auth=1&raft=1&details=1"
+	for path, tells := range map[string]string{
+		"/varz": `"in_msgs"`, "/connz": `"num_connections"`, "/healthz": `"ok"`, "/leafz": `"leafnodes"`, "/routez": `"num_routes"`, "/jsz": foreign.Stream(),
+	} {
+		answer, err := http.Get(pages.URL + path + all)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text, err := io.ReadAll(answer.Body)
+		answer.Body.Close()
+		if err != nil || answer.StatusCode != http.StatusOK || !strings.Contains(string(text), tells) {
+			t.Errorf("%s: %s, %v, %s", path, answer.Status, err, text)
+		}
+		for _, hidden := range []string{access.Token(secret, foreign.Stream()), "geomq.r.", access.Password(secret, access.Agent), "subscriptions_list"} {
+			if strings.Contains(string(text), hidden) {
+				t.Errorf("%s tells %s: %s", path, hidden, text)
+			}
+		}
+	}
+	for _, path := range []string{"/subsz", "/accountz", "/debug/vars", "/"} {
+		if answer, err := http.Get(pages.URL + path); err != nil || answer.StatusCode != http.StatusNotFound {
+			t.Errorf("%s: %v, %v", path, answer, err)
+		} else {
+			answer.Body.Close()
+		}
+	}
+}

@@ -1,0 +1,252 @@
+package logins
+
+import (
+	"bytes"
+	"crypto/subtle"
+	"log/slog"
+	"slices"
+	"sync"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/access"
+	"geomq/broker/private"
+	"geomq/geo/users"
+)
+
+// Config is what Logins have to know of their broker.
+type Config struct {
+	Server func() *server.Server // the one that runs now
+	// Account names that of a team.
+	Account func(team string) string
+	// Plain is the password by which geomq itself connects with the rights of the unlisted.
+	Plain string
+	// Keys are the secrets by which links and the cluster's other brokers may connect, see SetKeys.
+	Keys [][]byte
+	Log  *slog.Logger
+}
+
+// Logins are who may connect to a broker.
+type Logins struct {
+	cfg Config
+
+	mu        sync.Mutex       // guards what follows
+	directory *users.Directory // nil: everybody has the same rights
+	keys      [][]byte
+	ours      map[string]*server.User // geomq's own
+	unlisted  *server.User            // whose rights they have
+	open      map[uint64]login        // connections, by the server's numbers; some are gone
+	room      int                     // how many there may be until those are taken out
+	seen      visits
+}
+
+// login is how somebody came in.
+type login struct {
+	user  *users.User // nil: the unlisted
+	visit visit
+	key   []byte // by which another node did; nil: it was none
+}
+
+// New is for brokers whose users are in directory; nil: there are none, and everybody may connect.
+func New(cfg Config, directory *users.Directory) *Logins {
+	return &Logins{cfg: cfg, directory: directory, keys: cfg.Keys, seen: visits{}}
+}
+
+// Before has the server that opts are for ask l who may connect.
+func (l *Logins) Before(opts *server.Options) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.ours = map[string]*server.User{}
+	for _, u := range opts.Users {
+		l.ours[u.Username] = u
+	}
+	plain := *l.ours[opts.NoAuthUser]
+	plain.Password = l.cfg.Plain
+	l.unlisted, l.ours[plain.Username] = &plain, &plain
+	l.open, l.room = map[uint64]login{}, fewest
+	opts.CustomClientAuthentication = l
+	if l.directory != nil {
+		opts.AlwaysEnableNonce = true
+		opts.NoAuthUser = "" // else clients in Java and Python keep to themselves who they are
+	}
+}
+
+// Check implements server.Authentication.
+func (l *Logins) Check(c server.ClientAuthentication) bool {
+	shown := c.GetOpts()
+	if u := l.own(shown); u != nil {
+		return l.admit(c, u.Username, u.Account.Name, u.Permissions)
+	}
+	if u := l.node(c); u != nil {
+		return l.admit(c, u.Username, u.Account.Name, u.Permissions)
+	}
+	for {
+		directory := l.now()
+		if directory == nil {
+			return (shown.Username == "" || shown.Username == access.Client) && shown.Password == "" && shown.Token == "" &&
+				l.admit(c, l.unlisted.Username, l.unlisted.Account.Name, l.unlisted.Permissions)
+		}
+		user, no := prove(directory, c)
+		if no != "" {
+			l.refuse(c, no)
+			return false
+		}
+		if !l.enter(c, directory, user) {
+			continue // by the next directory, then
+		}
+		if user != nil && user.Team != "" {
+			return l.admit(c, user.Name, l.cfg.Account(user.Team), nil)
+		}
+		name := l.unlisted.Username
+		if user != nil {
+			name = user.Name
+		}
+		return l.admit(c, name, l.unlisted.Account.Name, l.unlisted.Permissions)
+	}
+}
+
+func (l *Logins) now() *users.Directory {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.directory
+}
+
+// own is the user of geomq's own who connects, or nil.
+func (l *Logins) own(shown *server.ClientOpts) *server.User {
+	l.mu.Lock()
+	u := l.ours[shown.Username]
+	l.mu.Unlock()
+	if u == nil || shown.Nkey != "" || subtle.ConstantTimeCompare([]byte(u.Password), []byte(shown.Password)) != 1 {
+		return nil
+	}
+	return u
+}
+
+// node is the user as whom another node connects, with a key that counts, or nil.
+func (l *Logins) node(c server.ClientAuthentication) *server.User {
+	shown := c.GetOpts()
+	if shown.Username != access.Link && shown.Username != access.System || shown.Nkey != "" {
+		return nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, key := range l.keys {
+		if subtle.ConstantTimeCompare([]byte(access.Password(key, shown.Username)), []byte(shown.Password)) == 1 {
+			l.note(c.GetID(), login{key: key})
+			return l.ours[shown.Username]
+		}
+	}
+	return nil
+}
+
+// SetKeys has other nodes connect by these secrets, and cuts off who came by another one: links open new
+// sessions at once.
+func (l *Logins) SetKeys(keys [][]byte) {
+	l.mu.Lock()
+	l.keys = keys
+	var out []uint64
+	for id, login := range l.open {
+		if login.key != nil && !slices.ContainsFunc(keys, func(k []byte) bool { return bytes.Equal(k, login.key) }) {
+			out = append(out, id)
+			delete(l.open, id)
+		}
+	}
+	l.mu.Unlock()
+	l.disconnect(out)
+}
+
+func (l *Logins) disconnect(ids []uint64) {
+	for _, id := range ids {
+		_ = l.cfg.Server().DisconnectClientByID(id) // it may be gone
+	}
+}
+
+// admit gives a connection its account.
+func (l *Logins) admit(c server.ClientAuthentication, name, account string, may *server.Permissions) bool {
+	to, err := l.cfg.Server().LookupAccount(account)
+	if err != nil {
+		l.cfg.Log.Error("a user can't connect, since its account is missing at this broker", "user", name, "account", account, "error", err)
+		private.Tell(c, refusal+"the team of this user is not ready at this broker, try again")
+		return false
+	}
+	c.RegisterUser(&server.User{Username: name, Account: to, Permissions: may})
+	return true
+}
+
+// refusal begins what clients are told. Their libraries know it by these words.
+const refusal = "Authorization Violation: "
+
+func (l *Logins) refuse(c server.ClientAuthentication, why string) {
+	private.Tell(c, refusal+why)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if v := visitOf(c); l.seen.note(v, why) {
+		l.cfg.Log.Warn("a client was refused", "address", v.address, "client", v.client, "user", v.user, "certificate", v.certificate, "reason", why)
+	}
+}
+
+// enter notes who came in, if that was judged by the newest directory.
+func (l *Logins) enter(c server.ClientAuthentication, judgedBy *users.Directory, user *users.User) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.directory != judgedBy {
+		return false
+	}
+	entered := login{user: user, visit: visitOf(c)}
+	if user == nil {
+		l.seen.note(entered.visit, "")
+	}
+	l.note(c.GetID(), entered)
+	return true
+}
+
+// note needs mu.
+func (l *Logins) note(id uint64, entered login) {
+	l.open[id] = entered
+	if len(l.open) > l.room {
+		l.forget()
+	}
+}
+
+// fewest is how many connections are noted before it is looked which are gone.
+const fewest = 1000
+
+// forget takes out connections that are gone. Needs mu.
+func (l *Logins) forget() {
+	s := l.cfg.Server()
+	for id := range l.open {
+		if s.GetClient(id) == nil && s.GetLeafNode(id) == nil {
+			delete(l.open, id)
+		}
+	}
+	l.room = max(fewest, 2*len(l.open))
+}
+
+// Set goes by another directory, and cuts off whom it treats otherwise than before. They may come back
+// as who they are now.
+func (l *Logins) Set(directory *users.Directory) {
+	l.mu.Lock()
+	l.directory = directory
+	var out []uint64
+	for id, login := range l.open {
+		if !login.stays(directory) {
+			out = append(out, id)
+			delete(l.open, id)
+		}
+	}
+	l.mu.Unlock()
+	l.disconnect(out)
+}
+
+// stays tells whether a connection would get the same rights again.
+func (l login) stays(directory *users.Directory) bool {
+	if l.key != nil {
+		return true
+	}
+	if l.user == nil {
+		return !directory.RefusesUnlisted() && directory.ByCertificate(l.visit.shown) == nil
+	}
+	now, listed := directory.User(l.user.Name)
+	now.Admin = l.user.Admin // which is for orders
+	return listed && now == *l.user
+}

@@ -1,0 +1,27 @@
+package placement
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/jsapi"
+)
+
+// dropLost removes the log's consumers for which nobody answers: those that one broker alone kept, which is away, such as
+// a reader's own. The cluster waits for them before it gives up a copy, and the log would stay closed as long.
+func (l *Log) dropLost(ctx context.Context) error {
+	var list server.JSApiConsumerListResponse
+	if err := l.cfg.API.Read(ctx, "CONSUMER.LIST."+l.cfg.ID.Stream(), server.JSApiConsumersRequest{}, &list); err != nil {
+		return fmt.Errorf("list the consumers of %s: %w", l.cfg.ID, err)
+	}
+	for _, name := range list.Missing {
+		err := l.cfg.API.Call(ctx, "CONSUMER.DELETE."+l.cfg.ID.Stream()+"."+name, nil, nil)
+		if err != nil && !errors.Is(err, context.DeadlineExceeded) && !jsapi.HasCode(err, jsapi.CodeConsumerNotFound) { // its leader would answer
+			return fmt.Errorf("remove the consumer %s of %s, whose broker is away: %w", name, l.cfg.ID, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,16 @@
+package private
+
+import (
+	"reflect"
+	"slices"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// Tell sends a client an error before the server refuses it with two words of its own. Other versions of the
+// server say no more than those.
+func Tell(client server.ClientAuthentication, text string) {
+	if at := reflect.ValueOf(client); slices.Contains(knownServers, server.VERSION) && at.Type() == reflect.TypeOf((*server.Server)(nil).GetClient).Out(0) {
+		sendErr(at.UnsafePointer(), text)
+	}
+}

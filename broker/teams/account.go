@@ -1,0 +1,138 @@
+package teams
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/access"
+	"geomq/broker/datafolder"
+	"geomq/broker/gate"
+	"geomq/broker/jsapi"
+	"geomq/broker/private"
+	"geomq/geo"
+	"geomq/geo/later"
+)
+
+// account is a team's at the server that runs.
+type account struct {
+	of, logs *server.Account
+	imports  []string // where it publishes into the logs' account
+	closed   []geo.Topic
+}
+
+// close has these topics take nothing, and no others.
+func (a *account) close(topics []geo.Topic) error {
+	for _, topic := range a.closed {
+		a.of.RemoveMapping(string(topic))
+	}
+	a.closed = topics
+	for _, topic := range topics {
+		if err := a.of.AddMapping(string(topic), gate.ShutDestination(topic)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// make gives a team its account at a server, or changes the one that it has. Needs mu.
+func (t *Teams) make(s *server.Server, team rights) error {
+	if t.made[team.Name] == nil {
+		made, err := open(s, team)
+		if err != nil {
+			return err
+		}
+		t.made[team.Name] = made
+	}
+	err := errors.Join(t.made[team.Name].publishTo(team.imports()), t.made[team.Name].close(t.shut[team.Name]))
+	if err != nil || !s.JetStreamEnabled() {
+		return err
+	}
+	return t.made[team.Name].store(team.MaxBytes)
+}
+
+// open makes an account and its ways to the others. Those don't change while the server runs: who has
+// subscribed to something is not told of new ones.
+func open(s *server.Server, team rights) (*account, error) {
+	logs, err := s.LookupAccount(datafolder.AppAccount)
+	if err != nil {
+		return nil, err
+	}
+	system, err := s.LookupAccount(access.SystemAccount)
+	if err != nil {
+		return nil, err
+	}
+	a := &account{logs: logs}
+	if a.of, err = s.LookupAccount(Account(team.Name)); err != nil {
+		if a.of, err = s.RegisterAccount(Account(team.Name)); err != nil {
+			return nil, err
+		}
+	}
+	const api, all, asked = access.TeamsAPI + ">", "$JS.>", later.Asks + ">"
+	for _, step := range []func() error{
+		func() error { return system.AddServiceExport(api, nil) },
+		func() error { return a.of.AddServiceImport(system, jsapi.Prefix+">", api) },
+		func() error { return a.of.SetServiceImportSharing(system, api, true) }, // who asks
+		func() error { return a.of.AddStreamExport(all, nil) },
+		func() error { return logs.AddMappedStreamImport(a.of, all, team.outbox()+all) },
+		func() error { return a.of.AddStreamExport(fetches, nil) },
+		func() error { return logs.AddMappedStreamImport(a.of, fetches, team.outbox()+fetches) },
+		func() error { return logs.AddStreamExport(team.inbox()+">", nil) },
+		func() error { return a.of.AddMappedStreamImport(logs, team.inbox()+">", ">") },
+		func() error { return a.of.AddServiceExport(asked, nil) },
+		func() error { return logs.AddServiceImport(a.of, team.asks()+">", asked) },
+	} {
+		if err := step(); err != nil {
+			return nil, err
+		}
+	}
+	return a, nil
+}
+
+// store gives the account a JetStream of its own, with room for so many bytes; 0 is without a limit. A server
+// that has yet to start does the first by itself.
+func (a *account) store(most uint64) error {
+	if !a.of.JetStreamEnabled() {
+		if err := a.of.EnableJetStream(nil, nil); err != nil {
+			return err
+		}
+	}
+	limits := server.JetStreamAccountLimits{MaxMemory: -1, MaxStore: -1, MaxStreams: -1, MaxConsumers: -1, MaxAckPending: -1, MemoryMaxStreamBytes: -1, StoreMaxStreamBytes: -1}
+	if most > 0 {
+		limits.MaxStore = int64(min(most, math.MaxInt64))
+	}
+	err := a.of.UpdateJetStreamLimits(map[string]server.JetStreamAccountLimits{"": limits})
+	if err != nil && most > 0 {
+		return fmt.Errorf("its max_bytes of %d has no room in this broker's store beside those of other teams, so that it keeps the limit it had: %w", most, err)
+	}
+	return err
+}
+
+// publishTo lets the team publish to these subjects of the logs' account, and to no others.
+func (a *account) publishTo(subjects []string) error {
+	for _, subject := range a.imports {
+		if slices.Contains(subjects, subject) {
+			continue
+		}
+		if err := private.RemoveServiceImport(a.of, a.logs.Name, subject); err != nil {
+			return err
+		}
+	}
+	before := a.imports
+	a.imports = nil
+	for _, subject := range subjects {
+		if !slices.Contains(before, subject) {
+			if err := a.logs.AddServiceExport(subject, nil); err != nil {
+				return err
+			}
+			if err := a.of.AddServiceImport(a.logs, subject, subject); err != nil {
+				return err
+			}
+		}
+		a.imports = append(a.imports, subject)
+	}
+	return nil
+}

@@ -1,0 +1,128 @@
+package teams
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// A team's list of streams has its own ones, and behind them those of the logs that it may read.
+
+// longestPage is how many things a list names at a time.
+const longestPage = 200
+
+// list is an answer that names streams or consumers, each as a name or with all that is known of it.
+type list struct {
+	server.ApiResponse
+	server.ApiPaged
+	Streams   []json.RawMessage `json:"streams,omitempty"`
+	Consumers []json.RawMessage `json:"consumers,omitempty"`
+}
+
+// asks is a way to JetStream.
+type asks func(endpoint string, body []byte) ([]byte, error)
+
+// collect adds to all what a list names, as far as keep returns something of it.
+func (all *list) collect(ask asks, endpoint string, request map[string]any, keep func(json.RawMessage) json.RawMessage) error {
+	request = maps.Clone(request)
+	for offset := 0; ; {
+		request["offset"] = offset
+		body, _ := json.Marshal(request) // it was JSON: can't fail
+		answer, err := ask(endpoint, body)
+		if err != nil {
+			return err
+		}
+		var page list
+		if err := json.Unmarshal(answer, &page); err != nil {
+			return err
+		}
+		if page.Error != nil {
+			return page.Error
+		}
+		all.Type = page.Type
+		for _, one := range page.Streams {
+			all.Streams = appended(all.Streams, keep(one))
+		}
+		for _, one := range page.Consumers {
+			all.Consumers = appended(all.Consumers, keep(one))
+		}
+		here := len(page.Streams) + len(page.Consumers)
+		if offset += here; here == 0 || offset >= page.Total {
+			return nil
+		}
+	}
+}
+
+func appended(all []json.RawMessage, one json.RawMessage) []json.RawMessage {
+	if one == nil {
+		return all
+	}
+	return append(all, one)
+}
+
+// from leaves one page.
+func (all *list) from(request map[string]any) {
+	offset, _ := request["offset"].(float64)
+	cut := func(some []json.RawMessage) []json.RawMessage {
+		all.Total = max(all.Total, len(some))
+		some = some[min(max(int(offset), 0), len(some)):]
+		return some[:min(longestPage, len(some))]
+	}
+	all.Streams, all.Consumers = cut(all.Streams), cut(all.Consumers)
+	all.Offset, all.Limit = int(offset), longestPage
+}
+
+// options are those of a request for a list.
+func options(body []byte) map[string]any {
+	options := map[string]any{}
+	_ = json.Unmarshal(body, &options) // none are fine
+	if options == nil {
+		options = map[string]any{} // "null"
+	}
+	return options
+}
+
+// streams lists a team's own streams, and those of logs.
+func (t *Teams) streams(team rights, r request) (any, error) {
+	var all list
+	request := options(r.msg.Data)
+	own := func(endpoint string, body []byte) ([]byte, error) { return t.own.Ask(r.msg.Header, endpoint, body) }
+	err := all.collect(own, r.verb, request, slices.Clone[json.RawMessage])
+	if err == nil {
+		err = all.collect(t.ask, r.verb, request, func(one json.RawMessage) json.RawMessage {
+			var name string
+			var info struct{ Config struct{ Name string } }
+			if json.Unmarshal(one, &name) != nil && json.Unmarshal(one, &info) == nil {
+				name = info.Config.Name
+			}
+			if !team.reads(name) {
+				return nil
+			}
+			return one
+		})
+	}
+	all.from(request)
+	return all, err
+}
+
+// consumers lists the team's on a log.
+func (t *Teams) consumers(team rights, r request) (any, error) {
+	var all list
+	request := options(r.msg.Data)
+	err := all.collect(t.ask, r.verb+"."+r.stream, request, func(one json.RawMessage) (kept json.RawMessage) {
+		var name string
+		var info server.ConsumerInfo
+		if json.Unmarshal(one, &name) == nil {
+			if name, its := team.outside(name); its {
+				kept, _ = json.Marshal(name) // a text: can't fail
+			}
+		} else if json.Unmarshal(one, &info) == nil && team.show(&info) {
+			kept, _ = json.Marshal(info) // it was JSON: can't fail
+		}
+		return kept
+	})
+	all.from(request)
+	return all, err
+}

@@ -1,0 +1,63 @@
+package teams
+
+import (
+	"strings"
+
+	"github.com/nats-io/nats.go"
+
+	"geomq/broker/jsapi"
+	"geomq/geo/group"
+)
+
+// Requests for a log's entries, and what is said of those, come here by imports of the logs' account, and are
+// handed on there. What they ask for goes to the team without us, below its inbox. So whatever reply
+// subject a team names, nothing is published but into its own account.
+
+// fetches are requests for entries with a condition.
+var fetches = group.FetchSubject("*")
+
+// Reads tells whether a stream of a log may be read by who listens at inbox: a team's are known by it.
+func (t *Teams) Reads(inbox, stream string) bool {
+	of, is := strings.CutPrefix(inbox, inboxes)
+	name, _, _ := strings.Cut(of, ".")
+	team, _ := t.of(name)
+	return !is || team.reads(stream)
+}
+
+// relayed are the subjects of a team that concern a log, as it publishes them.
+func relayed(stream string) []string {
+	return []string{
+		jsapi.Prefix + jsapi.NextEndpoint + stream + ".*",
+		directGets + stream, directGets + stream + ".>",
+		acks + stream + ".>", flowControl + stream + ".>",
+	}
+}
+
+const (
+	directGets  = jsapi.Prefix + "DIRECT.GET."
+	acks        = "$JS.ACK."
+	flowControl = "$JS.FC."
+)
+
+// relay hands a message of a team on to a log, if it may.
+func (t *Teams) relay(m *nats.Msg) {
+	name, subject, _ := strings.Cut(strings.TrimPrefix(m.Subject, outboxes), ".")
+	team, known := t.of(name)
+	if !known {
+		return
+	}
+	on := &nats.Msg{Subject: subject, Data: m.Data, Header: m.Header}
+	if m.Reply != "" {
+		on.Reply = team.inbox() + m.Reply
+	}
+	if consumer, found := strings.CutPrefix(subject, jsapi.Prefix+jsapi.NextEndpoint); found {
+		stream, consumer, _ := strings.Cut(consumer, ".")
+		on.Subject = jsapi.Prefix + jsapi.NextEndpoint + stream + "." + team.inside(consumer)
+	} else if !strings.HasPrefix(subject, directGets) && !strings.HasPrefix(subject, group.FetchSubject("")) {
+		tokens := strings.SplitN(subject, ".", 5) // $JS, ACK or FC, the stream, the consumer
+		if _, its := team.outside(tokens[3]); !its {
+			return // somebody else's
+		}
+	}
+	_ = t.conn.PublishMsg(on) // else the client asks again, as after any loss
+}

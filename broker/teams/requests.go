@@ -1,0 +1,180 @@
+package teams
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"geomq/broker/jsapi"
+	"geomq/broker/own"
+)
+
+// What teams ask of JetStream's API comes to the system account under a subject of its own. What concerns a log
+// is asked in the logs' account for the team; everything else goes to its own streams.
+
+// answered are all endpoints but those that streams and consumers serve themselves in a team's account: requests
+// for messages, and for another position.
+var answered = []string{
+	"INFO", "STREAM.>", "CONSUMER.CREATE.>", "CONSUMER.DURABLE.CREATE.>", "CONSUMER.INFO.>", "CONSUMER.LIST.>", "CONSUMER.NAMES.>",
+	"CONSUMER.DELETE.>", "CONSUMER.PAUSE.>", "CONSUMER.UNPIN.>", "CONSUMER.LEADER.>", "CONSUMER.PEER.>", "ACCOUNT.>", "META.>", "SERVER.>",
+}
+
+// onLogs are the endpoints by which teams read logs; names of a stream, and perhaps of a consumer, follow.
+var onLogs = map[string]func(*Teams, rights, request) (any, error){
+	"STREAM.INFO":             (*Teams).pass,
+	"STREAM.MSG.GET":          (*Teams).pass,
+	"CONSUMER.LIST":           (*Teams).consumers,
+	"CONSUMER.NAMES":          (*Teams).consumers,
+	"CONSUMER.INFO":           (*Teams).consumer,
+	"CONSUMER.DELETE":         (*Teams).changeConsumer,
+	"CONSUMER.UNPIN":          (*Teams).changeConsumer,
+	"CONSUMER.CREATE":         (*Teams).makeConsumer,
+	"CONSUMER.DURABLE.CREATE": (*Teams).makeConsumer,
+}
+
+// request is one that concerns a log.
+type request struct {
+	verb, stream, consumer string
+	rest                   string // a subject behind these
+	msg                    *nats.Msg
+}
+
+// parse is false for what concerns no log, or can't be done by a team.
+func parse(endpoint string) (r request, ok bool) {
+	for verb := range onLogs {
+		names, found := strings.CutPrefix(endpoint, verb+".")
+		if !found {
+			continue
+		}
+		r.verb = verb
+		r.stream, names, _ = strings.Cut(names, ".")
+		r.consumer, r.rest, _ = strings.Cut(names, ".")
+		if own.Belongs(r.stream) {
+			return r, true
+		}
+	}
+	return r, false
+}
+
+// answer serves one request.
+func (t *Teams) answer(m *nats.Msg, endpoint string, asker server.ClientInfo) {
+	team, known := t.of(strings.TrimPrefix(asker.Account, accountPrefix))
+	if !known {
+		return // it was removed
+	}
+	r, logs := parse(endpoint)
+	r.msg = m
+	switch {
+	case logs && !team.reads(r.stream):
+		t.respond(m, nil, own.Refuse("team %s may not read %s: the users file says what it may", team.Name, r.stream))
+	case logs:
+		answer, err := onLogs[r.verb](t, team, r)
+		t.respond(m, answer, err)
+	case endpoint == "STREAM.NAMES" || endpoint == "STREAM.LIST":
+		answer, err := t.streams(team, request{verb: endpoint, msg: m})
+		t.respond(m, answer, err)
+	default:
+		t.own.Answer(m, endpoint, asker)
+	}
+}
+
+// respond says what came of a request: bytes as they are, anything else as JSON.
+func (t *Teams) respond(m *nats.Msg, answer any, err error) {
+	if err != nil {
+		answer = own.Refusal(apiError(err))
+	}
+	data, raw := answer.([]byte)
+	if !raw {
+		data, _ = json.Marshal(answer) // it was JSON: can't fail
+	}
+	_ = m.Respond(data) // the client may be gone
+}
+
+// ask has the logs' JetStream answer as it does other clients.
+func (t *Teams) ask(endpoint string, body []byte) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), jsapi.Timeout)
+	defer cancel()
+	m, err := t.conn.RequestWithContext(ctx, jsapi.Prefix+endpoint, body)
+	if err != nil {
+		return nil, err
+	}
+	return m.Data, nil
+}
+
+func (t *Teams) pass(_ rights, r request) (any, error) {
+	return t.ask(r.verb+"."+r.stream, r.msg.Data)
+}
+
+// consumer tells of one of the team's.
+func (t *Teams) consumer(team rights, r request) (any, error) {
+	return t.about(team, "CONSUMER.INFO."+r.stream+"."+team.inside(r.consumer), nil)
+}
+
+// changeConsumer has something done to one of the team's own.
+func (t *Teams) changeConsumer(team rights, r request) (any, error) {
+	if team.works(r.consumer) {
+		return nil, grouped(r.consumer)
+	}
+	return t.about(team, r.verb+"."+r.stream+"."+team.inside(r.consumer), r.msg.Data)
+}
+
+func grouped(name string) error {
+	return own.Refuse("%s is a consumer group in every region: see geomq group --help", name)
+}
+
+// makeConsumer makes or changes one of the team's own.
+func (t *Teams) makeConsumer(team rights, r request) (any, error) {
+	var wanted server.CreateConsumerRequest
+	if err := json.Unmarshal(r.msg.Data, &wanted); err != nil {
+		return nil, &server.ApiError{Code: 400, ErrCode: uint16(server.JSInvalidJSONErr), Description: "invalid JSON: " + err.Error()}
+	}
+	cfg := &wanted.Config
+	for _, name := range []string{cfg.Durable, cfg.Name, rand.Text()[:8]} {
+		if r.consumer == "" {
+			r.consumer = name
+		}
+	}
+	if team.works(r.consumer) {
+		return nil, grouped(r.consumer)
+	}
+	for _, name := range []*string{&cfg.Durable, &cfg.Name} {
+		if *name != "" && *name != r.consumer {
+			return nil, &server.ApiError{Code: 400, ErrCode: uint16(server.JSConsumerCreateDurableAndNameMismatch), Description: "consumer names in subject and request are not the same"}
+		}
+	}
+	cfg.Name = team.inside(r.consumer)
+	if cfg.Durable != "" {
+		cfg.Durable = cfg.Name
+	}
+	if cfg.DeliverSubject != "" {
+		cfg.DeliverSubject = team.inbox() + cfg.DeliverSubject
+	}
+	body, _ := json.Marshal(wanted) // it was JSON: can't fail
+	endpoint := strings.TrimSuffix(fmt.Sprintf("%s.%s.%s.%s", r.verb, r.stream, cfg.Name, r.rest), ".")
+	return t.about(team, endpoint, body)
+}
+
+// about asks for the info of a consumer.
+func (t *Teams) about(team rights, endpoint string, body []byte) (any, error) {
+	answer, err := t.ask(endpoint, body)
+	if err != nil {
+		return nil, err
+	}
+	var told server.JSApiConsumerCreateResponse
+	if err := json.Unmarshal(answer, &told); err != nil || !team.show(told.ConsumerInfo) {
+		return answer, err // an error's
+	}
+	return told, nil
+}
+
+func apiError(err error) *server.ApiError {
+	if api, is := err.(*server.ApiError); is {
+		return api
+	}
+	return own.Unavailable
+}

@@ -1,0 +1,187 @@
+package teams
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"geomq/broker/access"
+	"geomq/broker/own"
+	"geomq/geo"
+	"geomq/geo/group"
+	"geomq/geo/users"
+)
+
+// Teams gives teams what they may do at one broker.
+type Teams struct {
+	server func() *server.Server // the one that runs now
+	conn   *nats.Conn            // the agent's, in the logs' account; set by Serve
+	own    *own.Streams          // judges what teams ask for of their own streams; likewise
+
+	known atomic.Pointer[map[string]rights]
+
+	mu     sync.Mutex // guards what follows, and orders changes
+	logs   []string   // streams of them
+	made   map[string]*account
+	relays map[string]*nats.Subscription
+	shut   map[string][]geo.Topic // topics of teams' own streams that take nothing
+}
+
+// New is for teams that are there from the start on, at whatever server runs.
+func New(runs func() *server.Server, teams []users.Team) *Teams {
+	t := &Teams{server: runs, made: map[string]*account{}, relays: map[string]*nats.Subscription{}}
+	t.know(teams)
+	return t
+}
+
+func (t *Teams) know(teams []users.Team) {
+	known := map[string]rights{}
+	for _, team := range teams {
+		known[team.Name] = rights{team}
+	}
+	t.known.Store(&known)
+}
+
+// of is a team by its name.
+func (t *Teams) of(name string) (rights, bool) {
+	team, known := (*t.known.Load())[name]
+	return team, known
+}
+
+// Asks are subjects of the logs' account at which those answer who call themselves name, in the teams that may
+// publish to subject.
+func (t *Teams) Asks(name, subject string) (subjects []string) {
+	for _, team := range *t.known.Load() {
+		if team.writes(subject) {
+			subjects = append(subjects, team.asks()+name)
+		}
+	}
+	return subjects
+}
+
+// Names are those of all teams.
+func (t *Teams) Names() []string { return slices.Sorted(maps.Keys(*t.known.Load())) }
+
+// Accounts are those that a server needs from its start on.
+func (t *Teams) Accounts() []string {
+	names := t.Names()
+	for i, name := range names {
+		names[i] = Account(name)
+	}
+	return names
+}
+
+// Set has these teams, and no others. Who is in one that is gone finds nothing any more; its streams stay on
+// the disk.
+func (t *Teams) Set(teams []users.Team) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.know(teams)
+	return errors.Join(t.bring(t.server()), t.listen())
+}
+
+// Shut has these topics of teams' own streams take nothing, and no others: who publishes there is told "no
+// responders".
+func (t *Teams) Shut(topics map[string][]geo.Topic) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.shut = topics
+	return t.bring(t.server())
+}
+
+// Settle gives teams the room that they may have, once a server has started.
+func (t *Teams) Settle() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.bring(t.server())
+}
+
+// Install brings all teams to s, a server that is about to start.
+func (t *Teams) Install(s *server.Server) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.made = map[string]*account{}
+	return t.bring(s)
+}
+
+// Serve answers teams until the agent's connections are closed, that to the logs' account and that of streams.
+func (t *Teams) Serve(conn *nats.Conn, streams *own.Streams) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.conn, t.own = conn, streams
+	err := streams.Listen(access.TeamsAPI, answered, t.answer)
+	return errors.Join(err, t.listen())
+}
+
+// Has tells of a stream of a log.
+func (t *Teams) Has(stream string) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if slices.Contains(t.logs, stream) {
+		return nil
+	}
+	t.logs = append(t.logs, stream)
+	return t.listen()
+}
+
+// bring has a server know all teams as they are. Needs mu.
+func (t *Teams) bring(s *server.Server) error {
+	var failed []error
+	for name, team := range *t.known.Load() {
+		if err := t.make(s, team); err != nil {
+			failed = append(failed, fmt.Errorf("give the team %s its account: %w", name, err))
+		}
+	}
+	for name, account := range t.made {
+		if _, known := t.of(name); !known {
+			account.publishTo(nil)
+		}
+	}
+	return errors.Join(failed...)
+}
+
+// listen hears what teams say to logs that they may read, and nothing else. Needs mu.
+func (t *Teams) listen() error {
+	if t.conn == nil {
+		return nil
+	}
+	wanted := map[string]bool{}
+	for _, team := range *t.known.Load() {
+		for _, name := range team.Groups {
+			wanted[team.outbox()+group.FetchSubject(name)] = true
+		}
+		for _, stream := range t.logs {
+			for _, subject := range relayed(stream) {
+				wanted[team.outbox()+subject] = team.reads(stream)
+			}
+		}
+	}
+	for subject, sub := range t.relays {
+		if !wanted[subject] {
+			_ = sub.Unsubscribe() // fails with the connection only
+			delete(t.relays, subject)
+		}
+	}
+	fresh := false
+	for subject, wants := range wanted {
+		if !wants || t.relays[subject] != nil {
+			continue
+		}
+		fresh = true
+		sub, err := t.conn.QueueSubscribe(subject, "geomq", t.relay)
+		if err != nil {
+			return err
+		}
+		t.relays[subject] = sub
+	}
+	if !fresh {
+		return nil
+	}
+	return t.conn.Flush()
+}

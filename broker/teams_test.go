@@ -1,0 +1,239 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/geo"
+	"geomq/geo/users"
+)
+
+// shop may use the log of these tests, stock may not.
+var (
+	shop  = users.Team{Name: "shop", Publish: []geo.Topic{"orders.>"}, Read: []geo.LogName{"ORDERS"}, Groups: []string{billing.Name}}
+	stock = users.Team{Name: "stock"}
+)
+
+// teamed has a user in each team, called like it.
+func teamed(t testing.TB, teams ...users.Team) *users.Directory {
+	t.Helper()
+	var list []users.User
+	for _, team := range teams {
+		list = append(list, users.User{Name: "of-" + team.Name, Password: hashed(t, "secret"), Team: team.Name})
+	}
+	d, err := users.New(list, teams, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return d
+}
+
+// inTeam connects as a user of a team.
+func inTeam(t testing.TB, b *Broker, team string) (*nats.Conn, jetstream.JetStream) {
+	t.Helper()
+	c := connect(t, b, nats.UserInfo("of-"+team, "secret"), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
+	js, err := jetstream.New(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c, js
+}
+
+// teamRegion is region with teams.
+func teamRegion(t *testing.T) (b *Broker, origin, replica *CommitLog) {
+	t.Helper()
+	cfg := testConfig(t, "us-east")
+	cfg.Users = teamed(t, shop, stock)
+	return regionOf(t, cfg)
+}
+
+// TestATeamUsesALogAsAnyClient does, in each of the ways that nats.go knows.
+func TestATeamUsesALogAsAnyClient(t *testing.T) {
+	t.Parallel()
+	b, _, _ := teamRegion(t)
+	c, js := inTeam(t, b, "shop")
+	useLog(t, c, js)
+	useOwn(t, js, 1)
+}
+
+// TestTeamsOfACluster use a log and streams of their own through each of its brokers.
+func TestTeamsOfACluster(t *testing.T) {
+	t.Parallel()
+	cfgs := clusterConfigs(t)
+	for i := range cfgs {
+		cfgs[i].Users = teamed(t, shop, stock)
+	}
+	brokers := openBrokers(t, cfgs)
+	for _, b := range brokers {
+		if _, err := b.OpenOrigin(deadline(t), LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for i, b := range brokers {
+		c, js := inTeam(t, b, "shop")
+		useLog(t, c, js)
+		useOwn(t, js, 1+i)
+	}
+}
+
+// useLog publishes to ORDERS and reads it.
+func useLog(t *testing.T, c *nats.Conn, js jetstream.JetStream) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	must := func(what string, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatalf("%s: %v", what, err)
+		}
+	}
+	ack, err := js.Publish(ctx, "orders.first", nil, jetstream.WithRetryAttempts(40))
+	must("publish", err)
+	for range 9 { // some have neither header nor body
+		_, err = js.Publish(ctx, "orders.x", nil)
+		must("publish", err)
+	}
+	if ack.Stream != orders.Stream() {
+		t.Errorf("the message is in %s", ack.Stream)
+	}
+	s, err := js.Stream(ctx, ack.Stream)
+	must("look up the log", err)
+	first, err := s.GetMsg(ctx, ack.Sequence)
+	must("get a message", err)
+	if first.Subject != "orders.first" || first.Header.Get(server.ClientInfoHdr) != "" {
+		t.Errorf("the message is %+v, and should not say who sent it", first)
+	}
+	from := jetstream.ConsumerConfig{DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: ack.Sequence, FilterSubject: "orders.>"}
+	durable := from
+	durable.Durable = "reader"
+	for what, cfg := range map[string]jetstream.ConsumerConfig{"durable": durable, "ephemeral": from} {
+		consumer, err := s.CreateOrUpdateConsumer(ctx, cfg)
+		must("create a consumer, "+what, err)
+		if got := consumer.CachedInfo().Name; what == "durable" && got != "reader" {
+			t.Errorf("the consumer is called %s", got)
+		}
+		batch, err := consumer.Fetch(10, jetstream.FetchMaxWait(10*time.Second))
+		must("fetch", err)
+		got := 0
+		for m := range batch.Messages() {
+			must("acknowledge", m.DoubleAck(ctx))
+			got++
+		}
+		info, err := consumer.Info(ctx)
+		must("look up the consumer", err)
+		if got != 10 || info.AckFloor.Stream != ack.Sequence+9 {
+			t.Errorf("%s: %d messages, acknowledged up to %d, want 10 up to %d", what, got, info.AckFloor.Stream, ack.Sequence+9)
+		}
+	}
+	ordered, err := s.OrderedConsumer(ctx, jetstream.OrderedConsumerConfig{DeliverPolicy: from.DeliverPolicy, OptStartSeq: from.OptStartSeq})
+	must("create an ordered consumer", err)
+	messages, err := ordered.Messages()
+	must("read in order", err)
+	for i := range uint64(10) {
+		m, err := messages.Next(jetstream.NextContext(ctx))
+		must("read in order", err)
+		if at, err := m.Metadata(); err != nil || at.Sequence.Stream != ack.Sequence+i {
+			t.Errorf("read %+v, %v instead of %d", at, err, ack.Sequence+i)
+		}
+	}
+	messages.Stop()
+	must("delete a consumer", s.DeleteConsumer(ctx, "reader"))
+	if _, err := s.Consumer(ctx, "reader"); !errors.Is(err, jetstream.ErrConsumerNotFound) {
+		t.Errorf("the consumer that was deleted: %v", err)
+	}
+	pushed(t, c, ack.Sequence)
+}
+
+// pushed has a log delivered as older programs do.
+func pushed(t *testing.T, c *nats.Conn, from uint64) {
+	t.Helper()
+	old, err := c.JetStream()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for what, opts := range map[string][]nats.SubOpt{
+		"push":               {nats.BindStream(orders.Stream()), nats.StartSequence(from)},
+		"push, flow control": {nats.BindStream(orders.Stream()), nats.StartSequence(from), nats.OrderedConsumer()},
+		"push, own subject":  {nats.BindStream(orders.Stream()), nats.StartSequence(from), nats.DeliverSubject("our.deliveries")},
+	} {
+		sub, err := old.SubscribeSync("orders.>", opts...)
+		if err != nil {
+			t.Fatalf("%s: %v", what, err)
+		}
+		for i := range uint64(10) {
+			m, err := sub.NextMsg(10 * time.Second)
+			if err != nil {
+				t.Fatalf("%s: %v after %d messages", what, err, i)
+			}
+			if at, err := m.Metadata(); err != nil || at.Sequence.Stream != from+i {
+				t.Errorf("%s: %+v, %v instead of %d", what, at, err, from+i)
+			}
+			if what != "push, flow control" {
+				await(t, func() bool { // the first answer may overtake the news at which broker the client is
+					err = m.AckSync()
+					return !errors.Is(err, nats.ErrTimeout)
+				})
+				if err != nil && !errors.Is(err, nats.ErrMsgAlreadyAckd) {
+					t.Errorf("%s: acknowledge: %v", what, err)
+				}
+			}
+		}
+		if err := sub.Unsubscribe(); err != nil {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+}
+
+// TestATeamHasItsRoom: JetStream refuses what goes beyond max_bytes. One that the store has no room for keeps no
+// broker from opening.
+func TestATeamHasItsRoom(t *testing.T) {
+	t.Parallel()
+	cfg := testConfig(t, "us-east")
+	cfg.MaxStore = 100 << 20
+	small, large := users.Team{Name: "small", MaxBytes: 1 << 20}, users.Team{Name: "large", MaxBytes: 1 << 40}
+	cfg.Users = teamed(t, small, large)
+	b := openBroker(t, cfg)
+	for team, refused := range map[string]bool{"small": true, "large": false} {
+		_, js := inTeam(t, b, team)
+		_, err := js.CreateStream(deadline(t), jetstream.StreamConfig{Name: "FILES", Subjects: []string{"files"}, MaxBytes: 2 << 20})
+		if (err != nil) != refused {
+			t.Errorf("team %s makes a stream of 2 MiB: %v", team, err)
+		}
+	}
+}
+
+// TestTheGuidesTeam runs the guide's program for teams.
+func TestTheGuidesTeam(t *testing.T) {
+	t.Parallel()
+	guide, err := os.ReadFile("../docs/guide.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, text, _ := strings.Cut(string(guide), "### Teams")
+	_, text, _ = strings.Cut(text, "```go\n")
+	program, _, found := strings.Cut(text, "```\n")
+	cfg := testConfig(t, "us-east")
+	cfg.Users, err = users.New([]users.User{{Name: "anna", Password: hashed(t, "secret"), Team: "shop"}}, []users.Team{shop}, false)
+	if err != nil || !found {
+		t.Fatal("the guide has no program", err)
+	}
+	b := openBroker(t, cfg)
+	openOrigin(t, b)
+	file := filepath.Join(t.TempDir(), "team.go")
+	if err := os.WriteFile(file, []byte(strings.Replace(program, "nats://127.0.0.1:4222", b.URL(), 1)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if said, err := exec.Command("go", "run", file).CombinedOutput(); err != nil || string(said) != "orders.created.42 paid <nil>\n1 <nil>\n" {
+		t.Errorf("the program says %s, %v", said, err)
+	}
+}

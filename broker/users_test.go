@@ -1,0 +1,251 @@
+package broker
+
+import (
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nkeys"
+	"golang.org/x/crypto/bcrypt"
+
+	"geomq/broker/wire"
+	"geomq/geo/certs"
+	"geomq/geo/users"
+)
+
+// hashed is cheap to check.
+func hashed(t testing.TB, password string) string {
+	t.Helper()
+	hash, err := bcrypt.GenerateFromPassword([]byte(password), bcrypt.MinCost)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(hash)
+}
+
+func listed(t *testing.T, refuseUnlisted bool, list ...users.User) *users.Directory {
+	t.Helper()
+	d, err := users.New(list, nil, refuseUnlisted)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return d
+}
+
+func setUsers(t *testing.T, b *Broker, to *users.Directory) {
+	t.Helper()
+	if err := b.SetUsers(to); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// person is a client whose connection ends for good when it is cut off.
+type person struct {
+	*nats.Conn
+	out chan struct{}
+}
+
+func login(t *testing.T, b *Broker, opts ...nats.Option) (person, error) {
+	t.Helper()
+	p := person{out: make(chan struct{})}
+	var err error
+	p.Conn, err = nats.Connect(b.URL(), append(opts, nats.NoReconnect(), nats.ClosedHandler(func(*nats.Conn) { close(p.out) }))...)
+	if err == nil {
+		t.Cleanup(p.Close)
+	}
+	return p, err
+}
+
+func mustLogin(t *testing.T, b *Broker, opts ...nats.Option) person {
+	t.Helper()
+	p, err := login(t, b, opts...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+// turnedAway is a login that fails for a reason that the client is told.
+func turnedAway(t *testing.T, b *Broker, reason string, opts ...nats.Option) {
+	t.Helper()
+	if _, err := login(t, b, opts...); err == nil || !strings.Contains(err.Error(), reason) {
+		t.Errorf("the login ended with %v, expected %q", err, reason)
+	}
+}
+
+func (p person) isOut(t *testing.T, who string) {
+	t.Helper()
+	select {
+	case <-p.out:
+	case <-time.After(time.Second):
+		t.Errorf("%s is still connected after a second", who)
+	}
+}
+
+func (p person) isIn(t *testing.T, who string) {
+	t.Helper()
+	if err := p.FlushTimeout(5 * time.Second); err != nil {
+		t.Errorf("%s: %v", who, err)
+	}
+}
+
+func signer(t *testing.T) (public string, shown nats.Option) {
+	t.Helper()
+	pair, err := nkeys.CreateUser()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if public, err = pair.PublicKey(); err != nil {
+		t.Fatal(err)
+	}
+	return public, nats.Nkey(public, pair.Sign)
+}
+
+// TestUsersComeAndGo: a deployment gets users while clients that know nothing of them are connected. Then these are
+// refused, some users change, and the server is started again.
+func TestUsersComeAndGo(t *testing.T) {
+	key, byKey := signer(t)
+	_, byOtherKey := signer(t)
+	billing := users.User{Name: "billing", Password: hashed(t, "pay me")}
+	robot := users.User{Name: "robot", NKey: key}
+	cfg := testConfig(t, "us-east")
+	cfg.Users = listed(t, false, billing, robot)
+	b := openBroker(t, cfg)
+	openOrigin(t, b)
+
+	plain := mustLogin(t, b, nats.Name("old app"))
+	byPassword := nats.UserInfo("billing", "pay me")
+	bill, bot := mustLogin(t, b, byPassword), mustLogin(t, b, byKey)
+	for who, p := range map[string]person{"an unlisted client": plain, "billing": bill, "robot": bot} {
+		js, err := p.JetStream()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := js.Publish("orders.a", nil); err != nil {
+			t.Errorf("%s can't publish: %v", who, err)
+		}
+		if err := js.PurgeStream("ORDERS@us-east"); err == nil || !strings.Contains(err.Error(), "geomq log purge") {
+			t.Errorf("%s purged a log: %v", who, err)
+		}
+	}
+	turnedAway(t, b, "no user has this name and password", nats.UserInfo("billing", "pay you"))
+	turnedAway(t, b, "no user has this name and password", nats.UserInfo("nobody", "pay me"))
+	turnedAway(t, b, "no user has this name and password", nats.Token("pay me"))
+	turnedAway(t, b, "no user has this name and password", nats.UserInfo("geomq", "pay me"))
+	turnedAway(t, b, "no user has this nkey", byOtherKey)
+	if seen := came(b, ""); len(seen) != 1 || seen[0].Client != "old app" || seen[0].Address != "127.0.0.1" {
+		t.Errorf("came in unlisted: %+v", seen)
+	}
+
+	operator := billing
+	operator.Admin = users.Operate
+	setUsers(t, b, listed(t, true, operator, robot))
+	plain.isOut(t, "an unlisted client")
+	turnedAway(t, b, "only users who are listed may connect", nats.Name("old app"))
+	if seen := came(b, "only users who are listed may connect"); len(seen) != 1 || seen[0].Client != "old app" {
+		t.Errorf("turned away: %+v", seen)
+	}
+	bill.isIn(t, "billing, who may give orders now")
+	own, err := wire.Dial(deadline(t), b.Plain("geomq republish"))
+	if err != nil {
+		t.Errorf("geomq itself can't publish as an ordinary client: %v", err)
+	} else {
+		own.Close()
+	}
+
+	billing.Password = hashed(t, "pay us")
+	setUsers(t, b, listed(t, true, billing))
+	bill.isOut(t, "billing with the old password")
+	bot.isOut(t, "robot, who is no user any more")
+	turnedAway(t, b, "no user has this name and password", byPassword)
+	turnedAway(t, b, "no user has this nkey", byKey)
+
+	if err := b.Restart(deadline(t)); err != nil {
+		t.Fatal(err)
+	}
+	turnedAway(t, b, "only users who are listed may connect")
+	turnedAway(t, b, "no user has this name and password", byPassword)
+	bill = mustLogin(t, b, nats.UserInfo("billing", "pay us"))
+	setUsers(t, b, listed(t, true, robot))
+	bill.isOut(t, "billing, who came after the restart")
+}
+
+// came are those who came in, or were refused for a reason.
+func came(b *Broker, refused string) (all []Visitor) {
+	for _, v := range b.Visitors() {
+		if v.Refused == refused || refused != "" && strings.Contains(v.Refused, refused) {
+			all = append(all, v)
+		}
+	}
+	return all
+}
+
+// TestCertificatesNameUsers, also where clients need to show none. Who comes with one that isn't listed is named
+// by it, and gets in anew once it is.
+func TestCertificatesNameUsers(t *testing.T) {
+	folder := t.TempDir()
+	known := func(name string) *certs.Identity {
+		files, err := certs.Create(folder, name, []string{"127.0.0.1"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		id, err := certs.Load(files)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return id
+	}
+	cfg := testConfig(t, "us-east")
+	cfg.Identity = known("us-east-1")
+	cfg.Users = listed(t, false, users.User{Name: "billing", Certificate: "CN=billing"})
+	b := openBroker(t, cfg)
+	bill, shop := nats.Secure(known("billing").Client()), nats.Secure(known("shop").Client())
+	mustLogin(t, b, bill)
+	shopper := mustLogin(t, b, shop)
+	if seen := came(b, ""); len(seen) != 1 || seen[0].Certificate != "CN=shop" {
+		t.Errorf("came in unlisted: %+v", seen)
+	}
+	setUsers(t, b, listed(t, true, users.User{Name: "shop", Certificate: "CN=shop"}))
+	shopper.isOut(t, "shop, who is a user now")
+	mustLogin(t, b, shop)
+	turnedAway(t, b, "only users who are listed may connect", bill)
+}
+
+// usersAtAnyBroker: who is listed writes a log through each broker of its region.
+func usersAtAnyBroker(t *testing.T, brokers []*Broker) {
+	for _, b := range brokers {
+		secure := Secure(b.LocalTLS())
+		js, err := mustLogin(t, b, secure, nats.UserInfo("billing", "pay me")).JetStream()
+		if err != nil {
+			t.Fatal(err)
+		}
+		await(t, func() bool { _, err = js.Publish("orders.a", nil); return err == nil })
+		turnedAway(t, b, "no user has this name and password", secure, nats.UserInfo("billing", "pay you"))
+	}
+}
+
+// TestLeafNodesLogIn as clients do: a server attaches as a user, and is cut off with that user.
+func TestLeafNodesLogIn(t *testing.T) {
+	cfg := leafConfig(t, "us-east")
+	cfg.Users = listed(t, true, users.User{Name: "billing", Password: hashed(t, "pay me")})
+	b := openBroker(t, cfg)
+	openOrigin(t, b)
+	remote := func(who *url.Userinfo) *server.RemoteLeafOpts {
+		return &server.RemoteLeafOpts{URLs: []*url.URL{{Scheme: "nats-leaf", Host: cfg.LeafListen, User: who}}}
+	}
+	stranger := plainServer(t, "strange", remote(nil))
+	leaf := plainServer(t, "old", remote(url.UserPassword("billing", "pay me")))
+	nc, _, _ := at(t, leaf)
+	await(t, func() bool {
+		answer, err := nc.Request("orders.a", nil, time.Second)
+		return err == nil && strings.Contains(string(answer.Data), "ORDERS@us-east")
+	})
+	setUsers(t, b, listed(t, true, users.User{Name: "ann", Certificate: "CN=ann"}))
+	await(t, func() bool { return leaf.NumLeafNodes() == 0 && b.server().NumLeafNodes() == 0 })
+	if stranger.NumLeafNodes() > 0 {
+		t.Error("a server attached without a login")
+	}
+}

@@ -1,0 +1,112 @@
+package client
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/geo/entry"
+)
+
+// BenchmarkBesideNatsGo produces the same messages with a Producer and with nats.go, in turn, and says how fast each is
+// (the median of its rounds) and what part of nats.go's speed a Producer reaches:
+//
+//	go test ./client -run '^$' -bench BesideNatsGo -benchtime 5x
+//
+// An idempotency key is what a Producer gives each message; nats.go is measured with one, and without.
+func BenchmarkBesideNatsGo(b *testing.B) {
+	for _, c := range []struct {
+		name       string
+		goroutines int
+		wait       bool // for each acknowledgement
+		key        bool // nats.go's messages have one
+		messages   int
+	}{
+		{"async/1", 1, false, true, 50_000},
+		{"async/1/plain", 1, false, false, 50_000},
+		{"async/100", 100, false, true, 50_000},
+		{"async/100/plain", 100, false, false, 50_000},
+		{"waiting/1", 1, true, true, 5000},
+		{"waiting/100", 100, true, true, 20_000},
+	} {
+		b.Run(c.name, func(b *testing.B) {
+			server := newBroker(b)
+			r := server.region()
+			r.origin(east.Stream(), "orders.>")
+			p, err := NewProducer(b.Context(), ProducerConfig{URL: server.url()})
+			if err != nil {
+				b.Fatal(err)
+			}
+			defer p.Close()
+			body := make([]byte, 256)
+			own := func() error {
+				return p.ProduceAsync(b.Context(), Message{Subject: "orders.x", Body: body}, nil)
+			}
+			theirs := func() error {
+				_, err := r.js.PublishMsgAsync(ofNatsGo(c.key, body), jetstream.WithStallWait(time.Minute))
+				return err
+			}
+			if c.wait {
+				own = func() error { return second(p.Produce(b.Context(), Message{Subject: "orders.x", Body: body})) }
+				theirs = func() error { return second(r.js.PublishMsg(b.Context(), ofNatsGo(c.key, body))) }
+			}
+			round := func(publish func() error, all func() error) float64 {
+				began := time.Now()
+				var group sync.WaitGroup
+				for range c.goroutines {
+					group.Go(func() {
+						for range c.messages / c.goroutines {
+							if err := publish(); err != nil {
+								b.Error(err)
+								return
+							}
+						}
+					})
+				}
+				group.Wait()
+				if err := all(); err != nil {
+					b.Error(err)
+				}
+				return float64(c.messages) / time.Since(began).Seconds()
+			}
+			var geomq, natsgo []float64
+			for n := range b.N {
+				turns := []func(){
+					func() { geomq = append(geomq, round(own, func() error { return p.Flush(b.Context()) })) },
+					func() {
+						natsgo = append(natsgo, round(theirs, func() error { <-r.js.PublishAsyncComplete(); return nil }))
+					},
+				}
+				turns[n%2]()
+				turns[1-n%2]()
+			}
+			stream, err := r.js.Stream(b.Context(), east.Stream())
+			if want := uint64(2 * b.N * c.messages); err != nil || stream.CachedInfo().State.LastSeq != want {
+				b.Fatal(fmt.Errorf("the log has %d messages, not %d: %w", stream.CachedInfo().State.LastSeq, want, err))
+			}
+			b.ReportMetric(0, "ns/op")
+			b.ReportMetric(median(geomq), "geomq/s")
+			b.ReportMetric(median(natsgo), "nats.go/s")
+			b.ReportMetric(100*median(geomq)/median(natsgo), "%")
+		})
+	}
+}
+
+func ofNatsGo(key bool, body []byte) *nats.Msg {
+	m := &nats.Msg{Subject: "orders.x", Data: body}
+	if key {
+		m.Header = nats.Header{entry.MessageID: {uuid.Must(uuid.NewV7()).String()}}
+	}
+	return m
+}
+
+func median(all []float64) float64 {
+	slices.Sort(all)
+	return all[len(all)/2]
+}

@@ -1,0 +1,319 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/geo"
+	"geomq/geo/confirm"
+)
+
+// bodies are what a log holds, by offset.
+func (r *region) bodies(stream string) map[geo.Offset]string {
+	r.t.Helper()
+	s, err := r.js.Stream(r.t.Context(), stream)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	all := map[geo.Offset]string{}
+	for o := uint64(1); o <= s.CachedInfo().State.LastSeq; o++ {
+		m, err := s.GetMsg(r.t.Context(), o)
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		all[geo.Offset(o)] = string(m.Data)
+	}
+	return all
+}
+
+// TestRegionsAreLostWithMessagesUnderWay, one after the other: each message is acknowledged where it stands, and no log has
+// one twice, or in front of an older one.
+func TestRegionsAreLostWithMessagesUnderWay(t *testing.T) {
+	t.Parallel()
+	home, away := twoRegions(t)
+	p := producer(t, ProducerConfig{URL: home.url() + "," + away.url(), UnderWay: 500})
+	const messages = 12_000
+	acks := map[string]Ack{} // belongs to the callbacks until Flush
+	var done atomic.Int64
+	for n := range messages {
+		switch n {
+		case messages / 3:
+			home.stop()
+		case messages * 2 / 3:
+			home.start()
+			away.stop()
+		}
+		body := fmt.Sprintf("%05d", n)
+		err := p.ProduceAsync(t.Context(), Message{Subject: "orders.x", Body: []byte(body)}, func(ack Ack, err error) {
+			done.Add(1)
+			if _, twice := acks[body]; err != nil || twice {
+				t.Errorf("message %s: %+v, %v, told before: %t", body, ack, err, twice)
+			}
+			acks[body] = ack
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := p.Flush(t.Context()); err != nil || done.Load() != messages {
+		t.Fatalf("%d of %d messages are done: %v", done.Load(), messages, err)
+	}
+	away.start()
+	logs := map[string]map[geo.Offset]string{
+		east.Stream(): home.region().bodies(east.Stream()), west.Stream(): away.region().bodies(west.Stream()),
+	}
+	for body, ack := range acks {
+		if got := logs[ack.Stream][ack.Offset]; got != body {
+			t.Fatalf("message %s is said to be at %s/%d, where %q is", body, ack.Stream, ack.Offset, got)
+		}
+	}
+	for stream, log := range logs {
+		for o := geo.Offset(2); int(o) <= len(log); o++ {
+			if log[o] <= log[o-1] {
+				t.Errorf("%s has %s behind %s", stream, log[o], log[o-1])
+			}
+		}
+		if len(log) < messages/4 {
+			t.Errorf("%s has %d messages only", stream, len(log))
+		}
+	}
+}
+
+// A region that stands still costs five seconds at most here, too, though nobody waits for an answer.
+func TestARegionStandsStillWithMessagesUnderWay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFrozen(t, "ORDERS@us-east", "ORDERS@eu-west")
+		p := producer(t, ProducerConfig{URL: frozenRegions, Options: []nats.Option{nats.SetCustomDialer(f)}})
+		for n := range 1000 {
+			if n == 300 {
+				f.stand(1, true)
+			}
+			began := time.Now()
+			err := p.ProduceAsync(t.Context(), Message{Subject: "orders.x"}, func(ack Ack, err error) {
+				if took := time.Since(began); err != nil || took > 5*time.Second {
+					t.Errorf("message %d took %v: %+v, %v", n, took, ack, err)
+				}
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(5 * time.Millisecond)
+		}
+		if err := p.Flush(t.Context()); err != nil {
+			t.Error(err)
+		}
+		f.stand(1, false)
+	})
+}
+
+// Messages that a log refuses for a moment go again, and those with the same key wait behind them. What no log takes
+// keeps nothing else from going.
+func TestRefusedMessagesKeepNobodyElse(t *testing.T) {
+	t.Parallel()
+	b := newBroker(t)
+	r := b.region()
+	r.origin("ORDERS@us-east", "orders.>")
+	r.refusing("busy.7", busy)
+	r.refusing("soon.x", busy, inProcess, busy)
+	r.refusing("never.x", headerful)
+	p := producer(t, ProducerConfig{URL: b.url(), AckTimeout: 150 * time.Millisecond})
+	var told []string
+	produce := func(subject, key, body string) {
+		t.Helper()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		t.Cleanup(cancel)
+		m := Message{Subject: subject, Body: []byte(body)}
+		if key != "" {
+			m.Key = &key
+		}
+		err := p.ProduceAsync(ctx, m, func(ack Ack, err error) {
+			for name, known := range map[string]error{"no log": ErrNoLog, "no answer": ErrNoAck} {
+				if errors.Is(err, known) {
+					body += ": " + name
+				}
+			}
+			if api := (*jetstream.APIError)(nil); errors.As(err, &api) {
+				body += ": refused"
+			}
+			told = append(told, body)
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	deaf, err := r.nc.SubscribeSync("deaf.x") // takes messages and never answers
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer deaf.Unsubscribe()
+	if err := r.nc.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	produce("nobody.cares", "", "lost")
+	produce("deaf.x", "", "deaf")
+	produce("never.x", "", "large")
+	produce("busy", "7", "first")
+	produce("busy", "7", "second")
+	produce("busy", "7", "third")
+	produce("soon.x", "", "one")
+	produce("soon.x", "", "two")
+	produce("soon.x", "", "three")
+	produce("orders.x", "", "quick")
+	if err := p.Flush(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	order := strings.Join(told, ", ")
+	at := func(body string) int {
+		i := strings.Index(order+",", body+",")
+		if i < 0 {
+			t.Errorf("%q isn't among %s", body, order)
+		}
+		return i
+	}
+	if at("quick") > at("first") || at("first") > at("second") || at("second") > at("third") || at("third") > at("lost: no log") ||
+		at("one") > at("two") || at("two") > at("three") ||
+		at("large: refused") > at("first") || at("deaf: no answer") < at("third") || len(told) != 10 {
+		t.Errorf("they were done in the order %s", order)
+	}
+}
+
+// TestWhatALostConnectionHadIsSentFirst, also what went there by a way that another one has replaced since.
+func TestWhatALostConnectionHadIsSentFirst(t *testing.T) {
+	l := &line{}
+	l.gone, l.lost = context.WithCancel(t.Context())
+	before, now := &way{line: l}, &way{line: l}
+	f := flow{ways: []*way{now}, sent: map[uint64]*parcel{2: {number: 2, way: now}, 1: {number: 1, way: before}}, waiting: []*parcel{{number: 3}}}
+	l.lost()
+	f.resend()
+	if !slices.IsSortedFunc(f.waiting, byNumber) || len(f.waiting) != 3 || len(f.sent) > 0 {
+		t.Errorf("%d messages wait, %d are said to be under way", len(f.waiting), len(f.sent))
+	}
+}
+
+// TestOrderIsKeptBehindARefusedMessage, though the connection is lost while that is tried elsewhere, and until there is
+// another one.
+func TestOrderIsKeptBehindARefusedMessage(t *testing.T) {
+	l := &line{}
+	l.gone, l.lost = context.WithCancel(t.Context())
+	l.lost()
+	for _, next := range []*way{nil, {line: &line{gone: t.Context()}}} {
+		var all []*parcel
+		for n := range uint64(6) {
+			all = append(all, &parcel{number: n, ack: Ack{Subject: "orders.x"}, way: &way{line: l}})
+		}
+		all[0].alone = true
+		f := flow{
+			p: &Producer{}, ways: []*way{next, all[1].way}, opening: next == nil, finished: make(chan *parcel, 1),
+			sent: map[uint64]*parcel{1: all[1], 2: all[2]}, queues: map[string][]*parcel{"orders.x": {all[3], all[4]}}, waiting: []*parcel{all[5]},
+		}
+		f.send()
+		f.finish(all[0], nil)
+		if !slices.Equal(f.waiting, all[1:]) {
+			t.Errorf("with another connection: %t; %d messages wait in another order", next != nil, len(f.waiting))
+		}
+	}
+}
+
+// TestWhoProducesTooMuchWaits until there is room, or its time is over.
+func TestWhoProducesTooMuchWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFrozen(t, "ORDERS@us-east")
+		p := producer(t, ProducerConfig{URL: "nats://127.0.0.1:1", UnderWay: 3, Options: []nats.Option{nats.SetCustomDialer(f)}})
+		produce := func() error {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			time.AfterFunc(time.Minute, cancel)
+			return p.ProduceAsync(ctx, Message{Subject: "orders.x"}, nil)
+		}
+		f.stand(1, true)
+		for range 3 {
+			if err := produce(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		began := time.Now()
+		if err := produce(); time.Since(began) < time.Second/2 || err != nil && !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("the fourth waited for %v: %v", time.Since(began), err)
+		}
+		if err := p.Flush(t.Context()); !errors.Is(err, ErrNoAck) {
+			t.Errorf("messages that nobody answered: %v", err)
+		}
+		f.stand(1, false)
+		if err := p.Flush(t.Context()); err != nil {
+			t.Errorf("an error is told twice: %v", err)
+		}
+	})
+}
+
+// TestAClosedProducerHasToldAll that became of its messages: it waits for them, but not for ever.
+func TestAClosedProducerHasToldAll(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFrozen(t, "ORDERS@us-east")
+		for _, still := range []bool{false, true} {
+			p := producer(t, ProducerConfig{URL: "nats://127.0.0.1:1", Options: []nats.Option{nats.SetCustomDialer(f)}})
+			f.stand(1, still)
+			took, failed := 0, 0
+			for range 1000 {
+				err := p.ProduceAsync(t.Context(), Message{Subject: "orders.x"}, func(_ Ack, err error) {
+					if err == nil {
+						took++
+					} else if failed++; !errors.Is(err, ErrNoAck) && !errors.Is(err, ErrClosed) {
+						t.Error(err)
+					}
+				})
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			began := time.Now()
+			p.Close()
+			if want := map[bool]int{true: 1000}[still]; failed != want || took != 1000-want || time.Since(began) > finish+time.Second {
+				t.Errorf("closed after %v with %d messages taken and %d failed", time.Since(began), took, failed)
+			}
+			if err := p.ProduceAsync(t.Context(), Message{Subject: "orders.x"}, nil); !errors.Is(err, ErrClosed) {
+				t.Errorf("closed: %v", err)
+			}
+			f.stand(1, false)
+		}
+	})
+}
+
+// TestManyMessagesAreConfirmedByOneQuestion for each log, about its newest.
+func TestManyMessagesAreConfirmedByOneQuestion(t *testing.T) {
+	t.Parallel()
+	b := newBroker(t)
+	r := b.region()
+	var asked []string // belongs to the answers until ConfirmAll has returned
+	_, err := r.nc.Subscribe(confirm.Subject("*"), func(m *nats.Msg) {
+		question, _, err := confirm.ParseRequest(m.Data)
+		asked = append(asked, fmt.Sprintf("%s %d %d %v", strings.TrimPrefix(m.Subject, confirm.Subject("")), question.Offset, question.Regions, err))
+		_ = m.Respond([]byte(`{"confirmed": true}`))
+	})
+	if err == nil {
+		err = r.nc.Flush()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := producer(t, ProducerConfig{URL: b.url()})
+	acks := []Ack{{Stream: "ORDERS@us-east", Offset: 7}, {Stream: "ORDERS@eu-west", Offset: 3}, {Stream: "ORDERS@us-east", Offset: 9}, {Stream: "ORDERS@us-east", Offset: 8}}
+	if err := p.ConfirmAll(t.Context(), acks, 2); err != nil {
+		t.Fatal(err)
+	}
+	slices.Sort(asked)
+	if want := []string{"ORDERS@eu-west 3 2 <nil>", "ORDERS@us-east 9 2 <nil>"}; !slices.Equal(asked, want) {
+		t.Errorf("the questions were %q, not %q", asked, want)
+	}
+	if err := p.ConfirmAll(t.Context(), append(acks, Ack{}), 2); !errors.Is(err, ErrUnconfirmed) {
+		t.Errorf("one message was not acknowledged: %v", err)
+	}
+}

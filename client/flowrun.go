@@ -1,0 +1,334 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/geo"
+	"geomq/geo/refusals"
+	"geomq/geo/sleep"
+)
+
+const (
+	// mostBytes are sent without an acknowledgement. A stream refuses messages once 128 MB wait for it.
+	mostBytes = 32 << 20
+	// flowCheck is how often it is looked for messages whose time is over.
+	flowCheck = 100 * time.Millisecond
+)
+
+// run owns the messages until they are finished.
+func (f *flow) run() {
+	defer close(f.finished)
+	ticker := time.NewTicker(flowCheck)
+	defer ticker.Stop()
+	closed, ending := f.p.doors[0].closing.Done(), f.ending.Done()
+	for f.ending.Err() == nil || len(f.room) > 0 {
+		tick := ticker.C
+		if len(f.room) == 0 {
+			tick = nil
+		}
+		select {
+		case x := <-f.taken:
+			f.take(x)
+		case m := <-f.answers:
+			f.answered(m)
+		case x := <-f.tried:
+			f.finish(x, x.err)
+		case w := <-f.opened:
+			f.resend() // the way that this one replaces may be lost, and nobody has looked
+			f.opening, f.ways[w.at] = false, w
+		case <-f.stir:
+		case <-tick:
+			f.expire(time.Now())
+		case <-ending:
+			ending = nil
+		case <-closed:
+			closed = nil
+		}
+		// Whatever else has come is dealt with at once: choosing among many channels costs more than a message.
+		for range len(f.answers) {
+			f.answered(<-f.answers)
+		}
+		for range len(f.taken) {
+			f.take(<-f.taken)
+		}
+		if f.p.doors[0].closing.Err() == nil {
+			f.send()
+			continue
+		}
+		f.again(func(*parcel) bool { return true })
+		for f.giveUp(func(*parcel) error { return ErrClosed }) {
+		}
+	}
+}
+
+func (f *flow) take(x *parcel) {
+	f.newest++
+	x.number = f.newest
+	f.waiting = append(f.waiting, x)
+}
+
+// send sends what waits, as far as there is a connection.
+func (f *flow) send() {
+	f.resend()
+	for len(f.waiting) > 0 && f.bytes < mostBytes {
+		w := f.way()
+		if w == nil {
+			return
+		}
+		x := f.waiting[0]
+		f.waiting = f.waiting[1:]
+		behind, busy := f.queues[x.ack.Subject]
+		switch {
+		case busy && !x.alone:
+			f.queues[x.ack.Subject] = insert(behind, x)
+			continue
+		case x.cfg.Key != nil && !busy:
+			f.queues[x.ack.Subject], x.alone = nil, true
+		}
+		f.publish(x, w)
+	}
+}
+
+// way is the connection to the address that all begin with; nil while it is being opened.
+func (f *flow) way() *way {
+	at := int(f.p.first.Load())
+	f.resend() // only now: where a loss has changed the address, what went to the lost one comes first
+	if w := f.ways[at]; w != nil {
+		return w
+	}
+	if !f.opening {
+		f.opening = true
+		go f.open(at)
+	}
+	return nil
+}
+
+// open opens a connection to the address, or the next one that answers.
+func (f *flow) open(at int) {
+	doors := f.p.doors
+	for tries := 1; ; at, tries = (at+1)%len(doors), tries+1 {
+		l, err := doors[at].open(doors[at].closing, addressPatience)
+		if err == nil {
+			w := &way{line: l, at: at, inbox: l.nc.NewInbox() + ".", heard: time.Now()}
+			if _, err = l.nc.ChanSubscribe(w.inbox+"*", f.answers); err == nil {
+				f.p.first.Store(int64(at))
+				f.opened <- w
+				context.AfterFunc(l.gone, f.look)
+				return
+			}
+		}
+		if errors.Is(err, ErrClosed) || tries%len(doors) == 0 && !sleep.For(doors[at].closing, sessionPause) {
+			return
+		}
+	}
+}
+
+// resend has what was under way on lost connections sent before anything newer.
+func (f *flow) resend() {
+	for at, w := range f.ways {
+		if w == nil || w.gone.Err() == nil {
+			continue
+		}
+		f.ways[at] = nil
+		for range len(f.answers) { // they came before the end
+			f.answered(<-f.answers)
+		}
+		f.again(func(x *parcel) bool { return x.way.gone.Err() != nil })
+	}
+}
+
+// again takes back what was sent and is meant, in its order.
+func (f *flow) again(meant func(*parcel) bool) {
+	for _, x := range f.sent {
+		if meant(x) {
+			f.back(x)
+			x.doubt = true
+			f.waiting = insert(f.waiting, x)
+		}
+	}
+}
+
+// insert has a message wait among others that are in their order.
+func insert(all []*parcel, x *parcel) []*parcel {
+	at, _ := slices.BinarySearchFunc(all, x, byNumber)
+	return slices.Insert(all, at, x)
+}
+
+func inOrder(all []*parcel) []*parcel {
+	slices.SortFunc(all, byNumber)
+	return all
+}
+
+func byNumber(a, b *parcel) int { return cmp.Compare(a.number, b.number) }
+
+func (f *flow) publish(x *parcel, w *way) {
+	x.way, x.sent = w, time.Now()
+	f.sent[x.number] = x
+	f.bytes += len(x.cfg.Body)
+	if len(x.cfg.Body) > large {
+		w.pulse.allow(x.cfg.AckTimeout)
+	}
+	err := w.nc.PublishMsg(&nats.Msg{
+		Subject: x.ack.Subject, Reply: w.inbox + strconv.FormatUint(x.number, 36), Header: x.cfg.Header, Data: x.cfg.Body,
+	})
+	if err != nil && refusalOf(err) == refusals.Final { // else the connection is lost, which is heard of
+		f.back(x)
+		f.finish(x, explainPublish(x.ctx, w.nc, err, x.ack))
+	}
+}
+
+// back takes a message from those that were sent.
+func (f *flow) back(x *parcel) {
+	delete(f.sent, x.number)
+	f.bytes -= len(x.cfg.Body)
+}
+
+// answered deals with a log's answer to a message.
+func (f *flow) answered(m *nats.Msg) {
+	number, _ := strconv.ParseUint(m.Subject[strings.LastIndexByte(m.Subject, '.')+1:], 36, 64)
+	x := f.sent[number]
+	if x == nil {
+		return // it was given up, or sent again
+	}
+	f.back(x)
+	w := x.way
+	w.heard = time.Now()
+	if x.sent.After(w.reached) {
+		w.reached = x.sent
+	}
+	var answer struct {
+		jetstream.PubAck
+		Error *jetstream.APIError `json:"error"`
+	}
+	var err error
+	switch {
+	case len(m.Data) == 0 && m.Header.Get("Status") == "503":
+		err = nats.ErrNoResponders
+	case json.Unmarshal(m.Data, &answer) != nil || answer.Error == nil && answer.Stream == "":
+		err = jetstream.ErrInvalidJSAck
+	case answer.Error != nil:
+		err = answer.Error
+	}
+	if err != nil {
+		f.refused(x, err)
+		return
+	}
+	x.ack.Stream, x.ack.Offset, x.ack.Duplicate = answer.Stream, geo.Offset(answer.Sequence), answer.Duplicate
+	x.ack.RTT = w.heard.Sub(x.sent)
+	if int(f.p.first.Load()) == w.at {
+		f.p.taken(w.at, x.ack)
+	}
+	f.finish(x, nil)
+}
+
+// refused deals with a message that no log has taken, or of which nobody knows.
+func (f *flow) refused(x *parcel, err error) {
+	err = explainPublish(x.ctx, x.way.nc, err, x.ack)
+	x.doubt = x.doubt || errors.Is(err, ErrNoAck)
+	switch {
+	case refusalOf(err) == refusals.Final:
+		f.finish(x, err)
+		return
+	case x.ctx.Err() != nil:
+		f.finish(x, doubtful(err, x.ack, x.doubt))
+		return
+	}
+	x.err = err
+	subject := x.ack.Subject
+	behind, busy := f.queues[subject]
+	if busy && !x.alone {
+		f.queues[subject] = insert(behind, x)
+		return
+	}
+	f.queues[subject], x.alone = behind, true
+	go func() {
+		x.ack, x.err = f.p.deliver(x.ctx, &x.cfg, x.ack, x.doubt)
+		f.tried <- x
+	}()
+}
+
+// finish has the program told, and lets those go on that waited behind the message: one at a time where they have a key.
+func (f *flow) finish(x *parcel, err error) {
+	x.err = err
+	f.finished <- x
+	if !x.alone {
+		return
+	}
+	subject := x.ack.Subject
+	next := f.queues[subject]
+	delete(f.queues, subject)
+	if len(next) > 0 && next[0].cfg.Key != nil {
+		next[0].alone = true
+		f.queues[subject], next = next[1:], next[:1]
+	}
+	for _, y := range next {
+		f.waiting = insert(f.waiting, y)
+	}
+}
+
+// expire gives up messages whose context has ended, and tries those elsewhere that are not answered.
+func (f *flow) expire(now time.Time) {
+	var late []*parcel
+	for _, x := range f.sent {
+		if x.ctx.Err() != nil || x.overdue(now) {
+			late = append(late, x)
+		}
+	}
+	for _, x := range inOrder(late) {
+		f.back(x)
+		f.refused(x, nats.ErrTimeout)
+	}
+	f.giveUp(f.unsent)
+}
+
+// unsent is why a message that waits is given up, nil while it has time.
+func (f *flow) unsent(x *parcel) error {
+	switch {
+	case x.ctx.Err() == nil:
+		return nil
+	case x.err != nil: // it was sent before
+		return x.err
+	case f.opening:
+		return notYet(x.ctx, f.p.cfg.URL)
+	}
+	return fmt.Errorf("a message to %s waited behind others: %w", x.ack.Subject, x.ctx.Err())
+}
+
+// giveUp finishes messages that wait for which why has an error, and tells whether there were any.
+func (f *flow) giveUp(why func(*parcel) error) bool {
+	var all []*parcel
+	meant := func(x *parcel) bool {
+		err := why(x)
+		if err != nil {
+			x.err = doubtful(err, x.ack, x.doubt)
+			all = append(all, x)
+		}
+		return err != nil
+	}
+	f.waiting = slices.DeleteFunc(f.waiting, meant)
+	for subject, behind := range f.queues {
+		f.queues[subject] = slices.DeleteFunc(behind, meant)
+	}
+	for _, x := range inOrder(all) {
+		f.finish(x, x.err)
+	}
+	return len(all) > 0
+}
+
+// overdue tells whether an answer should have come: what was sent long after has one, or nothing has. On a narrow path a
+// message stands behind many others.
+func (x *parcel) overdue(now time.Time) bool {
+	patience := x.cfg.AckTimeout
+	return now.Sub(x.sent) > patience && (x.way.reached.Sub(x.sent) > patience || now.Sub(x.way.heard) > patience)
+}

@@ -1,0 +1,151 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"geomq/geo/later"
+	"geomq/geo/sleep"
+)
+
+// Terms say until when a message waits; the zero Terms have it come at once. Its log needs the option later.
+type Terms struct {
+	// At is when it comes, After how long it waits. At most one of these and Producer is given.
+	At    time.Time
+	After time.Duration
+	// Producer has it wait for Commit or Drop. Who is called so is asked if neither comes: see Answer.
+	Producer string
+}
+
+// of is a subject and headers of a message with these terms.
+func (t Terms) of(subject string, header map[string][]string) (string, map[string][]string) {
+	if t == (Terms{}) {
+		return subject, header
+	}
+	header = maps.Clone(header)
+	if header == nil {
+		header = map[string][]string{}
+	}
+	if !t.At.IsZero() {
+		header[later.DeliverAt] = []string{t.At.UTC().Format(time.RFC3339Nano)}
+	}
+	if t.After != 0 {
+		header[later.DeliverAfter] = []string{t.After.String()}
+	}
+	if t.Producer != "" {
+		header[later.DeliverOn], header[later.Producer] = []string{later.OnCommit}, []string{t.Producer}
+	}
+	return later.Before + subject, header
+}
+
+// Commit has a message come that waits for it, as ack says. The error wraps ErrTooLate where something else has become
+// of it, and ErrNoAck where ctx ended before that was known: say it again, by whatever Producer.
+func (p *Producer) Commit(ctx context.Context, ack Ack) error {
+	return p.say(ctx, ack, later.SayCommit, later.Sent)
+}
+
+// Drop has a message that waits never come. Errors are those of Commit.
+func (p *Producer) Drop(ctx context.Context, ack Ack) error {
+	return p.say(ctx, ack, later.SayDrop, later.Dropped)
+}
+
+func (p *Producer) say(ctx context.Context, ack Ack, word string, want later.Word) error {
+	place := fmt.Sprintf("%s/%d", ack.Stream, ack.Offset)
+	if !strings.HasPrefix(ack.Subject, later.Before) || ack.Stream == "" {
+		return fmt.Errorf("%w: the Ack is that of no message that waits", ErrTooLate)
+	}
+	for at := p.first.Load(); ; at++ {
+		answer, err := p.doors[int(at)%len(p.doors)].say(ctx, ack.Subject, word, place)
+		switch {
+		case err == nil && answer.Outcome == want:
+			return nil
+		case err == nil && answer.Outcome != "":
+			return fmt.Errorf("%w: %s was %s", ErrTooLate, place, answer.Outcome)
+		case err == nil && answer.Error != nil && answer.Error.Code < 500:
+			err = fmt.Errorf("%w: %s: %s", ErrTooLate, place, answer.Error.Description)
+			if answer.Error.ErrCode != later.CodeUnknown || len(p.doors) == 1 {
+				return err // the other addresses know no more
+			}
+		case err == nil && answer.Error != nil:
+			err = errors.New(answer.Error.Description)
+		}
+		if errors.Is(err, ErrClosed) || errors.Is(err, ErrDenied) {
+			return err
+		}
+		if !sleep.For(ctx, sessionPause) {
+			if errors.Is(err, ErrTooLate) {
+				return err
+			}
+			return fmt.Errorf("%w of %s for %s: %w", ErrNoAck, strings.ToLower(word), place, err)
+		}
+	}
+}
+
+// say asks once.
+func (d *door) say(ctx context.Context, subject, word, place string) (answer later.Answer, err error) {
+	l, err := d.open(ctx, addressPatience)
+	if err != nil {
+		return answer, err
+	}
+	m := nats.NewMsg(subject)
+	m.Header.Set(word, place)
+	ctx, cancel := context.WithTimeout(ctx, ackTimeout)
+	defer cancel()
+	reply, err := l.nc.RequestMsgWithContext(ctx, m)
+	if err == nil {
+		err = json.Unmarshal(reply.Data, &answer)
+	}
+	return answer, denied(l.nc, `"`+subject+`"`, err)
+}
+
+// Question is about a message that waits for its producer's word.
+type Question = later.Question
+
+// Word answers a Question.
+type Word = later.Word
+
+// The Words.
+const (
+	Commit = later.Commit
+	Drop   = later.Drop
+)
+
+// Answer answers, until ctx ends, whenever a region asks what is to become of messages that wait for a producer of this
+// name: decide looks whether what belongs to the message was done, e.g. in a database. It returns Commit, Drop, or
+// nothing if that isn't known yet; then it is asked again. It is called from one goroutine. Every program that is called
+// so may answer, in any region. cfg is that of a Producer.
+func Answer(ctx context.Context, cfg ProducerConfig, name string, decide func(context.Context, Question) Word) error {
+	if err := later.CheckProducer(name); err != nil {
+		return fmt.Errorf("%w: %w", ErrHeader, err)
+	}
+	nc, err := reach(ctx, cfg.URL, "geomq answers for "+name, cfg.Options...)
+	if err != nil {
+		return err
+	}
+	defer nc.Close()
+	asked := make(chan *nats.Msg, 64)
+	if _, err := nc.ChanQueueSubscribe(later.AskSubject(name), "geomq", asked); err != nil {
+		return fmt.Errorf("listen for questions about messages of %s: %w", name, err)
+	}
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case m := <-asked:
+			var q Question
+			if json.Unmarshal(m.Data, &q) != nil {
+				continue // of somebody else
+			}
+			if word := decide(ctx, q); word != "" {
+				_ = m.Respond([]byte(word)) // else it is asked again
+			}
+		}
+	}
+}

@@ -1,0 +1,58 @@
+package main
+
+import (
+	"fmt"
+	"time"
+
+	"geomq/backup"
+	"geomq/cmd/geomq/internal/table"
+	"geomq/cmd/geomq/internal/term"
+)
+
+// backupBar shows on stderr how far a backup or a restore is: a line that is redrawn on a terminal, one every few
+// seconds elsewhere.
+type backupBar struct {
+	a           *app
+	doing       string
+	live        *term.Live
+	began, told time.Time
+}
+
+// drawEvery is how often the line of a terminal is drawn again.
+const drawEvery = 100 * time.Millisecond
+
+func newBackupBar(a *app, doing string) *backupBar {
+	b := &backupBar{a: a, doing: doing, began: a.now(), told: a.now()}
+	if a.err.Terminal {
+		b.live = term.NewLive(a.err)
+	}
+	return b
+}
+
+func (b *backupBar) show(p backup.Progress) {
+	now := b.a.now()
+	every := plainEvery
+	if b.live != nil {
+		every = drawEvery
+	}
+	if now.Sub(b.told) < every {
+		return
+	}
+	b.told = now
+	total := max(p.Total, p.Messages)
+	text := fmt.Sprintf("%s %s: %s of %s messages, %s", b.doing, term.Clean(p.Stream), table.Count(p.Messages), table.Count(total), table.Bytes(p.Bytes))
+	if elapsed := now.Sub(b.began); elapsed > rateAfter && p.Messages > 0 {
+		text += "  ETA " + table.Duration(time.Duration(float64(elapsed)*float64(total-p.Messages)/float64(p.Messages)))
+	}
+	if b.live != nil {
+		b.live.Show(text)
+		return
+	}
+	b.a.notice("%s", text)
+}
+
+func (b *backupBar) clear() {
+	if b.live != nil {
+		b.live.Clear()
+	}
+}

@@ -1,0 +1,213 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"geomq/admin"
+	"geomq/cmd/geomq/internal/table"
+	"geomq/cmd/geomq/internal/term"
+	"geomq/geo"
+)
+
+func newBucket(a *app) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "bucket",
+		Short: "Make, watch and remove KV buckets that all regions have",
+		Long: `bucket holds the commands about KV buckets that all regions have. Any NATS
+client uses one by its name, in whatever region it is: it reads next door, and
+what it puts goes to the bucket's home, which decides. A key has the same
+revisions everywhere.`,
+		Example: "  geomq bucket ls",
+	}
+	asGroup(cmd)
+	cmd.AddCommand(newBucketCreate(a), newBucketList(a), newBucketShow(a), newBucketMove(a), newBucketDelete(a))
+	return cmd
+}
+
+func newBucketCreate(a *app) *cobra.Command {
+	var f orderFlags
+	order := admin.CreateBucketOrder{}
+	cmd := &cobra.Command{
+		Use:   "create NAME --home REGION",
+		Short: "Make a KV bucket in all regions",
+		Long: `create makes the bucket NAME in every region. Its home decides what is in it:
+put it where most is written. While the home is lost, the bucket can be read
+everywhere and written nowhere.` + orderHelp,
+		Example: `  geomq bucket create conf --home us-east --yes
+  geomq bucket create flags --home eu-west --history 5 --yes
+  nats kv put conf color red   # in any region`,
+		Args: arguments("NAME"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if order.Home == "" {
+				return usagef("geomq bucket create needs --home REGION: the one that decides what is in the bucket")
+			}
+			order.Bucket = geo.Bucket(args[0])
+			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+		},
+	}
+	f.flags(cmd)
+	cmd.Flags().StringVar((*string)(&order.Home), "home", "", "`REGION` that decides what is in the bucket (required)")
+	cmd.Flags().IntVar(&order.History, "history", 1, "keep the newest `N` revisions of each key")
+	a.completeFlag(cmd, "home", &f.where, regionNames)
+	return cmd
+}
+
+func newBucketMove(a *app) *cobra.Command {
+	var f orderFlags
+	order := admin.MoveBucketOrder{}
+	cmd := &cobra.Command{
+		Use:   "move NAME --home REGION",
+		Short: "Give a bucket another home",
+		Long: `move has REGION decide from now on what is in the bucket NAME. Keys keep their
+revisions. Puts are refused for a few seconds meanwhile, and watchers go on by
+themselves.
+
+Where the present home is lost, --lost moves the bucket without it, with all
+that the other regions have. What only the old home had acknowledged is not in
+the bucket, and goes into its ledger when it is back (geomq ledger ls). New
+revisions begin 50,000 higher then.` + orderHelp,
+		Example: `  geomq bucket move conf --home eu-west --yes
+  geomq bucket move conf --home eu-west --lost --reason "us-east burnt down" --yes`,
+		Args: arguments("NAME"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if order.Home == "" {
+				return usagef("geomq bucket move needs --home REGION: the one that is to decide what is in the bucket")
+			}
+			order.Bucket, order.Reason = geo.Bucket(args[0]), f.reason
+			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+		},
+	}
+	f.flags(cmd)
+	f.reasonFlag(cmd)
+	cmd.Flags().StringVar((*string)(&order.Home), "home", "", "`REGION` that decides from now on (required)")
+	cmd.Flags().BoolVar(&order.Lost, "lost", false, "the present home is lost: go on without it")
+	a.completeFirst(cmd, &f.where, bucketNames)
+	a.completeFlag(cmd, "home", &f.where, regionNames)
+	return cmd
+}
+
+func newBucketDelete(a *app) *cobra.Command {
+	var f orderFlags
+	cmd := &cobra.Command{
+		Use:   "delete NAME",
+		Short: "Remove a bucket from all regions, with all that is in it",
+		Long: `delete removes the bucket NAME from every region, with all that is in it. A
+region that is down follows when it is back.` + orderHelp,
+		Example: "  geomq bucket delete conf --yes",
+		Args:    arguments("NAME"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			order := admin.DeleteBucketOrder{Bucket: geo.Bucket(args[0]), Reason: f.reason}
+			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+		},
+	}
+	f.flags(cmd)
+	f.reasonFlag(cmd)
+	a.completeFirst(cmd, &f.where, bucketNames)
+	return cmd
+}
+
+func bucketNames(st *admin.Status) (names []string) {
+	for _, b := range st.Buckets {
+		names = append(names, string(b.Name))
+	}
+	return names
+}
+
+func newBucketList(a *app) *cobra.Command {
+	return newView(a, &cobra.Command{
+		Use:   "ls",
+		Short: "List the buckets that all regions have",
+		Long: `ls lists the buckets that all regions have. Those that clients have made for
+themselves live in one region alone: see "nats kv ls" there.`,
+		Example: "  geomq bucket ls\n  geomq bucket ls --json | jq -r '.buckets[].name'",
+	}, view{
+		lines: func(out term.Output, st *admin.Status) []string {
+			if len(st.Buckets) == 0 {
+				return append([]string{"there are no buckets; make one with: geomq bucket create NAME --home REGION"}, problemLines(out, st)...)
+			}
+			return append(bucketTable(st).Lines(out), problemLines(out, st)...)
+		},
+		document: func(st *admin.Status) any {
+			return struct {
+				Buckets  []admin.Bucket `json:"buckets"`
+				Problems []string       `json:"problems,omitempty"`
+			}{orEmpty(st.Buckets), st.Problems}
+		},
+	})
+}
+
+func bucketTable(st *admin.Status) *table.Table {
+	t := table.New(table.Column{Title: "BUCKET"}, table.Column{Title: "HOME"}, table.Column{Title: "HISTORY", Right: true, Spare: 1},
+		table.Column{Title: "REVISION", Right: true}, table.Column{Title: "SIZE", Right: true}, table.Column{Title: "STATE"})
+	for i := range st.Buckets {
+		b := &st.Buckets[i]
+		newest := admin.BucketCopy{State: admin.BucketWaiting}
+		for _, c := range b.Copies {
+			if c.Revision >= newest.Revision && newest.State != admin.BucketOpen {
+				newest = c
+			}
+		}
+		t.Row(table.Text(string(b.Name)), table.Text(string(b.Home)), table.Text(fmt.Sprint(b.History)),
+			table.Text(table.Count(newest.Revision)), table.Text(table.Bytes(newest.Bytes)), bucketState(newest.State))
+	}
+	return t
+}
+
+func bucketState(s admin.BucketState) table.Cell {
+	style := term.Good
+	if s != admin.BucketOpen {
+		style = term.Warn
+	}
+	return table.Cell{Text: string(s), Style: style}
+}
+
+func newBucketShow(a *app) *cobra.Command {
+	var f viewFlags
+	cmd := &cobra.Command{
+		Use:   "show NAME",
+		Short: "Show how a bucket is in each region",
+		Long: `show tells for each region whether clients can read and write the bucket there,
+and which revision is the newest they find.`,
+		Example: "  geomq bucket show conf\n  geomq bucket show conf --watch",
+		Args:    arguments("NAME"),
+	}
+	newViewOf(a, cmd, &f, func(args []string) (view, error) {
+		of := func(st *admin.Status) *admin.Bucket {
+			at := slices.IndexFunc(st.Buckets, func(b admin.Bucket) bool { return string(b.Name) == args[0] })
+			if at < 0 {
+				return nil
+			}
+			return &st.Buckets[at]
+		}
+		return view{
+			check: func(st *admin.Status) error {
+				if of(st) == nil {
+					return fmt.Errorf("there is no bucket %q that all regions have; see geomq bucket ls", args[0])
+				}
+				return nil
+			},
+			lines: func(out term.Output, st *admin.Status) []string {
+				return append(bucketLines(out, of(st)), problemLines(out, st)...)
+			},
+			document: func(st *admin.Status) any { return of(st) },
+		}, nil
+	})
+	a.completeFirst(cmd, &f.where, bucketNames)
+	return cmd
+}
+
+func bucketLines(out term.Output, b *admin.Bucket) []string {
+	lines := []string{out.Paint(term.Strong, term.Clean(fmt.Sprintf("%s, home %s, history %d, log %s", b.Name, b.Home, b.History, b.Log)))}
+	t := table.New(table.Column{Title: "  REGION"}, table.Column{Title: "STATE"}, table.Column{Title: "REVISION", Right: true},
+		table.Column{Title: "REVISIONS", Right: true, Spare: 1}, table.Column{Title: "SIZE", Right: true}, table.Column{Title: "PROBLEM"})
+	copies := slices.SortedFunc(slices.Values(b.Copies), func(x, y admin.BucketCopy) int { return cmp.Compare(x.Region, y.Region) })
+	for _, c := range copies {
+		t.Row(table.Text("  "+string(c.Region)), bucketState(c.State), table.Text(table.Count(c.Revision)), table.Text(table.Count(c.Revisions)),
+			table.Text(table.Bytes(c.Bytes)), table.Text(cmp.Or(c.Problem, table.None)))
+	}
+	return append(lines, t.Lines(out)...)
+}

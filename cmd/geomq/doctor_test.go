@@ -1,0 +1,103 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"geomq/geotest"
+	"geomq/node/doctor"
+)
+
+// TestDoctor: a region joins another one that runs. Its files come from `geomq init`; then they are spoilt
+// one after the other, and the node starts in the end.
+func TestDoctor(t *testing.T) {
+	if testing.Short() {
+		t.Skip("processes are not what a short run is for")
+	}
+	t.Parallel()
+	port, folder, data := portOfNodes(t), filepath.Join(t.TempDir(), "deployment"), filepath.Join(t.TempDir(), "data")
+	c := newCLI(nil)
+	if r := c.run(t.Context(), "init", "--dir", folder, "--region", fmt.Sprintf("us-east=127.0.0.21:%d", port), "--region", fmt.Sprintf("eu-west=127.0.0.22:%d", port)); r.code != exitOK {
+		t.Fatal(r.err)
+	}
+	file := filepath.Join(folder, "us-east-1", "geomq.yaml")
+	see := func(code int, says ...string) {
+		t.Helper()
+		r := c.run(t.Context(), "doctor", file, "--data", data)
+		if r.code != code {
+			t.Errorf("exit code %d, not %d", r.code, code)
+		}
+		contains(t, r.out+r.err, says...)
+	}
+	spoilt := func(path, old, now string, code int, says ...string) {
+		t.Helper()
+		text, err := os.ReadFile(path)
+		if err != nil || !strings.Contains(string(text), old) {
+			t.Fatalf("%v: %q is not in %s", err, old, path)
+		}
+		defer os.WriteFile(path, text, 0o600)
+		if err := os.WriteFile(path, []byte(strings.Replace(string(text), old, now, 1)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		see(code, says...)
+	}
+	see(exitOK, "nobody gossips at 127.0.0.22", "run this again when one has started")
+
+	geotest.Start(t, "server", "-c", filepath.Join(folder, "eu-west-1", "geomq.yaml"), "--data", filepath.Join(t.TempDir(), "eu-west-1"))
+	both := "eu-west/eu-west-1 and this node reach each other at all ports"
+	geotest.Await(t, time.Minute, func(ctx context.Context) error {
+		if r := c.run(ctx, "doctor", file, "--data", data); !strings.Contains(r.out, both) {
+			return fmt.Errorf("%+v", r)
+		}
+		return nil
+	})
+	see(exitOK, "the node doesn't run, and 127.0.0.21", "the files of all nodes that answer agree")
+	spoilt(file, "orders.>", "orders.created.>", exitOK, "the files of nodes differ in logs[ORDERS].topics")
+	spoilt(file, "region: us-east", "region: us-west", exitFailed, "problem  configuration  region")
+
+	taken, err := net.Listen("tcp", fmt.Sprintf("127.0.0.21:%d", port))
+	if err != nil {
+		t.Fatal(err)
+	}
+	see(exitFailed, "(listen.nats) is taken by another process: find it with ss", "untried  others         whether eu-west/eu-west-1 reaches this node: listen for NATS")
+	taken.Close()
+
+	geotest.Start(t, "server", "-c", file, "--data", data)
+	geotest.Await(t, time.Minute, func(ctx context.Context) error { // doctor itself would take its ports
+		conn, err := net.Dial("tcp", fmt.Sprintf("127.0.0.21:%d", port+4078))
+		if err == nil {
+			conn.Close()
+		}
+		return err
+	})
+	geotest.Await(t, time.Minute, func(ctx context.Context) error {
+		r := c.run(ctx, "doctor", "-c", file, "--data", data, "--json")
+		var told struct {
+			OK     bool
+			Checks []doctor.Finding
+		}
+		if err := json.Unmarshal([]byte(r.out), &told); err != nil || !told.OK || r.code != exitOK ||
+			!strings.Contains(r.out, "the node runs, and listens at 127.0.0.21") || !strings.Contains(r.out, both) {
+			return fmt.Errorf("%w: %+v", err, r)
+		}
+		return nil
+	})
+}
+
+func TestDoctorWantsAConfiguration(t *testing.T) {
+	for _, args := range [][]string{{"doctor"}, {"doctor", "a.yaml", "-c", "b.yaml"}} {
+		if r := newCLI(nil).run(t.Context(), args...); r.code != exitUsage {
+			t.Errorf("%v: exit code %d", args, r.code)
+		}
+	}
+	if r := newCLI(nil).run(t.Context(), "doctor", filepath.Join(t.TempDir(), "none.yaml")); r.code != exitFailed || !strings.Contains(r.err, "none.yaml") {
+		t.Errorf("%+v", r)
+	}
+}

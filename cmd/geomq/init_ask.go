@@ -1,0 +1,104 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"geomq/configs"
+	"geomq/configs/layout"
+)
+
+// askWanted asks a person what the flags would say, beside the nodes that are there.
+func (a *app) askWanted(ctx context.Context, w *wanted, there []*configs.Config) error {
+	names := ""
+	err := a.askFor(ctx, "Regions, such as us-east eu-west", "", func(text string) error {
+		names = text
+		_, err := parsed(wordsOf(text), func(name string) (layout.Place, error) { return layout.ParseRegion(name + "=host") })
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	for _, name := range wordsOf(names) {
+		err := a.askFor(ctx, "Hosts of "+name+": one, two or more, as others dial them", "", func(text string) error {
+			region := name + "=" + strings.Join(wordsOf(text), ",")
+			_, err := layout.ParseRegion(region)
+			if err == nil {
+				w.regions = append(w.regions, region)
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if len(there) == 0 {
+		err = a.askFor(ctx, "Host of a witness at a third place, which two regions need", "none", func(text string) error {
+			if text == "none" {
+				return nil
+			}
+			w.witnesses = []string{text}
+			_, err := layout.ParseWitness(text)
+			return err
+		})
+		if err == nil && len(w.logs) == 0 {
+			err = a.askFor(ctx, "Logs with their topics", "ORDERS=orders.>", func(text string) error {
+				w.logs = strings.Fields(text)
+				_, err := parsed(w.logs, layout.ParseLog)
+				return err
+			})
+		}
+	}
+	if err == nil {
+		a.notice("The same without questions:\n  %s\n", w.command())
+	}
+	return err
+}
+
+// askFor asks until take takes the answer; an empty one is usual. Where there is neither, nobody is there.
+func (a *app) askFor(ctx context.Context, question, usual string, take func(string) error) error {
+	for {
+		if fmt.Fprint(a.err, question); usual != "" {
+			fmt.Fprintf(a.err, " [%s]", usual)
+		}
+		fmt.Fprint(a.err, ": ")
+		answer, err := a.readLine(ctx)
+		if err != nil {
+			return err
+		}
+		if answer = strings.TrimSpace(answer); answer == "" {
+			answer = usual
+		}
+		if answer == "" {
+			return fmt.Errorf("%w: %s was not answered", errDeclined, strings.ToLower(question[:1])+question[1:])
+		}
+		if err := take(answer); err == nil {
+			return nil
+		} else {
+			a.notice("%s", explain(err))
+		}
+	}
+}
+
+// wordsOf are parted by blanks or commas.
+func wordsOf(text string) []string {
+	return strings.FieldsFunc(text, func(c rune) bool { return c == ' ' || c == ',' || c == '\t' })
+}
+
+// command is the line that says the same.
+func (w *wanted) command() string {
+	line := "geomq init"
+	for _, flag := range []struct {
+		name   string
+		values []string
+	}{{"region", w.regions}, {"witness", w.witnesses}, {"log", w.logs}} {
+		for _, value := range flag.values {
+			line += fmt.Sprintf(" --%s '%s'", flag.name, value)
+		}
+	}
+	if w.folder != defaultFolder {
+		line += fmt.Sprintf(" --dir '%s'", strings.ReplaceAll(w.folder, "'", `'\''`))
+	}
+	return line
+}

@@ -1,0 +1,140 @@
+//go:build unix
+
+package main
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"geomq/geotest"
+)
+
+// The guide tells of mistakes what people see, and this is it.
+func TestTheMistakesOfTheGuide(t *testing.T) {
+	t.Parallel()
+	guide, err := os.ReadFile("../../docs/setup.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	folder := t.TempDir()
+	c := newCLI(nil)
+	inFolder := func(names ...string) string { return filepath.Join(append([]string{folder}, names...)...) }
+	initialise := func(flags ...string) result {
+		return c.run(t.Context(), append([]string{"init", "--dir", folder}, flags...)...)
+	}
+	if r := initialise("--region", "us-east=127.0.0.11", "--region", "eu-west=127.0.0.12"); r.code != exitOK {
+		t.Fatalf("%+v", r)
+	}
+	check := func(node string, change func(file string)) result {
+		copied := filepath.Join(t.TempDir(), node)
+		if err := os.CopyFS(copied, os.DirFS(inFolder(node))); err != nil {
+			t.Fatal(err)
+		}
+		change(copied)
+		return c.run(t.Context(), "config", "check", filepath.Join(copied, "geomq.yaml"))
+	}
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	mistakes := map[string]func() result{
+		"The gossip key belongs to another user than the service's": func() result { return checkAsAnother(t, inFolder("us-east-1"), "gossip.key") },
+		"So does the certificate's key":                             func() result { return checkAsAnother(t, inFolder("us-east-1"), "node.key") },
+		"The certificate lacks the host that others dial": func() result {
+			return check("us-east-1", func(copied string) {
+				file := filepath.Join(copied, "geomq.yaml")
+				text, err := os.ReadFile(file)
+				must(err)
+				must(os.WriteFile(file, []byte(strings.ReplaceAll(string(text), "127.0.0.11", "127.0.0.99")), 0o600))
+			})
+		},
+		"Two nodes have changed folders": func() result {
+			return check("us-east-1", func(copied string) {
+				for _, name := range []string{"node.crt", "node.key"} {
+					text, err := os.ReadFile(inFolder("eu-west-1", name))
+					must(err)
+					must(os.WriteFile(filepath.Join(copied, name), text, 0o600))
+				}
+			})
+		},
+		"There is a certificate of that name": func() result {
+			c.run(t.Context(), "cert", "billing", "--dir", inFolder("authority"))
+			return c.run(t.Context(), "cert", "billing", "--dir", inFolder("authority"))
+		},
+		"All hosts have their nodes already": func() result { return initialise("--region", "us-east=127.0.0.11") },
+		"A host stands twice in a region": func() result {
+			return c.run(t.Context(), "init", "--dir", t.TempDir(), "--region", "us-east=127.0.0.11,127.0.0.11")
+		},
+	}
+	_, table, _ := strings.Cut(string(guide), "| Mistake | You see |\n|---|---|\n")
+	for row := range strings.Lines(table) {
+		cells := strings.Split(strings.Trim(row, "| \n"), " | ")
+		if len(cells) != 2 {
+			break
+		}
+		make := mistakes[cells[0]]
+		if make == nil {
+			t.Errorf("nobody makes the mistake %q", cells[0])
+			continue
+		}
+		delete(mistakes, cells[0])
+		if r := make(); r.code == exitOK || !strings.Contains(r.err, strings.Trim(cells[1], "`")) {
+			t.Errorf("%s: the guide says %s, the program\n%s", cells[0], cells[1], r.err)
+		}
+	}
+	for mistake := range mistakes {
+		t.Errorf("the guide lacks the mistake %q", mistake)
+	}
+}
+
+// checkAsAnother has somebody check a copy of a node's folder who owns all of it but one file. Root may
+// read everything, and becomes nobody for that.
+func checkAsAnother(t *testing.T, node, file string) result {
+	t.Helper()
+	folder, err := os.MkdirTemp("", "geomq-init")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(folder) })
+	if above, err := os.Stat(filepath.Dir(folder)); err != nil || above.Mode()&0o001 == 0 {
+		if err = errors.Join(err, os.Chmod(filepath.Dir(folder), 0o711)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	program := filepath.Join(folder, "geomq")
+	text, err := os.ReadFile(geotest.Binary(t))
+	if err = errors.Join(err, os.CopyFS(folder, os.DirFS(node)), os.Chmod(folder, 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	syscall.ForkLock.RLock() // a child that another test forks meanwhile would hold it open for writing
+	err = os.WriteFile(program, text, 0o755)
+	syscall.ForkLock.RUnlock()
+	cmd := exec.Command(program, "config", "check", filepath.Join(folder, "geomq.yaml"))
+	if os.Getuid() == 0 {
+		const nobody = 65534
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
+		for _, secret := range []string{"gossip.key", "node.key"} {
+			err = errors.Join(err, os.Chmod(filepath.Join(folder, secret), 0o600)) // which copies lose
+			if secret != file {
+				err = errors.Join(err, os.Chown(filepath.Join(folder, secret), nobody, nobody))
+			}
+		}
+	} else {
+		err = errors.Join(err, os.Chmod(filepath.Join(folder, file), 0))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	said, err := cmd.CombinedOutput()
+	if err != nil && cmd.ProcessState == nil {
+		t.Fatal(err)
+	}
+	return result{code: cmd.ProcessState.ExitCode(), err: string(said)}
+}

@@ -1,0 +1,193 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"geomq/cmd/geomq/internal/table"
+	"geomq/cmd/geomq/internal/term"
+	"geomq/configs"
+	"geomq/configs/plan"
+	"geomq/geo"
+)
+
+// load is a plan.Load as the command line has it.
+type load struct {
+	plan.Load
+
+	rate, size                     string
+	rtt, outage, catchUp, retained string
+	log                            string
+}
+
+func newPlan(a *app) *cobra.Command {
+	var l load
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:   "plan",
+		Short: "Calculate bandwidth, disks, retention and costs",
+		Long: `plan calculates what a deployment needs for what it is to carry, and what would
+be lost with a region. Nothing is asked or changed.
+
+How well links compress, and how fast they are, is taken from measurements with
+JSON events of 437 bytes on a machine of two cores. Say --compression 1 for what
+can't be compressed, or what "geomq link show" tells of your own messages.`,
+		Example: `  geomq plan --rate 5k/s --size 1KiB --rtt 80ms --outage 12h
+  geomq plan --rate 300/min --size 20kB --rtt 200ms --outage 3d --regions 2 --writers 1 --price 0.02
+  geomq plan --rate 5k/s --size 1KiB --rtt 80ms --outage 12h --json | jq .cost_per_month`,
+		Args: arguments(),
+		RunE: func(*cobra.Command, []string) error {
+			if err := l.read(); err != nil {
+				return &usageError{err}
+			}
+			p, err := plan.New(l.Load)
+			if err != nil {
+				return &usageError{err}
+			}
+			if asJSON {
+				return a.printJSON(planDocument(p, &l))
+			}
+			return a.printLines(planLines(a.out, p, &l))
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&l.rate, "rate", "", "`MESSAGES` that are published in each region with producers, e.g. 5k/s or 300/min (required)")
+	f.StringVar(&l.size, "size", "", "`SIZE` of a message on average, e.g. 512B or 1KiB (required)")
+	f.StringVar(&l.rtt, "rtt", "", "round `TRIP` between regions, e.g. 80ms (required)")
+	f.StringVar(&l.outage, "outage", "", "longest `TIME` that a region may be away without missing anything, e.g. 12h (required)")
+	f.StringVar(&l.catchUp, "catch-up", "1h", "`TIME` within which it has everything afterwards")
+	f.StringVar(&l.retained, "retention", "", "least `TIME` for which messages are wanted (default: as the outage needs)")
+	f.IntVar(&l.Regions, "regions", 3, "how many `REGIONS` have the log")
+	f.IntVar(&l.Writers, "writers", 0, "in how many `REGIONS` producers publish (default: all)")
+	f.IntVar(&l.Copies, "copies", 1, "how many `BROKERS` of a region keep a message: 3 with mode sync")
+	f.Float64Var(&l.Compression, "compression", 0, "by how much links shrink messages, such as 3 (default: as measured with JSON events)")
+	f.Float64Var(&l.Price, "price", 0, "`PRICE` of a gigabyte that leaves a region, e.g. 0.02")
+	f.StringVar(&l.log, "log", "ORDERS", "`LOG` for the lines of the configuration")
+	f.BoolVar(&asJSON, "json", false, "print the plan as JSON; sizes are bytes, rates bytes a second")
+	return cmd
+}
+
+// read takes in what the flags say, and reports all mistakes.
+func (l *load) read() error {
+	var all []error
+	note := func(flag string, err error) {
+		if err != nil {
+			all = append(all, fmt.Errorf("--%s: %w", flag, err))
+		}
+	}
+	needed := func(flag, text string) bool {
+		if text == "" {
+			all = append(all, fmt.Errorf("--%s is missing", flag))
+		}
+		return text != ""
+	}
+	var err error
+	if needed("rate", l.rate) {
+		l.Rate, err = plan.ParseRate(l.rate)
+		note("rate", err)
+	}
+	if needed("size", l.size) {
+		l.Size, err = configs.ParseBytes(l.size)
+		note("size", err)
+	}
+	for _, d := range []struct {
+		flag, text string
+		to         *time.Duration
+	}{{"rtt", l.rtt, &l.RTT}, {"outage", l.outage, &l.Outage}, {"catch-up", l.catchUp, &l.CatchUp}, {"retention", l.retained, &l.Retention}} {
+		if d.flag == "retention" && d.text == "" || !needed(d.flag, d.text) {
+			continue
+		}
+		read, err := configs.ParseDuration(d.text)
+		note(d.flag, err)
+		*d.to = time.Duration(read)
+	}
+	_, err = geo.ParseLogName(l.log)
+	note("log", err)
+	if l.Writers == 0 {
+		l.Writers = l.Regions
+	}
+	return errors.Join(all...)
+}
+
+// planLines has the figures, and the lines of a configuration that follow from them.
+func planLines(out term.Output, p *plan.Plan, l *load) []string {
+	s := newSheet(out)
+	s.title(term.Strong, "%s messages/s of %s in %d of %d regions, %s apart", figure(l.Rate), l.Size, l.Writers, l.Regions, l.rtt)
+	s.title(term.Strong, "Bandwidth")
+	s.pair("each link", "%s; %s to catch up within %s after %s", bits(p.Link.Steady), bits(p.Link.CatchUp), l.catchUp, l.outage)
+	s.pair("out of a region with producers", "%s; %s while another one catches up", bits(p.Out.Steady), bits(p.Out.CatchUp))
+	s.pair("into a region", "%s; %s while it catches up", bits(p.In.Steady), bits(p.In.CatchUp))
+	s.pair("compression", "%.1f times smaller while links keep up, %.1f times while they catch up%s", p.Steady, p.Behind, measured(l))
+	s.title(term.Strong, "Disk")
+	s.pair("each broker", "%s for %s, a tenth of it free", table.Bytes(uint64(p.Disk)), configs.Duration(p.Retention))
+	if l.Copies > 1 {
+		s.pair("each region", "%s on %d brokers", table.Bytes(uint64(p.Region)), l.Copies)
+	}
+	s.title(term.Strong, "Lost with a region whose disks are lost for good")
+	s.pair("usually", "the last %s", messages(p.Lost))
+	s.pair("after its links were cut for "+l.outage, "%s", messages(p.LostCutOff))
+	s.title(term.Strong, "Traffic between regions")
+	s.pair("in 30 days", "%s GB leave all regions together", figure(p.Month/1e9))
+	if l.Price > 0 {
+		s.pair("cost", "%s, at %g for each GB", figure(p.Cost), l.Price)
+	}
+	s.title(term.Strong, "Configuration, on every node")
+	lines := s.end()
+	for line := range strings.Lines(p.YAML(l.Load, l.log)) {
+		lines = append(lines, "  "+strings.TrimSuffix(line, "\n"))
+	}
+	for _, doubt := range p.Doubts {
+		lines = append(lines, out.Paint(term.Warn, "! "+doubt))
+	}
+	return lines
+}
+
+func measured(l *load) string {
+	if l.Compression != 0 {
+		return ""
+	}
+	return ", as measured with JSON events"
+}
+
+// bits is a rate as people buy bandwidth.
+func bits(bytesPerSecond float64) string {
+	value, units := bytesPerSecond*8, []string{"bit/s", "kbit/s", "Mbit/s", "Gbit/s", "Tbit/s"}
+	at := 0
+	for value >= 1000 && at < len(units)-1 {
+		value, at = value/1000, at+1
+	}
+	return fmt.Sprintf("%.3g %s", value, units[at])
+}
+
+// figure is a number for people: whole where it is large.
+func figure(value float64) string {
+	if value < 100 {
+		return fmt.Sprintf("%.3g", value)
+	}
+	return table.Count(uint64(value + 0.5))
+}
+
+func messages(n float64) string {
+	if n < 1 {
+		return "message, if any"
+	}
+	return figure(n) + " messages"
+}
+
+func planDocument(p *plan.Plan, l *load) map[string]any {
+	both := func(b plan.Bandwidth) map[string]float64 {
+		return map[string]float64{"steady": rounded(b.Steady, 0), "catch_up": rounded(b.CatchUp, 0)}
+	}
+	return map[string]any{
+		"link": both(p.Link), "out": both(p.Out), "in": both(p.In),
+		"compression": map[string]float64{"steady": rounded(p.Steady, 2), "catch_up": rounded(p.Behind, 2)},
+		"disk_bytes":  p.Disk, "region_disk_bytes": p.Region, "retention_seconds": p.Retention.Seconds(), "credit_bytes": p.Credit,
+		"lost_messages": rounded(p.Lost, 1), "lost_messages_after_outage": rounded(p.LostCutOff, 0),
+		"bytes_per_month": rounded(p.Month, 0), "cost_per_month": rounded(p.Cost, 2),
+		"configuration": p.YAML(l.Load, l.log), "doubts": orEmpty(p.Doubts),
+	}
+}

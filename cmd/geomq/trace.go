@@ -1,0 +1,254 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"geomq/admin"
+	"geomq/cmd/geomq/internal/table"
+	"geomq/cmd/geomq/internal/term"
+	"geomq/geo"
+)
+
+type traceFlags struct {
+	where
+	log, from, to string
+	json          bool
+}
+
+func newTrace(a *app) *cobra.Command {
+	var f traceFlags
+	cmd := &cobra.Command{
+		Use:   "trace ID",
+		Short: "Find a message: its logs, regions and offsets, and which groups are done with it",
+		Long: `trace looks for the message that its producer has given the Nats-Msg-Id ID, in
+the logs of all origins. It tells at which offset it stands, which regions have
+it, and how far each consumer group is with it: done, open, or passed where the
+group began behind it. What a group gave up is found among its dead letters.
+
+Publishing leaves no trace beside the log, so that it costs nothing; looking
+reads the logs instead, in the region that answers if it has them: more than
+100,000 entries a second. Without --from and --to it reads what came within the
+last hour. They are each an OFFSET of the log that --log names, a TIME
+(2026-03-01T12:00:00Z), or how far back (90s, 1h30m).
+
+Exit code 1 means that the message was not found, or that nobody could be asked.`,
+		Example: `  geomq trace 0198c7a2-7f5e-7d52-a1f0-6f0c9d4c2f11
+  geomq trace order-42 --log ORDERS --from 26h --to 24h
+  geomq trace order-42 --log ORDERS@us-east --from 120000 --json`,
+		Args: arguments("ID"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			q, err := f.query(args[0], a.now())
+			if err != nil {
+				return err
+			}
+			return a.trace(cmd.Context(), &f, q)
+		},
+	}
+	f.where.flags(cmd)
+	cmd.Flags().StringVar(&f.log, "log", "", "look only in this `LOG`: ORDERS or ORDERS@us-east")
+	cmd.Flags().StringVar(&f.from, "from", "1h", "where to begin: beginning, OFFSET, TIME or DURATION")
+	cmd.Flags().StringVar(&f.to, "to", "", "where to end: OFFSET, TIME or DURATION (default: with the newest entry)")
+	cmd.Flags().BoolVar(&f.json, "json", false, "print one JSON object")
+	a.completeFlag(cmd, "log", &f.where, logNames)
+	return cmd
+}
+
+func (f *traceFlags) query(id string, now time.Time) (q admin.TraceQuery, err error) {
+	q.ID = id
+	if id == "" {
+		return q, usagef("the ID is empty: name the message by its Nats-Msg-Id")
+	}
+	if f.log != "" {
+		if err := checkLogName(f.log); err != nil {
+			return q, err
+		}
+	}
+	if f.from != "beginning" {
+		if q.Range.First, q.Since, err = f.place("from", f.from, now); err != nil {
+			return q, err
+		}
+	}
+	if f.to != "" {
+		q.Range.Last, q.Until, err = f.place("to", f.to, now)
+	}
+	return q, err
+}
+
+// place reads an offset or a time.
+func (f *traceFlags) place(flag, text string, now time.Time) (geo.Offset, time.Time, error) {
+	offset, at, is := placeIn(text, now)
+	if !is {
+		return 0, at, usagef("--%s is an offset (1234), a time (2026-03-01T12:00:00Z) or how far back (90s), not %q", flag, text)
+	}
+	if _, err := geo.ParseCommitLog(f.log); err != nil && offset > 0 {
+		return 0, at, usagef("--%s %s is an offset of one log: name it, too, as in --log ORDERS@us-east", flag, text)
+	}
+	return offset, at, nil
+}
+
+// traced is the JSON document of `geomq trace`.
+type traced struct {
+	ID      string        `json:"id"`
+	Entries []tracedEntry `json:"entries"`
+	// Read is how many entries were looked at, in so many logs.
+	Read uint64 `json:"read"`
+	Logs int    `json:"logs"`
+	// Problems say what could not be looked at.
+	Problems []string `json:"problems,omitempty"`
+}
+
+type tracedEntry struct {
+	admin.TracedEntry
+	// Regions have it. Without are those that answer, are to have it, and don't.
+	Regions []geo.Region `json:"regions"`
+	Without []geo.Region `json:"without,omitempty"`
+}
+
+func (a *app) trace(ctx context.Context, f *traceFlags, q admin.TraceQuery) error {
+	d, err := a.find(ctx, f.where)
+	if err != nil {
+		return err
+	}
+	st, err := ask(ctx, d, admin.ScopeAll, askTimeout)
+	if err != nil {
+		return err
+	}
+	held := tracedLogs(&st, f.log)
+	if len(held) == 0 && f.log != "" {
+		return fmt.Errorf("%w: %q; there are %s", errNoSuchLog, f.log, strings.Join(logNames(&st), ", "))
+	}
+	found := traced{ID: q.ID, Entries: []tracedEntry{}, Logs: len(held), Problems: st.Problems}
+	for _, copies := range held {
+		if err := a.traceIn(ctx, d, copies, q, &found); err != nil {
+			return err
+		}
+	}
+	slices.SortStableFunc(found.Entries, func(e, g tracedEntry) int { return e.Time.Compare(g.Time) })
+	if f.json {
+		err = a.printJSON(found)
+	} else {
+		err = a.printLines(tracedLines(a.out, &found, f))
+	}
+	if err == nil && len(found.Entries) == 0 {
+		err = &quietExit{exitFailed}
+	}
+	return err
+}
+
+// tracedLogs are the CommitLogs to look in, each with its copies: the best one to read first.
+func tracedLogs(st *admin.Status, name string) (held [][]admin.Log) {
+	at := map[geo.CommitLog]int{}
+	for _, l := range sortedLogs(slices.Concat(st.Logs, st.Retired)) {
+		if l.View() || l.Control() || name != "" && string(l.Log) != name && l.Stream != name {
+			continue
+		}
+		id := commitLogOf(l)
+		if _, known := at[id]; !known {
+			at[id] = len(held)
+			held = append(held, nil)
+		}
+		held[at[id]] = append(held[at[id]], l)
+	}
+	for _, copies := range held {
+		slices.SortStableFunc(copies, func(l, m admin.Log) int {
+			return cmp.Or(cmp.Compare(m.Last, l.Last), whether(m.Region == st.Region)-whether(l.Region == st.Region))
+		})
+	}
+	return held
+}
+
+func whether(yes bool) int {
+	if yes {
+		return 1
+	}
+	return 0
+}
+
+// traceIn looks in one log, where it can be read and goes furthest.
+func (a *app) traceIn(ctx context.Context, d *deployment, copies []admin.Log, q admin.TraceQuery, found *traced) error {
+	var failed []string
+	for i := range copies {
+		q.Stream = copies[i].Stream
+		entries, looked, err := traceCopy(ctx, d, copies[i].Region, q)
+		if err == nil {
+			found.Read += looked
+			for _, e := range entries {
+				found.Entries = append(found.Entries, held(e, copies))
+			}
+			return nil
+		}
+		if ctx.Err() != nil || errors.Is(err, admin.ErrBadRequest) || errors.Is(err, admin.ErrForbidden) {
+			return err
+		}
+		failed = append(failed, plain(err))
+	}
+	found.Problems = append(found.Problems, fmt.Sprintf("%s was not looked at: %s", copies[0].Stream, strings.Join(failed, "; ")))
+	return nil
+}
+
+func traceCopy(ctx context.Context, d *deployment, region geo.Region, q admin.TraceQuery) (entries []admin.TracedEntry, looked uint64, err error) {
+	for {
+		page, err := read(ctx, d, func(n *admin.Client) (admin.TracePage, error) { return n.Trace(ctx, region, q) })
+		if err != nil {
+			return nil, 0, err
+		}
+		entries, looked = append(entries, page.Entries...), looked+page.Read
+		if page.Rest == nil {
+			return entries, looked, nil
+		}
+		q.Range, q.Since, q.Until = *page.Rest, time.Time{}, time.Time{}
+	}
+}
+
+// held tells which copies of a log have an entry.
+func held(e admin.TracedEntry, copies []admin.Log) tracedEntry {
+	t := tracedEntry{TracedEntry: e}
+	for _, l := range copies {
+		lacks := l.Lacking.Contains(e.Offset) || l.Gaps.Contains(e.Offset)
+		if l.First <= e.Offset && e.Offset <= l.Last && !lacks {
+			t.Regions = append(t.Regions, l.Region)
+		} else {
+			t.Without = append(t.Without, l.Region)
+		}
+	}
+	slices.Sort(t.Regions)
+	slices.Sort(t.Without)
+	return t
+}
+
+func tracedLines(out term.Output, found *traced, f *traceFlags) []string {
+	s := newSheet(out)
+	for _, e := range found.Entries {
+		s.title(term.Strong, "offset %s of %s", table.Count(e.Offset), e.Log)
+		s.pair("subject", "%s", e.Subject)
+		s.pair("written", "%s", e.Time.Format(time.RFC3339Nano))
+		s.pair("size", "%s", table.Bytes(e.Size))
+		s.pair("in", "%s", joined(e.Regions))
+		s.pair("not in", "%s", joined(e.Without))
+		for _, g := range e.Groups {
+			s.pair("group "+g.Name, "%s, in %s", g.State, g.Region)
+		}
+	}
+	lines := s.end()
+	looked := fmt.Sprintf("looked at %s entries of %s, from %s", table.Count(found.Read), plural(found.Logs, "log"), f.from)
+	if f.to != "" {
+		looked += " to " + f.to
+	}
+	if len(found.Entries) == 0 {
+		lines = append(lines, "no message has the id "+term.Clean(found.ID))
+		looked += "; look further back with --from 24h, or among what logs have lost: geomq ledger ls"
+	}
+	lines = append(lines, out.Paint(term.Faint, looked))
+	for _, problem := range found.Problems {
+		lines = append(lines, out.Paint(term.Warn, term.Clean("! "+problem)))
+	}
+	return lines
+}

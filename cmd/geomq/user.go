@@ -1,0 +1,338 @@
+package main
+
+import (
+	"cmp"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"geomq/cmd/geomq/internal/table"
+	"geomq/cmd/geomq/internal/term"
+	"geomq/configs"
+	"geomq/geo/users"
+)
+
+func newUser(a *app) *cobra.Command {
+	group := &cobra.Command{
+		Use:   "user",
+		Short: "List who may do what, and make passwords",
+		Long: `user holds the commands about a users file: who may log in, with which rights,
+and teams of users. They change the file on this machine. Copy it to every node
+whose configuration names it as users_file: nodes read it again by themselves,
+and cut off within a second who isn't listed any more.
+
+Only hashes of passwords are in the file. Commands log in with GEOMQ_USER and
+GEOMQ_PASSWORD, or by the certificate in GEOMQ_CERT.`,
+		Example: `  geomq user add alice --admin operate --config geomq.yaml
+  geomq user ls --file users.yaml`,
+	}
+	asGroup(group)
+	group.AddCommand(newUserAdd(a), newUserLs(a), newUserRm(a), newUserPasswd(a), newTeam(a))
+	return group
+}
+
+// usersFile is how the command line names a users file.
+type usersFile struct {
+	file   string
+	config string
+	json   bool
+}
+
+func (f *usersFile) flags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&f.file, "file", "", "users `FILE` (default: the one that --config names)")
+	cmd.Flags().StringVarP(&f.config, "config", "c", "", "configuration `FILE` of a node")
+	cmd.Flags().BoolVar(&f.json, "json", false, "print JSON")
+}
+
+func (f *usersFile) path() (string, error) {
+	switch {
+	case f.file != "":
+		return f.file, nil
+	case f.config == "":
+		return "", usagef("name the users file with --file, or the configuration of a node that goes by it with --config")
+	}
+	cfg, err := configs.Load(f.config)
+	if err != nil {
+		return "", describeConfig(f.config, err)
+	}
+	if cfg.UsersFile == "" {
+		return "", fmt.Errorf("%s has no users_file: add one to it, e.g. users_file: users.yaml, or name the file with --file", f.config)
+	}
+	return cfg.UsersFile, nil
+}
+
+// read is the file as it is.
+func (f *usersFile) read() (*users.Directory, error) {
+	path, err := f.path()
+	if err != nil {
+		return nil, err
+	}
+	directory, err := configs.LoadUsers(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = fmt.Errorf("%w; geomq user add makes it", err)
+	}
+	return directory, err
+}
+
+// change writes the file with other users and teams, and returns its name.
+func (f *usersFile) change(with func(list []users.User, teams []users.Team) ([]users.User, []users.Team, error)) (path string, err error) {
+	if path, err = f.path(); err != nil {
+		return "", err
+	}
+	return path, configs.ChangeUsers(path, func(d *users.Directory) (*users.Directory, error) {
+		list, teams, err := with(d.Users(), d.Teams())
+		if err != nil {
+			return nil, err
+		}
+		return users.New(list, teams, d.RefusesUnlisted())
+	})
+}
+
+const spreadUsers = "copy %s to every node that goes by it; nodes read it again by themselves"
+
+// usersChanged tells what became of the file: as JSON, or beside the result.
+func (a *app) usersChanged(f *usersFile, path, text string, document map[string]string) error {
+	if f.json {
+		document["file"] = path
+		return a.printJSON(document)
+	}
+	a.notice("%s; "+spreadUsers, text, path)
+	if password := document["password"]; password != "" {
+		return a.printLines([]string{password})
+	}
+	return nil
+}
+
+// passwordFlag has a password read instead of made.
+func passwordFlag(cmd *cobra.Command, given *bool) {
+	cmd.Flags().BoolVar(given, "password-stdin", false, "take the password from the first line of standard input, instead of making one")
+}
+
+// password reads one, or makes one that nobody guesses; shown is what to tell then.
+func (a *app) password(cmd *cobra.Command, given bool) (hash, shown string, err error) {
+	password := rand.Text()
+	if shown = password; given {
+		line, err := a.readLine(cmd.Context())
+		if err != nil {
+			return "", "", err
+		}
+		password, shown = strings.TrimSuffix(line, "\r"), ""
+	}
+	if hash, err = users.Hash(password); errors.Is(err, users.ErrPassword) {
+		err = &usageError{err}
+	}
+	return hash, shown, err
+}
+
+func newUserAdd(a *app) *cobra.Command {
+	var f usersFile
+	var u users.User
+	var role string
+	var given bool
+	cmd := &cobra.Command{
+		Use:   "add NAME",
+		Short: "List a user, and make a password",
+		Long: `add lists a user. It makes a password and prints it, this once, unless the user
+logs in with a certificate or an nkey.
+
+Without --admin the user can't use geomq's commands and page, only brokers.
+Without --team the rights at brokers are those of who isn't listed.`,
+		Example: `  geomq user add alice --admin operate --file users.yaml
+  geomq user add billing --team shop --certificate CN=billing --file users.yaml
+  geomq user add ci --admin view --password-stdin --file users.yaml < password.txt`,
+		Args: arguments("NAME"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			u.Name, u.Admin = args[0], users.Role(role)
+			shown := ""
+			if given || u.NKey == "" && u.Certificate == "" {
+				var err error
+				if u.Password, shown, err = a.password(cmd, given); err != nil {
+					return err
+				}
+			}
+			path, err := f.change(func(list []users.User, teams []users.Team) ([]users.User, []users.Team, error) {
+				if at(list, u.Name) >= 0 {
+					return nil, nil, fmt.Errorf("%s is listed already: change the password with geomq user passwd %s, and all else in the file", u.Name, u.Name)
+				}
+				return append(list, u), teams, nil
+			})
+			if err != nil {
+				return err
+			}
+			text := fmt.Sprintf("%s is listed, %s", u.Name, rights(u))
+			if shown != "" {
+				text += "; the password below is not shown again"
+			}
+			return a.usersChanged(&f, path, text, map[string]string{"name": u.Name, "password": shown})
+		},
+	}
+	f.flags(cmd)
+	passwordFlag(cmd, &given)
+	cmd.Flags().StringVar(&u.Team, "team", "", "`TEAM` whose rights the user has at brokers")
+	cmd.Flags().StringVar(&role, "admin", "", "`ROLE` in running the deployment: view, operate or admin")
+	cmd.Flags().StringVar(&u.Certificate, "certificate", "", "whole `SUBJECT` of the user's certificate, e.g. CN=billing")
+	cmd.Flags().StringVar(&u.NKey, "nkey", "", "public `KEY` of the user, which begins with U")
+	cmd.MarkFlagsMutuallyExclusive("certificate", "nkey")
+	_ = cmd.RegisterFlagCompletionFunc("admin", cobra.FixedCompletions([]string{"view", "operate", "admin"}, cobra.ShellCompDirectiveNoFileComp)) // as in completeFlag
+	return cmd
+}
+
+func rights(u users.User) string {
+	role, team := "with no role in running the deployment", ""
+	if u.Admin != "" {
+		role = "with the role " + string(u.Admin)
+	}
+	if u.Team != "" {
+		team = ", in team " + u.Team
+	}
+	return role + team
+}
+
+func at(list []users.User, name string) int {
+	return slices.IndexFunc(list, func(u users.User) bool { return u.Name == name })
+}
+
+func newUserRm(a *app) *cobra.Command {
+	var f usersFile
+	cmd := &cobra.Command{
+		Use:     "rm NAME",
+		Short:   "Take a user out of the list",
+		Long:    "rm takes a user out of the list. Nodes close that user's connections within a\nsecond of getting the file.",
+		Example: "  geomq user rm alice --file users.yaml",
+		Args:    arguments("NAME"),
+		RunE: func(_ *cobra.Command, args []string) error {
+			path, err := f.change(func(list []users.User, teams []users.Team) ([]users.User, []users.Team, error) {
+				i := at(list, args[0])
+				if i < 0 {
+					return nil, nil, unlisted(args[0], list)
+				}
+				return append(list[:i], list[i+1:]...), teams, nil
+			})
+			if err != nil {
+				return err
+			}
+			return a.usersChanged(&f, path, args[0]+" isn't listed any more", map[string]string{"name": args[0]})
+		},
+	}
+	f.flags(cmd)
+	return cmd
+}
+
+func unlisted(name string, list []users.User) error {
+	var names []string
+	for _, u := range list {
+		names = append(names, u.Name)
+	}
+	return fmt.Errorf("%s is not listed; there are %s", name, cmp.Or(strings.Join(names, ", "), "no users"))
+}
+
+func newUserPasswd(a *app) *cobra.Command {
+	var f usersFile
+	var given bool
+	cmd := &cobra.Command{
+		Use:   "passwd NAME",
+		Short: "Give a user another password",
+		Long:  "passwd makes another password and prints it, this once. The old one is good\nuntil nodes have the new file.",
+		Example: `  geomq user passwd alice --file users.yaml
+  geomq user passwd ci --password-stdin --file users.yaml < password.txt`,
+		Args: arguments("NAME"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			hash, shown, err := a.password(cmd, given)
+			if err != nil {
+				return err
+			}
+			path, err := f.change(func(list []users.User, teams []users.Team) ([]users.User, []users.Team, error) {
+				i := at(list, args[0])
+				if i < 0 {
+					return nil, nil, unlisted(args[0], list)
+				}
+				list[i].Password = hash
+				return list, teams, nil
+			})
+			if err != nil {
+				return err
+			}
+			text := args[0] + " has another password"
+			if shown != "" {
+				text += ", the one below, which is not shown again"
+			}
+			return a.usersChanged(&f, path, text, map[string]string{"name": args[0], "password": shown})
+		},
+	}
+	f.flags(cmd)
+	passwordFlag(cmd, &given)
+	return cmd
+}
+
+// userRow is a user as `geomq user ls` shows it.
+type userRow struct {
+	Name  string     `json:"name"`
+	Team  string     `json:"team,omitempty"`
+	Admin users.Role `json:"admin,omitempty"`
+	// Login is what the user logs in with: password, nkey, and a certificate's subject.
+	Login []string `json:"login"`
+}
+
+func newUserLs(a *app) *cobra.Command {
+	var f usersFile
+	cmd := &cobra.Command{
+		Use:     "ls",
+		Short:   "List users",
+		Long:    "ls lists the users of a file with their teams, their roles in running the\ndeployment, and what they log in with.",
+		Example: "  geomq user ls --config geomq.yaml\n  geomq user ls --file users.yaml --json",
+		Args:    arguments(),
+		RunE: func(*cobra.Command, []string) error {
+			directory, err := f.read()
+			if err != nil {
+				return err
+			}
+			rows := userRows(directory)
+			if f.json {
+				return a.printJSON(struct {
+					Users    []userRow `json:"users"`
+					Unlisted string    `json:"unlisted"`
+				}{orEmpty(rows), whoIsNot(directory)})
+			}
+			t := table.New(table.Column{Title: "USER"}, table.Column{Title: "TEAM"}, table.Column{Title: "ADMIN"}, table.Column{Title: "LOGS IN WITH"})
+			for _, r := range rows {
+				t.Row(table.Text(r.Name), table.Text(cmp.Or(r.Team, table.None)), table.Text(cmp.Or(string(r.Admin), table.None)), table.Text(strings.Join(r.Login, ", ")))
+			}
+			text := "Who isn't listed keeps the rights of a deployment without users (unlisted: allow)."
+			if directory.RefusesUnlisted() {
+				text = "Who isn't listed is refused (unlisted: refuse)."
+			}
+			return a.printLines(append(t.Lines(a.out), a.out.Paint(term.Faint, text)))
+		},
+	}
+	f.flags(cmd)
+	return cmd
+}
+
+func whoIsNot(d *users.Directory) string {
+	if d.RefusesUnlisted() {
+		return "refuse"
+	}
+	return "allow"
+}
+
+func userRows(d *users.Directory) (rows []userRow) {
+	for _, u := range d.Users() {
+		row := userRow{Name: u.Name, Team: u.Team, Admin: u.Admin, Login: []string{}}
+		if u.Password != "" {
+			row.Login = append(row.Login, "password")
+		}
+		if u.NKey != "" {
+			row.Login = append(row.Login, "nkey")
+		}
+		if u.Certificate != "" {
+			row.Login = append(row.Login, u.Certificate)
+		}
+		rows = append(rows, row)
+	}
+	return rows
+}

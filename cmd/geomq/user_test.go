@@ -1,0 +1,93 @@
+package main
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"geomq/configs"
+)
+
+// TestAUserIsListedWithAPassword that is shown once, and stands nowhere.
+func TestAUserIsListedWithAPassword(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "users.yaml")
+	user := func(code int, args ...string) result {
+		t.Helper()
+		r := newCLI(nil).run(t.Context(), append([]string{"user"}, args...)...)
+		if r.code != code {
+			t.Fatalf("user %q: exit code %d: %s", args, r.code, r.err)
+		}
+		return r
+	}
+	added := user(exitOK, "add", "alice", "--admin", "operate", "--file", file)
+	first := strings.TrimSpace(added.out)
+	contains(t, added.err, "alice is listed, with the role operate", "not shown again", "copy "+file+" to every node")
+	user(exitFailed, "add", "alice", "--file", file) // else a slip of the hand would change a password
+	good := func(password string) bool {
+		t.Helper()
+		directory, err := configs.LoadUsers(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return directory.ByPassword("alice", password) != nil
+	}
+	if len(first) < 20 || !good(first) {
+		t.Errorf("alice can't log in with %q", first)
+	}
+	second := strings.TrimSpace(user(exitOK, "passwd", "alice", "--file", file).out)
+	if good(first) || !good(second) {
+		t.Errorf("the old password is good, or %q is not", second)
+	}
+	c := newCLI(nil)
+	c.in = strings.NewReader("chosen by herself\r\nno more\n")
+	if r := c.run(t.Context(), "user", "passwd", "alice", "--password-stdin", "--file", file); r.code != exitOK || r.out != "" || !good("chosen by herself") {
+		t.Errorf("exit code %d, %q: %s", r.code, r.out, r.err)
+	}
+	c.in = strings.NewReader("")
+	if r := c.run(t.Context(), "user", "passwd", "alice", "--password-stdin", "--file", file); r.code != exitUsage || !good("chosen by herself") {
+		t.Errorf("no password: exit code %d: %s", r.code, r.err)
+	}
+
+	user(exitOK, "team", "add", "shop", "--publish", "orders.>", "--read", "ORDERS,PAYMENTS", "--max-bytes", "1GiB", "--file", file)
+	if r := user(exitOK, "add", "billing", "--team", "shop", "--certificate", "CN=billing", "--json", "--file", file); strings.Contains(r.out, `"password": "`+`A`) || !strings.Contains(r.out, `"file": `) {
+		t.Errorf("who shows a certificate needs no password: %s", r.out)
+	}
+	contains(t, user(exitFailed, "team", "rm", "shop", "--file", file).err, "billing is in team shop")
+	contains(t, user(exitFailed, "add", "bob", "--admin", "king", "--file", file).err, "view, operate and admin")
+	contains(t, user(exitOK, "team", "ls", "--file", file).out, "shop", "orders.>", "ORDERS, PAYMENTS", "1.0 GiB", "billing")
+
+	var listed struct{ Users []userRow }
+	if err := json.Unmarshal([]byte(user(exitOK, "ls", "--json", "--file", file).out), &listed); err != nil || len(listed.Users) != 2 || listed.Users[1].Login[0] != "CN=billing" {
+		t.Errorf("%v %+v", err, listed)
+	}
+	contains(t, user(exitOK, "ls", "--file", file).out, "alice", "operate", "password", "unlisted: allow")
+	user(exitOK, "rm", "billing", "--file", file)
+	contains(t, user(exitFailed, "rm", "billing", "--file", file).err, "billing is not listed; there are alice")
+	user(exitOK, "team", "rm", "shop", "--file", file)
+	text, err := os.ReadFile(file)
+	if err != nil || strings.Contains(string(text), "shop") || strings.Contains(string(text), second) {
+		t.Errorf("%v\n%s", err, text)
+	}
+}
+
+// TestTheUsersFileOfAConfiguration is found by it.
+func TestTheUsersFileOfAConfiguration(t *testing.T) {
+	config := writeConfig(t, validConfig+"\nusers_file: people.yaml\ngossip: {key: MDEyMzQ1Njc4OWFiY2RlZg==}\n")
+	if r := newCLI(nil).run(t.Context(), "user", "add", "alice", "-c", config); r.code != exitOK {
+		t.Fatalf("exit code %d: %s", r.code, r.err)
+	}
+	if _, err := configs.LoadUsers(filepath.Join(filepath.Dir(config), "people.yaml")); err != nil {
+		t.Error(err)
+	}
+	for _, c := range []struct{ args, says string }{
+		{"user ls", "--config"}, {"user ls -c " + writeConfig(t, validConfig), "has no users_file"}, {"user ls --file " + t.TempDir() + "/none.yaml", "geomq user add makes it"},
+	} {
+		r := newCLI(nil).run(t.Context(), strings.Fields(c.args)...)
+		if r.code == exitOK {
+			t.Errorf("%s: exit code 0", c.args)
+		}
+		contains(t, r.err, c.says)
+	}
+}

@@ -1,0 +1,91 @@
+package configs
+
+import (
+	"bytes"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// MarshalBrief writes what c says beyond the defaults, for people who go on with the file.
+// Comments stand above the fields whose paths they have, such as "broker.nodes", and at the top
+// that of "". Parse reads the text back equal to c after FillDefaults. The error is Problems
+// where c is wrong.
+func (c *Config) MarshalBrief(comments map[string]string) ([]byte, error) {
+	filled := *c
+	filled.Logs = slices.Clone(c.Logs)
+	filled.FillDefaults()
+	if err := filled.Validate().Err(); err != nil {
+		return nil, err
+	}
+	own, base := *c, Defaults()
+	root := own.fields().beyond("", base.fields(), comments)
+	for i, item := range root.Content {
+		if i > 0 && root.Content[i-1].Value == "logs" {
+			filled.briefLogs(item, comments)
+		}
+	}
+	root.HeadComment = comment(comments[""])
+	var out bytes.Buffer
+	encoder := yaml.NewEncoder(&out)
+	encoder.SetIndent(2)
+	if err := encoder.Encode(&yaml.Node{Kind: yaml.DocumentNode, Content: []*yaml.Node{root}}); err != nil {
+		return nil, fmt.Errorf("write the configuration: %w", err)
+	}
+	return paragraphs(out.Bytes()), nil
+}
+
+// beyond encodes the fields that say something else than those of base, a section of the same
+// kind.
+func (s section) beyond(path string, base section, comments map[string]string) *yaml.Node {
+	n := &yaml.Node{Kind: yaml.MappingNode}
+	for i, f := range s {
+		at := join(path, f.key)
+		item := f.value.encode()
+		if below, ok := f.value.(section); ok {
+			item = below.beyond(at, base[i].value.(section), comments)
+		}
+		if item == nil || reflect.DeepEqual(item, base[i].value.encode()) || item.Kind == yaml.MappingNode && len(item.Content) == 0 {
+			continue
+		}
+		key := scalar("!!str", f.key)
+		key.HeadComment = comment(comments[at])
+		n.Content = append(n.Content, key, item)
+	}
+	return n
+}
+
+// briefLogs puts c's logs into list without what follows from c, which has its defaults.
+func (c *Config) briefLogs(list *yaml.Node, comments map[string]string) {
+	for i := range c.Logs {
+		base := Log{Retention: Retention{MaxAge: c.Logs[i].Retention.MaxAge}} // from which the window follows
+		c.fillLog(&base)
+		base.Retention = Retention{}
+		list.Content[i] = c.Logs[i].fields().beyond("logs[]", base.fields(), comments)
+		comments = nil // one is enough
+	}
+}
+
+func comment(text string) string {
+	if text == "" {
+		return ""
+	}
+	return "# " + strings.ReplaceAll(text, "\n", "\n# ")
+}
+
+// paragraphs puts an empty line before each comment that stands at the margin.
+func paragraphs(text []byte) []byte {
+	var out bytes.Buffer
+	before := "#"
+	for line := range strings.Lines(string(text)) {
+		if strings.HasPrefix(line, "#") && !strings.HasPrefix(before, "#") && strings.TrimSpace(before) != "" {
+			out.WriteByte('\n')
+		}
+		out.WriteString(line)
+		before = line
+	}
+	return out.Bytes()
+}

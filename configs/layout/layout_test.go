@@ -1,0 +1,308 @@
+package layout
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/certs"
+)
+
+// sheetOf reads what the command line would have; a witness stands behind "witness:".
+func sheetOf(t *testing.T, places ...string) (s Sheet) {
+	t.Helper()
+	for _, text := range places {
+		witness, is := strings.CutPrefix(text, "witness:")
+		parse, to := ParseRegion, &s.Regions
+		if is {
+			parse, to, text = ParseWitness, &s.Witnesses, witness
+		}
+		place, err := parse(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		*to = append(*to, place)
+	}
+	return s
+}
+
+// written writes the deployment into folder and loads each node's file, as the node does.
+func written(t *testing.T, folder string, places ...string) map[string]*configs.Config {
+	t.Helper()
+	there, err := Read(folder)
+	if err != nil {
+		t.Fatal(err)
+	}
+	plan, err := New(sheetOf(t, places...), there)
+	if err == nil {
+		err = plan.Write(folder)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	nodes := map[string]*configs.Config{}
+	for _, n := range plan.Nodes() {
+		c, err := configs.Load(filepath.Join(folder, n.Name, configFile))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if read, problems := c.CheckCertificate(); !read || len(problems) > 0 {
+			t.Errorf("%s: certificate read %v, %v", n.Name, read, problems)
+		}
+		nodes[n.Name] = c
+	}
+	return nodes
+}
+
+// Each shape has what its nodes need to know of each other, and all of them agree.
+func TestEveryShapeFitsTogether(t *testing.T) {
+	t.Parallel()
+	for _, shape := range []struct {
+		name, places string
+		nodes        int
+		of, is       string // a node, and what is special about it
+	}{
+		{"one node", "us-east=10.0.0.1", 1, "us-east-1", "brokers 1 of [] with"},
+		{"three regions", "us-east=a.example ap=b.example eu-west=c.example", 3, "ap-1", "brokers 1 of [] with"},
+		{"two sites and a witness", "shanghai=a hangzhou=b witness:office=c", 3, "office-1", "witness"},
+		{"master and slave", "us-east=a,b eu-west=c", 3, "us-east-2", "brokers 1 of [us-east-1 us-east-2] with eu-west-1"},
+		{"master, slave and witness", "us-east=a,b eu-west=c witness:d", 4, "us-east-1", "brokers 1 of [us-east-1 us-east-2] with witness-1"},
+		{"three brokers a region", "us-east=a,b,c eu-west=d,e,f", 6, "eu-west-3", "brokers 3 of [] with"},
+		{"brokers on one machine, by IPv6", "us-east=::1,[::1]:4232,[::1]:4242,[::1]:4252", 4, "us-east-4", "brokers 4 of [] with"},
+	} {
+		t.Run(shape.name, func(t *testing.T) {
+			t.Parallel()
+			nodes := written(t, t.TempDir(), strings.Fields(shape.places)...)
+			if len(nodes) != shape.nodes {
+				t.Fatalf("%d nodes", len(nodes))
+			}
+			var dialled []string
+			for _, c := range nodes {
+				dialled = append(dialled, c.Advertise.Gossip, c.Advertise.NATS, c.Advertise.Admin)
+			}
+			slices.Sort(dialled)
+			if len(slices.Compact(dialled)) != 3*shape.nodes {
+				t.Errorf("two nodes have one address: %v", dialled)
+			}
+			for name, c := range nodes {
+				if c.Data != "/var/lib/geomq" || len(c.Regions) != len(nodes[shape.of].Regions) || c.Gossip.Key != nodes[shape.of].Gossip.Key {
+					t.Errorf("%s: %+v", name, c)
+				}
+				for _, member := range c.Gossip.Join {
+					if !slices.Contains(dialled, member) || member == c.Advertise.Gossip {
+						t.Errorf("%s joins %s", name, member)
+					}
+				}
+				if len(nodes) > 1 && len(c.Gossip.Join) == 0 {
+					t.Errorf("%s joins nobody", name)
+				}
+			}
+			one := nodes[shape.of]
+			is := strings.TrimSpace("brokers " + strings.Join([]string{string('0' + rune(one.Broker.Brokers)), "of", "[" + strings.Join(one.Broker.Nodes, " ") + "]", "with", one.Broker.Witness}, " "))
+			if one.Role == configs.RoleWitness {
+				is = "witness"
+			}
+			if is != shape.is || one.Broker.Clustered() && len(one.Broker.Routes) != one.Broker.Brokers-1 {
+				t.Errorf("%s: %s, with the routes %v", shape.of, is, one.Broker.Routes)
+			}
+		})
+	}
+}
+
+// Whoever can read the folders finds no key in them, and no node has what signs certificates.
+func TestKeysAreTheirOwnersAlone(t *testing.T) {
+	t.Parallel()
+	folder := t.TempDir()
+	written(t, folder, "us-east=a", "eu-west=b")
+	secrets := 0
+	err := filepath.Walk(folder, func(path string, info os.FileInfo, err error) error {
+		if err != nil || info.IsDir() {
+			return err
+		}
+		text, err := os.ReadFile(path)
+		secret := strings.Contains(string(text), "PRIVATE KEY") || strings.HasSuffix(path, gossipFile)
+		if secret {
+			secrets++
+		}
+		if open := info.Mode().Perm()&0o077 != 0; open == secret {
+			t.Errorf("%s: %v", path, info.Mode())
+		}
+		if strings.HasSuffix(path, "ca.key") != (path == filepath.Join(folder, "authority", "ca.key")) {
+			t.Errorf("%s holds what lets anybody in", path)
+		}
+		return err
+	})
+	if err != nil || secrets != 7 {
+		t.Errorf("%d secrets, %v", secrets, err)
+	}
+}
+
+// A region and a broker are added to files of which nothing changes.
+func TestASecondRunAddsNodes(t *testing.T) {
+	t.Parallel()
+	folder := t.TempDir()
+	written(t, folder, "us-east=a,b,c", "eu-west=d")
+	before := contents(t, folder)
+	nodes := written(t, folder, "us-east=a,b,c,e", "eu-west=d", "tokyo=f,g")
+	after := contents(t, folder)
+	for path, text := range before {
+		if after[path] != text && path != PortsFile && path != EnvFile {
+			t.Errorf("%s has changed", path)
+		}
+	}
+	fourth, tokyo := nodes["us-east-4"], nodes["tokyo-2"]
+	if fourth == nil || fourth.Broker.Brokers != 4 || len(fourth.Broker.Routes) != 3 || fourth.Logs[0].Mode != configs.ModeSync {
+		t.Fatalf("the fourth broker: %+v", fourth)
+	}
+	if tokyo == nil || !slices.Equal(tokyo.Regions, []geo.Region{"us-east", "eu-west", "tokyo"}) || tokyo.Logs[0].Mode != configs.ModeAsync || len(tokyo.Logs[0].Regions) != 3 {
+		t.Fatalf("the new region: %+v", tokyo)
+	}
+	if tokyo.Gossip.Key != nodes["us-east-1"].Gossip.Key || after["tokyo-1/ca.crt"] != before["us-east-1/ca.crt"] {
+		t.Error("the new region can't talk to the others")
+	}
+	if !strings.Contains(after[PortsFile], "tokyo-2") || !strings.Contains(after[EnvFile], "https://f:8300") {
+		t.Errorf("%s\n%s", after[PortsFile], after[EnvFile])
+	}
+}
+
+// Who is broken off while folders are moved to their places runs the same again.
+func TestARunThatWasBrokenOffGoesOn(t *testing.T) {
+	t.Parallel()
+	for _, places := range [][]string{{"us-east=a,b,c", "eu-west=d"}, {"us-east=a,b", "eu-west=d"}} {
+		folder := t.TempDir()
+		written(t, folder, places...)
+		for _, lost := range []string{"us-east-2", "us-east-3", "eu-west-1", "client"} {
+			if err := os.RemoveAll(filepath.Join(folder, lost)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := os.MkdirAll(filepath.Join(folder, ".new-1", "us-east-2"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if nodes := written(t, folder, places...); nodes["us-east-2"] == nil || nodes["eu-west-1"] == nil {
+			t.Errorf("there are %v", nodes)
+		}
+	}
+}
+
+func contents(t *testing.T, folder string) map[string]string {
+	t.Helper()
+	all := map[string]string{}
+	err := filepath.Walk(folder, func(path string, info os.FileInfo, err error) error {
+		if err != nil || info.IsDir() {
+			return err
+		}
+		text, err := os.ReadFile(path)
+		name, _ := filepath.Rel(folder, path)
+		all[name] = string(text)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return all
+}
+
+// What can't be had gets a message that says what to write instead.
+func TestWhatMakesNoDeployment(t *testing.T) {
+	t.Parallel()
+	for places, says := range map[string]string{
+		"us-east=a,a":                  "a stands twice in us-east",
+		"us-east=A.example,a.example.": "a.example stands twice",
+		"us-east=a us-east=a":          "a stands twice",
+		"us-east=a:4222,a:4223":        "take a port for NATS that is 10 higher",
+		"us-east=a:65000":              "take one nearer",
+		"us-east=a:0":                  "port 0",
+		"us-east=0.0.0.0":              "stands for all addresses",
+		"us-east=[::]:4222":            "stands for all addresses",
+		"us-east=fe80::1%eth0":         "on one link",
+		"us-east=nats://a:4222":        "write its name or address alone",
+		"us-east=a_b!":                 "neither an IP address nor a host name",
+		"us-east=10.0.0.300":           "is no IP address",
+		"us-east=a eu-west=127.0.0.1":  "can be reached on its own machine alone",
+		"us-east=a us-east-1=b":        "us-east-1 is a region, and the name of a node of us-east",
+		"us-east=a witness:us-east=b":  "us-east is a region and a witness",
+		"witness:office=b":             "name one with its hosts",
+	} {
+		_, err := New(sheetOf(t, strings.Fields(places)...), nil)
+		if !errors.Is(err, ErrSheet) || !strings.Contains(err.Error(), says) {
+			t.Errorf("%s: %v", places, err)
+		}
+	}
+	for text, says := range map[string]string{"US_East=a": "write us-east", "us-east": "names no hosts", "us-east=": "names no hosts", "all=a": "kept for merged views"} {
+		if _, err := ParseRegion(text); !errors.Is(err, ErrSheet) || !strings.Contains(err.Error(), says) {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+	for _, text := range []string{"ORDERS", "orders.>", "ORDERS=", "ORDERS=orders..x", "GEOMQ=a.>"} {
+		if _, err := ParseLog(text); !errors.Is(err, ErrSheet) {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
+// Regions on one machine get ports of their own.
+func TestRegionsShareAMachine(t *testing.T) {
+	t.Parallel()
+	nodes := written(t, t.TempDir(), "us-east=localhost", "eu-west=127.0.0.1", "tokyo=127.0.0.1:5222")
+	for name, address := range map[string]string{"us-east-1": "localhost:4222", "eu-west-1": "127.0.0.1:4232", "tokyo-1": "127.0.0.1:5222"} {
+		if got := nodes[name].Advertise.NATS; got != address {
+			t.Errorf("%s is at %s", name, got)
+		}
+	}
+}
+
+// A region with one node or two keeps its shape, and nobody makes another authority by mistake.
+func TestWhatASecondRunRefuses(t *testing.T) {
+	t.Parallel()
+	folder := t.TempDir()
+	written(t, folder, "us-east=a", "eu-west=b,c")
+	there, err := Read(folder)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, places := range []string{"us-east=d", "eu-west=b,c,d"} {
+		if _, err := New(sheetOf(t, places), there); !errors.Is(err, ErrSheet) || !strings.Contains(err.Error(), "three brokers or more") {
+			t.Errorf("%s: %v", places, err)
+		}
+	}
+	other := sheetOf(t, "tokyo=d")
+	other.Logs = []configs.Log{{Name: "PAYMENTS", Topics: []geo.Topic{"payments.>"}}}
+	if _, err := New(other, there); !errors.Is(err, ErrSheet) || !strings.Contains(err.Error(), "PAYMENTS") {
+		t.Errorf("a log that the others lack: %v", err)
+	}
+	plan, err := New(sheetOf(t, "tokyo=d"), there)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Rename(filepath.Join(folder, authority), filepath.Join(t.TempDir(), "safe")); err != nil {
+		t.Fatal(err)
+	}
+	if err := plan.Write(folder); err == nil || !strings.Contains(err.Error(), "bring it back") {
+		t.Errorf("without the authority: %v", err)
+	}
+	if _, err := os.Stat(filepath.Join(folder, "tokyo-1")); err == nil {
+		t.Error("half of it was written")
+	}
+}
+
+// A node's certificate is good for its region alone.
+func TestACertificateNamesItsRegion(t *testing.T) {
+	t.Parallel()
+	c := written(t, t.TempDir(), "us-east=a")["us-east-1"]
+	id, err := certs.Load(certs.Files{Cert: c.TLS.Cert, Key: c.TLS.Key, CA: c.TLS.CA})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := id.Speaks("us-east"); err != nil {
+		t.Error(err)
+	}
+	if err := id.Speaks("eu-west"); !errors.Is(err, certs.ErrRegion) {
+		t.Errorf("it speaks for eu-west: %v", err)
+	}
+}

@@ -1,0 +1,63 @@
+package layout
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"geomq/configs"
+	"geomq/geo"
+)
+
+// Node is one of a Plan, for people.
+type Node struct {
+	Name   string     `json:"name"`
+	Region geo.Region `json:"region"`
+	Host   string     `json:"host"`
+	// New tells whether Write makes its folder, which has its name.
+	New bool `json:"new"`
+}
+
+// Nodes are all, region by region.
+func (p *Plan) Nodes() (all []Node) {
+	for _, n := range p.nodes {
+		all = append(all, Node{Name: n.config.Node, Region: n.config.Region, Host: n.host, New: n.fresh})
+	}
+	return all
+}
+
+// Advice is what somebody should know who has the files: what is left to do beside starting nodes, and
+// what the deployment can't do.
+func (p *Plan) Advice() (all []string) {
+	say := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
+	grown := slices.ContainsFunc(p.nodes, func(n *node) bool { return !n.fresh })
+	for _, region := range p.parties() {
+		here := p.in(region)
+		if !slices.ContainsFunc(here, func(n *node) bool { return n.fresh }) {
+			continue
+		}
+		switch c := here[0].config; {
+		case grown && c.Role == configs.RoleWitness:
+			say("Write witnesses: [%s] into the file of each other node, and restart them one by one.", joined(p.witnesses))
+		case grown && here[0].fresh:
+			say("Start the nodes of %s, then run: geomq region add %s", region, region)
+		case grown:
+			say("Start the new broker of %s, then run for each log: geomq log even LOG --region %s", region, region)
+			say("Write brokers: %d and its address into the files of the region's other brokers, for their next start.", len(here))
+		case c.Broker.Elects() && c.Broker.Witness == "":
+			say("Nobody votes on the master of %s beside its two nodes: when one is lost, the other stops too, and a person decides. A --witness on a third machine changes that.", region)
+		}
+	}
+	if len(p.regions) == 2 && len(p.witnesses) == 0 {
+		say("Two regions can't tell which of them is cut off, so that a person decides when one is lost. A --witness at a third place changes that.")
+	}
+	return all
+}
+
+func joined(names []geo.Region) string {
+	texts := make([]string, len(names))
+	for i, name := range names {
+		texts[i] = string(name)
+	}
+	return strings.Join(texts, ", ")
+}

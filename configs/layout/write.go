@@ -1,0 +1,198 @@
+package layout
+
+import (
+	"crypto/rand"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"geomq/configs"
+	"geomq/geo/certs"
+)
+
+// Folders beside those of the nodes.
+const (
+	// authority has the key that signs certificates, and the gossip key.
+	authority = "authority"
+	// client has the certificate of who runs the deployment.
+	client = "client"
+)
+
+// Files beside the folders, written again with each run.
+const (
+	// PortsFile holds the table of Rules.
+	PortsFile = "ports.txt"
+	// EnvFile sets the variables by which geomq's commands find the deployment.
+	EnvFile = "env"
+)
+
+// Read finds the nodes of runs before in folder, which need not be there.
+func Read(folder string) (there []*configs.Config, err error) {
+	entries, err := os.ReadDir(folder)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), ".") {
+			continue // what a run leaves that was broken off
+		}
+		file := filepath.Join(folder, e.Name(), configFile)
+		text, err := os.ReadFile(file)
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		c, err := configs.Parse(text)
+		if err != nil {
+			return nil, fmt.Errorf("%s is no valid configuration:\n%w", file, err)
+		}
+		there = append(there, c)
+	}
+	return there, nil
+}
+
+// Write makes the folders of fresh nodes in folder, and those of the authority and of who runs the
+// deployment where they are missing. What is there is not written over, but for PortsFile and EnvFile.
+func (p *Plan) Write(folder string) error {
+	if err := os.MkdirAll(folder, 0o755); err != nil {
+		return err
+	}
+	stage, err := os.MkdirTemp(folder, ".new-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(stage)
+	d := draft{folder: folder, stage: stage, keys: filepath.Join(folder, authority)}
+	if err := p.draw(&d); err != nil {
+		return err
+	}
+	for _, name := range d.made {
+		if err := os.Rename(filepath.Join(stage, name), filepath.Join(folder, name)); err != nil {
+			return fmt.Errorf("%w; run the same again to go on", err)
+		}
+	}
+	env, err := p.env(folder)
+	if err != nil {
+		return err
+	}
+	return errors.Join(
+		replace(filepath.Join(folder, PortsFile), "Connections that firewalls have to let through, from where they begin.\n\n"+Table(p.Rules())),
+		replace(filepath.Join(folder, EnvFile), env))
+}
+
+// draft is what a run makes before it is moved to its places.
+type draft struct {
+	folder, stage string
+	keys          string   // folder of the authority
+	made          []string // folders in stage
+}
+
+func (p *Plan) draw(d *draft) error {
+	if err := p.authority(d); err != nil {
+		return err
+	}
+	for _, n := range p.nodes {
+		if !n.fresh {
+			continue
+		}
+		name := n.config.Node
+		err := d.bearer(name, keyFile, certFile, certs.Bearer{Name: name, Hosts: n.hosts(), Region: n.config.Region, Life: certs.Life})
+		if err != nil {
+			return err
+		}
+		key, err := os.ReadFile(filepath.Join(d.keys, gossipFile))
+		if err != nil {
+			return err
+		}
+		into := filepath.Join(d.stage, name)
+		if err := errors.Join(write(filepath.Join(into, gossipFile), key, 0o600), write(filepath.Join(into, configFile), n.text, 0o644)); err != nil {
+			return err
+		}
+	}
+	if _, err := os.Stat(filepath.Join(d.folder, client)); err == nil {
+		return nil
+	}
+	return d.bearer(client, client+".key", client+".crt", certs.Bearer{Name: "operator", Life: certs.Life})
+}
+
+// authority finds it, or makes it for a deployment that has no nodes yet.
+func (p *Plan) authority(d *draft) error {
+	_, err := os.Stat(d.keys)
+	if err == nil || !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if slices.ContainsFunc(p.nodes, func(n *node) bool { return !n.fresh }) {
+		return fmt.Errorf("%s is missing, which signed the certificates of the nodes that are there: bring it back from where you keep it", d.keys)
+	}
+	d.keys = filepath.Join(d.stage, authority)
+	d.made = append(d.made, authority)
+	key := make([]byte, 32)
+	rand.Read(key) // never fails
+	text := "# Encrypts gossip. The same on every node.\n" + base64.StdEncoding.EncodeToString(key) + "\n"
+	return errors.Join(os.Mkdir(d.keys, 0o700), write(filepath.Join(d.keys, gossipFile), []byte(text), 0o600))
+}
+
+// bearer makes a folder with a certificate.
+func (d *draft) bearer(name, key, cert string, b certs.Bearer) error {
+	if _, err := os.Lstat(filepath.Join(d.folder, name)); err == nil {
+		return fmt.Errorf("%s is there already, without a %s: move it away", filepath.Join(d.folder, name), configFile)
+	}
+	into := filepath.Join(d.stage, name)
+	d.made = append(d.made, name)
+	if err := os.Mkdir(into, 0o755); err != nil {
+		return err
+	}
+	return certs.Issue(d.keys, certs.Files{Cert: filepath.Join(into, cert), Key: filepath.Join(into, key), CA: filepath.Join(into, caFile)}, b)
+}
+
+// env sets the variables of geomq's commands.
+func (p *Plan) env(folder string) (string, error) {
+	folder, err := filepath.Abs(folder)
+	if err != nil {
+		return "", err
+	}
+	var nodes []string
+	for _, region := range p.parties() {
+		if here := p.in(region); len(here) > 0 {
+			nodes = append(nodes, "https://"+here[0].config.Advertise.Admin)
+		}
+	}
+	text := "# Has geomq's commands find this deployment, once a shell has read it.\n"
+	for _, v := range [][2]string{
+		{"GEOMQ_ADMIN", strings.Join(nodes, ",")},
+		{"GEOMQ_CERT", filepath.Join(folder, client, client+".crt")},
+		{"GEOMQ_KEY", filepath.Join(folder, client, client+".key")},
+		{"GEOMQ_CA", filepath.Join(folder, client, caFile)},
+	} {
+		text += "export " + v[0] + "='" + strings.ReplaceAll(v[1], "'", `'\''`) + "'\n"
+	}
+	return text, nil
+}
+
+// replace writes a file that a run before may have written.
+func replace(path, text string) error {
+	if err := os.Remove(path + ".new"); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := write(path+".new", []byte(text), 0o644); err != nil {
+		return err
+	}
+	return os.Rename(path+".new", path)
+}
+
+func write(path string, text []byte, mode fs.FileMode) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(text)
+	return errors.Join(err, f.Sync(), f.Close())
+}

@@ -1,0 +1,34 @@
+package configs
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+)
+
+// TestSecretsNamesTheirFiles wherever a configuration has them.
+func TestSecretsNamesTheirFiles(t *testing.T) {
+	folder := t.TempDir()
+	write := func(name, text string) string {
+		path := filepath.Join(folder, name)
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	const key = "MDEyMzQ1Njc4OWFiY2RlZg=="
+	write("hook", "https://hooks.example.com/1")
+	file := write("geomq.yaml", "region: us-east\ndata: d\nusers_file: /etc/users.yaml\ntls: {cert: a.crt, key: a.key, ca: ca.crt}\ngossip: {key_file: gossip.key}\nalerts: {webhook: \"${file:hook}\"}\n")
+	want := []string{filepath.Join(folder, "hook"), filepath.Join(folder, "gossip.key"), filepath.Join(folder, "a.key"), "/etc/users.yaml"}
+	if got := Secrets(file); !slices.Equal(got, want) {
+		t.Errorf("%q", got)
+	}
+	open := write("open.yaml", "region: us-east\ndata: d\ngossip: {key: "+key+"}\n")
+	if got := Secrets(open); !slices.Equal(got, []string{open}) {
+		t.Errorf("%q", got)
+	}
+	if got := Secrets(filepath.Join(folder, "none")); got != nil {
+		t.Errorf("%q", got)
+	}
+}

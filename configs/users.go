@@ -1,0 +1,173 @@
+package configs
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"geomq/geo/users"
+)
+
+// usersFile is a users file as it is written.
+type usersFile struct {
+	unlisted unlisted
+	users    []users.User
+	teams    []team
+}
+
+// unlisted is what becomes of who is not listed.
+type unlisted string
+
+const (
+	unlistedAllow  unlisted = "allow"
+	unlistedRefuse unlisted = "refuse"
+)
+
+// team is a users.Team with a size that has a unit.
+type team struct {
+	users.Team
+	most Bytes
+}
+
+func (f *usersFile) fields() section {
+	return section{
+		{"unlisted", textOf(&f.unlisted), string(unlistedAllow), "allow: who isn't listed keeps the rights of a deployment without users; refuse: only who is listed may connect."},
+		{"users", items[users.User]{&f.users, "users", "- name: NAME", userFields}, "none", "Who may log in."},
+		{"teams", items[team]{&f.teams, "teams", "- name: NAME", teamFields}, "none", "Users with the same rights."},
+	}
+}
+
+func userFields(u *users.User) section {
+	return section{
+		{"name", textOf(&u.Name), "required", "How the user is called, and logs in with a password."},
+		{"password", textOf(&u.Password), "none", "The password's hash by bcrypt; geomq user makes it."},
+		{"nkey", textOf(&u.NKey), "none", "The public key of an nkey, which begins with U."},
+		{"certificate", textOf(&u.Certificate), "none", "The whole subject of a certificate, such as CN=billing."},
+		{"team", textOf(&u.Team), "none", "The user's team; without one the user has the rights of who isn't listed."},
+		{"admin", textOf(&u.Admin), "none", "view: may look at everything; operate: may give orders that lose nothing for good; admin: all orders."},
+	}
+}
+
+func teamFields(t *team) section {
+	return section{
+		{"name", textOf(&t.Name), "required", "How the team is called."},
+		{"publish", textsOf(&t.Publish), "none", "Topics of logs that it may write."},
+		{"read", textsOf(&t.Read), "none", "Logs that it may read."},
+		{"groups", textsOf(&t.Groups), "none", "Consumer groups on these logs that are the team's."},
+		{"max_bytes", sizeOf(&t.most), unlimited, "What its own streams may keep in a region."},
+	}
+}
+
+// UsersReference is Reference for a users file.
+func UsersReference() []Field { return new(usersFile).fields().reference("") }
+
+// LoadUsers reads a users file of at most 1 MiB. The error wraps Problems for one that is wrong, and the
+// error of package os for a file that can't be read.
+func LoadUsers(path string) (*users.Directory, error) {
+	data, err := readFile(path, maxFile+1)
+	if err != nil {
+		return nil, fmt.Errorf("read the users: %w", err)
+	}
+	directory, err := ParseUsers(data)
+	if err != nil {
+		return nil, fmt.Errorf("%s is no valid list of users:\n%w", path, err)
+	}
+	return directory, nil
+}
+
+// CheckUsers reads the users file and reports what is wrong with it, which would keep the node
+// from starting.
+func (c *Config) CheckUsers() (ps Problems) {
+	if c.UsersFile == "" {
+		return nil
+	}
+	if _, err := LoadUsers(c.UsersFile); err != nil {
+		ps.add("users_file", "%s", strings.ReplaceAll(err.Error(), "\n", "\n  "))
+	}
+	return ps
+}
+
+// ParseUsers reads the text of a users file. The error is Problems, with all of them.
+func ParseUsers(data []byte) (*users.Directory, error) {
+	f, d := usersFile{unlisted: unlistedAllow}, newDecoder()
+	if len(data) > maxFile {
+		d.report("", 0, "the file is larger than 1MiB")
+		return nil, d.problems
+	}
+	root, ok := d.document(data)
+	if !ok {
+		return nil, d.problems
+	}
+	if root == nil { // as a full disk leaves it: that must let nobody in
+		d.report("", 0, "it is empty; write unlisted: allow where nobody is listed yet")
+		return nil, d.problems
+	}
+	f.fields().decode(d, "", root)
+	directory, found := f.directory()
+	if !d.failed[""] {
+		d.judge(found)
+	}
+	if err := d.sorted().Err(); err != nil {
+		return nil, err
+	}
+	return directory, nil
+}
+
+func (f *usersFile) directory() (*users.Directory, Problems) {
+	var ps Problems
+	checkWord(&ps, "unlisted", f.unlisted, unlistedAllow, unlistedRefuse)
+	teams := make([]users.Team, len(f.teams))
+	for i, t := range f.teams {
+		teams[i] = t.Team
+		teams[i].MaxBytes = uint64(max(t.most, 0))
+		if t.most < 0 {
+			ps.add(index("teams", i)+".max_bytes", "%v is negative; leave the field out for no limit", t.most)
+		}
+	}
+	directory, err := users.New(f.users, teams, f.unlisted == unlistedRefuse)
+	var found users.Problems
+	errors.As(err, &found)
+	for _, p := range found {
+		ps.add(p.Path, "%s", p.Text)
+	}
+	return directory, ps
+}
+
+// items is a list of mappings.
+type items[T any] struct {
+	at     *[]T
+	name   string // what the list is of
+	begin  string // how to begin one
+	fields func(*T) section
+}
+
+func (v items[T]) decode(d *decoder, path string, n *yaml.Node) {
+	if n.Kind != yaml.SequenceNode {
+		d.fail(path, "is %s, not a list of %s; begin each with %q", kindOf(n), v.name, v.begin)
+		return
+	}
+	*v.at = make([]T, len(n.Content))
+	for i, item := range n.Content {
+		d.read(index(path, i), item.Line, item, v.fields(&(*v.at)[i]))
+	}
+}
+
+// encode writes each item on a line of its own.
+func (v items[T]) encode() *yaml.Node {
+	if len(*v.at) == 0 {
+		return nil
+	}
+	n := &yaml.Node{Kind: yaml.SequenceNode}
+	for i := range *v.at {
+		item := v.fields(&(*v.at)[i]).encode()
+		item.Style = yaml.FlowStyle
+		n.Content = append(n.Content, item)
+	}
+	return n
+}
+
+func (v items[T]) reference(path string) []Field {
+	return v.fields(new(T)).reference(path + "[]")
+}

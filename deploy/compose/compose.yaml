@@ -1,0 +1,82 @@
+# Three regions on one machine, us-east with three brokers:
+#
+#   docker compose up -d --wait
+#   docker compose exec us-east-1 geomq status
+#
+# Applications connect with TLS to localhost:4222 (us-east), 4223 (eu-west) or 4224 (ap-south), and show the certificate
+# that this brings:
+#
+#   docker compose cp us-east-1:/etc/geomq/client .
+#
+# deploy/release builds the image; GEOMQ_IMAGE names another one. For regions on several machines run `geomq init`
+# yourself: the volume "deployment" also has the authority's key, which belongs on none of them.
+name: geomq
+
+x-geomq: &geomq
+  image: ${GEOMQ_IMAGE:-geomq:0.1.0}
+  restart: unless-stopped
+  depends_on: {init: {condition: service_completed_successfully}}
+  environment: &environment
+    GEOMQ_CERT: /etc/geomq/client/client.crt
+    GEOMQ_KEY: /etc/geomq/client/client.key
+    GEOMQ_CA: /etc/geomq/client/ca.crt
+
+x-node: &node
+  <<: *geomq
+  environment: {<<: *environment, GEOMQ_ADMIN: "https://localhost:8300"}
+  healthcheck: # the node answers
+    test: [CMD, /usr/bin/geomq, region, ls]
+    start_period: 1m
+  # An orderly stop hands over to other brokers and brings everything to the disk.
+  stop_grace_period: 2m
+
+x-gateway: &gateway
+  <<: *geomq
+  volumes: ["deployment:/etc/geomq:ro"]
+  healthcheck:
+    test: [CMD, /usr/bin/geomq, gateway, status, --admin, "http://localhost:8310"]
+    start_period: 1m
+
+services:
+  # Writes certificates, keys and configurations at the first start.
+  init:
+    image: ${GEOMQ_IMAGE:-geomq:0.1.0}
+    command: [init, --if-missing, --dir, /data, --region, "us-east=us-east-1,us-east-2,us-east-3", --region, eu-west=eu-west-1, --region, ap-south=ap-south-1]
+    volumes: ["deployment:/data"]
+
+  us-east-1:
+    <<: *node
+    command: [server, -c, /etc/geomq/us-east-1/geomq.yaml, --data, /data]
+    volumes: ["deployment:/etc/geomq:ro", "us-east-1:/data"]
+  us-east-2:
+    <<: *node
+    command: [server, -c, /etc/geomq/us-east-2/geomq.yaml, --data, /data]
+    volumes: ["deployment:/etc/geomq:ro", "us-east-2:/data"]
+  us-east-3:
+    <<: *node
+    command: [server, -c, /etc/geomq/us-east-3/geomq.yaml, --data, /data]
+    volumes: ["deployment:/etc/geomq:ro", "us-east-3:/data"]
+  eu-west-1:
+    <<: *node
+    command: [server, -c, /etc/geomq/eu-west-1/geomq.yaml, --data, /data]
+    volumes: ["deployment:/etc/geomq:ro", "eu-west-1:/data"]
+  ap-south-1:
+    <<: *node
+    command: [server, -c, /etc/geomq/ap-south-1/geomq.yaml, --data, /data]
+    volumes: ["deployment:/etc/geomq:ro", "ap-south-1:/data"]
+
+  # They take applications to their region, and to another one while it is lost. TLS goes through them.
+  us-east:
+    <<: *gateway
+    command: [gateway, --region, us-east, --listen, "0.0.0.0:4222", --insecure, --admin, "localhost:8310", --join, "https://us-east-1:8300", --join, "https://eu-west-1:8300"]
+    ports: ["127.0.0.1:4222:4222"]
+  eu-west:
+    <<: *gateway
+    command: [gateway, --region, eu-west, --listen, "0.0.0.0:4222", --insecure, --admin, "localhost:8310", --join, "https://eu-west-1:8300", --join, "https://us-east-1:8300"]
+    ports: ["127.0.0.1:4223:4222"]
+  ap-south:
+    <<: *gateway
+    command: [gateway, --region, ap-south, --listen, "0.0.0.0:4222", --insecure, --admin, "localhost:8310", --join, "https://ap-south-1:8300", --join, "https://us-east-1:8300"]
+    ports: ["127.0.0.1:4224:4222"]
+
+volumes: {deployment: , us-east-1: , us-east-2: , us-east-3: , eu-west-1: , ap-south-1: }

@@ -1,0 +1,7 @@
+apiVersion: v2
+name: geomq
+description: Regions of geomq, a messaging service for several regions
+type: application
+version: 0.1.0
+appVersion: 0.1.0
+kubeVersion: ">=1.27.0-0"

@@ -1,0 +1,59 @@
+{{/* The configuration of one broker, given as root, region, number and here, which are the region's values. */}}
+{{- define "geomq.config" }}
+{{- $values := .root.Values }}
+{{- $host := include "geomq.host" . }}
+{{- with .here.addresses }}{{ $host = index . (sub $.number 1 | int) }}{{ end }}
+{{- if contains ":" $host }}{{ $host = printf "[%s]" $host }}{{ end }}
+{{- $witness := has .region $values.witnesses }}
+{{- $join := $values.join }}
+{{- range $region, $here := $values.run }}
+{{- range $number := untilStep 1 (int $here.brokers | add1 | int) 1 }}
+{{- if or (ne $region $.region) (ne $number $.number) }}
+{{- $join = append $join (printf "%s:7946" (include "geomq.host" (dict "root" $.root "region" $region "number" $number))) }}
+{{- end }}
+{{- end }}
+{{- end }}
+region: {{ .region }}
+node: {{ .region }}-{{ .number }}
+regions: {{ toJson $values.regions }}
+witnesses: {{ toJson $values.witnesses }}
+data: /data
+{{- if include "geomq.tls" .root }}
+tls: {cert: tls.crt, key: tls.key, ca: ca.crt}
+{{- end }}
+listen:
+  nats: 0.0.0.0:4222
+  gossip: 0.0.0.0:7946
+  admin: 0.0.0.0:8300
+  {{- if gt (int .here.brokers) 1 }}
+  cluster: 0.0.0.0:6222
+  {{- end }}
+  {{- if and $values.gateway (not $witness) }}
+  gateway: 0.0.0.0:4223
+  {{- end }}
+advertise:
+  nats: {{ printf "%s:4222" $host | quote }}
+  gossip: {{ printf "%s:7946" $host | quote }}
+  admin: {{ printf "%s:8300" $host | quote }}
+gossip:
+  key_file: gossip.key
+  {{- with $join }}
+  join: {{ toJson . }}
+  {{- end }}
+{{- if $witness }}
+role: witness
+{{- else }}
+logs:
+  {{- toYaml $values.logs | nindent 2 }}
+{{- end }}
+{{- if gt (int .here.brokers) 1 }}
+broker:
+  brokers: {{ .here.brokers }}
+  routes:
+    {{- range $number := untilStep 1 (int .here.brokers | add1 | int) 1 }}
+    {{- if ne $number $.number }}
+    - {{ include "geomq.host" (dict "root" $.root "region" $.region "number" $number) }}:6222
+    {{- end }}
+    {{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,141 @@
+{{- range $region, $here := .Values.run }}
+{{- $labels := include "geomq.labels" (dict "root" $ "region" $region) }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $region }}
+  labels:
+    {{- $labels | nindent 4 }}
+spec:
+  serviceName: {{ $region }}
+  replicas: {{ $here.brokers }}
+  ordinals: {start: 1}
+  # Brokers need each other to be ready. Upgrades still take one after the other.
+  podManagementPolicy: Parallel
+  minReadySeconds: 30
+  selector:
+    matchLabels:
+      {{- $labels | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- $labels | nindent 8 }}
+      annotations:
+        # A changed configuration restarts the brokers, one after the other.
+        geomq/configuration: {{ include (print $.Template.BasePath "/configuration.yaml") $ | sha256sum }}
+    spec:
+      # An orderly stop hands over to other brokers and brings everything to the disk.
+      terminationGracePeriodSeconds: 120
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
+      {{- with $.Values.image.pullSecrets }}
+      imagePullSecrets:
+        {{- range . }}
+        - name: {{ . }}
+        {{- end }}
+      {{- end }}
+      affinity:
+        podAntiAffinity:
+          {{- if eq $.Values.apart "required" }}
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels:
+                  {{- $labels | nindent 18 }}
+          {{- end }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            {{- range $weight, $key := dict "100" "topology.kubernetes.io/zone" "50" "kubernetes.io/hostname" }}
+            - weight: {{ $weight }}
+              podAffinityTerm:
+                topologyKey: {{ $key }}
+                labelSelector:
+                  matchLabels:
+                    {{- $labels | nindent 20 }}
+            {{- end }}
+      containers:
+        - name: geomq
+          image: {{ printf "%s:%s" $.Values.image.repository (default $.Chart.AppVersion $.Values.image.tag) | quote }}
+          args: [server, -c, /etc/geomq/$(NODE).yaml]
+          env:
+            - name: NODE
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            # For kubectl exec {{ $region }}-1 -- geomq status
+            - {name: GEOMQ_ADMIN, value: "{{ include "geomq.scheme" $ }}://localhost:8300"}
+            {{- if include "geomq.tls" $ }}
+            - {name: GEOMQ_CERT, value: /etc/geomq/tls.crt}
+            - {name: GEOMQ_KEY, value: /etc/geomq/tls.key}
+            - {name: GEOMQ_CA, value: /etc/geomq/ca.crt}
+            {{- end }}
+          ports:
+            - {name: nats, containerPort: 4222}
+            - {name: gateway, containerPort: 4223}
+            - {name: cluster, containerPort: 6222}
+            - {name: gossip, containerPort: 7946}
+            - {name: gossip-udp, containerPort: 7946, protocol: UDP}
+            - {name: admin, containerPort: 8300}
+          # A node answers when its store is open, which takes long after a power cut, and also when it
+          # begins anew in its process: who kills it then has it begin again.
+          startupProbe:
+            httpGet: &healthz {path: /healthz, port: admin, scheme: {{ include "geomq.scheme" $ | upper }}}
+            periodSeconds: 5
+            failureThreshold: 17280 # a day
+          livenessProbe:
+            httpGet: *healthz
+            periodSeconds: 30
+            timeoutSeconds: 10
+            failureThreshold: 20
+          readinessProbe:
+            httpGet: {path: /readyz, port: admin, scheme: {{ include "geomq.scheme" $ | upper }}}
+            periodSeconds: 5
+            timeoutSeconds: 5
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          resources:
+            {{- toYaml $.Values.resources | nindent 12 }}
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            - {name: configuration, mountPath: /etc/geomq, readOnly: true}
+      volumes:
+        - name: configuration
+          projected:
+            defaultMode: 0440
+            sources:
+              - configMap: {name: {{ $region }}}
+              {{- $own := include "geomq.secret" $ }}
+              {{- range uniq (compact (list (ternary (default $own $.Values.certificate.secret) "" (eq (include "geomq.tls" $) "true")) (default $own $.Values.gossip.secret))) }}
+              - secret: {name: {{ . }}}
+              {{- end }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with $.Values.storage.class }}
+        storageClassName: {{ . }}
+        {{- end }}
+        resources: {requests: {storage: {{ $.Values.storage.size }}}}
+{{- if gt (int $here.brokers) 1 }}
+---
+# Maintenance of the cluster takes one broker at a time, so that a majority stays.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ $region }}
+  labels:
+    {{- $labels | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      {{- $labels | nindent 6 }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,33 @@
+{{- range $region, $here := .Values.run }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $region }}
+  labels:
+    {{- include "geomq.labels" (dict "root" $ "region" $region) | nindent 4 }}
+data:
+  {{- range $number := untilStep 1 (int $here.brokers | add1 | int) 1 }}
+  {{- $config := include "geomq.config" (dict "root" $ "region" $region "number" $number "here" $here) | fromYaml }}
+  {{ $region }}-{{ $number }}.yaml: |
+    {{- mustMergeOverwrite $config (deepCopy $.Values.config) | toYaml | nindent 4 }}
+  {{- end }}
+{{- end }}
+{{- if or .Values.certificate.crt .Values.gossip.key }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ include "geomq.secret" . }}
+stringData:
+  {{- with .Values.certificate }}
+  {{- if .crt }}
+  tls.crt: {{ .crt | quote }}
+  tls.key: {{ .key | quote }}
+  ca.crt: {{ .ca | quote }}
+  {{- end }}
+  {{- end }}
+  {{- with .Values.gossip.key }}
+  gossip.key: {{ . | quote }}
+  {{- end }}
+{{- end }}

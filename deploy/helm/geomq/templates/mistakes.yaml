@@ -1,0 +1,27 @@
+{{- /* What would start and not work. The types of values are in values.schema.json. */}}
+{{- if not .Values.run }}
+{{- fail "run is empty: name the region that this release runs, with its brokers" }}
+{{- end }}
+{{- range $region, $here := .Values.run }}
+{{- if and (not (has $region $.Values.regions)) (not (has $region $.Values.witnesses)) }}
+{{- fail (printf "run: %s is neither in regions nor in witnesses" $region) }}
+{{- end }}
+{{- if and (has $region $.Values.witnesses) (ne (int $here.brokers) 1) }}
+{{- fail (printf "run.%s: a witness is one node: set brokers to 1" $region) }}
+{{- end }}
+{{- if and $here.addresses (ne (len $here.addresses) (int $here.brokers)) }}
+{{- fail (printf "run.%s has %d brokers and %d addresses; each broker needs one" $region (int $here.brokers) (len $here.addresses)) }}
+{{- end }}
+{{- if and (not $here.addresses) (or $.Values.loadBalancer.enabled $.Values.join) }}
+{{- fail (printf "run.%s has no addresses, by which other regions reach its brokers" $region) }}
+{{- end }}
+{{- end }}
+{{- if and (not .Values.join) (gt (len .Values.regions) 1) (eq (len .Values.run) 1) }}
+{{- fail "join is empty: name a member of another region, such as eu-west-1.example.com:7946" }}
+{{- end }}
+{{- if not (or .Values.gossip.secret .Values.gossip.key) }}
+{{- fail "there is no gossip key: set gossip.secret or gossip.key" }}
+{{- end }}
+{{- if and .Values.certificate.crt (not (and .Values.certificate.key .Values.certificate.ca)) }}
+{{- fail "certificate.crt needs certificate.key and certificate.ca beside it" }}
+{{- end }}

@@ -1,0 +1,65 @@
+{{- range $region, $here := .Values.run }}
+{{- $labels := include "geomq.labels" (dict "root" $ "region" $region) }}
+---
+# Gives each broker a name, also while it starts.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $region }}
+  labels:
+    {{- $labels | nindent 4 }}
+    geomq/metrics: "true"
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    {{- $labels | nindent 4 }}
+  ports:
+    - {name: nats, port: 4222}
+    - {name: cluster, port: 6222}
+    - {name: gossip, port: 7946}
+    - {name: admin, port: 8300}
+{{- if not (has $region $.Values.witnesses) }}
+---
+# Where applications connect.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $region }}-clients
+  labels:
+    {{- $labels | nindent 4 }}
+spec:
+  selector:
+    {{- $labels | nindent 4 }}
+  ports:
+    - {name: nats, port: 4222, targetPort: {{ ternary "gateway" "nats" $.Values.gateway }}}
+{{- end }}
+{{- if $.Values.loadBalancer.enabled }}
+{{- range $i, $address := $here.addresses }}
+---
+# By which other regions reach one broker.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $region }}-{{ add1 $i }}
+  labels:
+    {{- $labels | nindent 4 }}
+  annotations:
+    {{- $name := regexMatch "[a-z.]$" $address | ternary (dict "external-dns.alpha.kubernetes.io/hostname" $address) (dict) }}
+    {{- merge (dict) $.Values.loadBalancer.annotations $name | toYaml | nindent 4 }}
+spec:
+  type: LoadBalancer
+  {{- if not $name }}
+  loadBalancerIP: {{ $address | quote }}
+  {{- end }}
+  publishNotReadyAddresses: true
+  selector:
+    statefulset.kubernetes.io/pod-name: {{ $region }}-{{ add1 $i }}
+  ports:
+    - {name: nats, port: 4222}
+    - {name: gossip, port: 7946}
+    - {name: gossip-udp, port: 7946, protocol: UDP}
+    - {name: admin, port: 8300}
+{{- end }}
+{{- end }}
+{{- end }}

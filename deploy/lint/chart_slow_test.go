@@ -1,0 +1,221 @@
+//go:build slow && lint
+
+package lint
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"helm.sh/helm/v4/pkg/chart/common"
+	"helm.sh/helm/v4/pkg/chart/common/util"
+	"helm.sh/helm/v4/pkg/chart/v2/lint"
+	"helm.sh/helm/v4/pkg/chart/v2/lint/support"
+	"helm.sh/helm/v4/pkg/chart/v2/loader"
+	"helm.sh/helm/v4/pkg/engine"
+	"k8s.io/apimachinery/pkg/util/yaml"
+	sigs "sigs.k8s.io/yaml"
+)
+
+const chart = "../helm/geomq"
+
+// object is one of Kubernetes.
+type object map[string]any
+
+func (o object) String() string { return o["kind"].(string) + " " + o.metadata()["name"].(string) }
+
+func (o object) metadata() map[string]any { return o["metadata"].(map[string]any) }
+
+// rendered is what `helm template` makes of the chart.
+func rendered(values map[string]any) (all []object, err error) {
+	c, err := loader.LoadDir(chart)
+	if err != nil {
+		return nil, err
+	}
+	release := common.ReleaseOptions{Name: "messages", Namespace: "geomq", Revision: 1, IsInstall: true}
+	with, err := util.ToRenderValues(c, values, release, common.DefaultCapabilities)
+	if err != nil {
+		return nil, err
+	}
+	files, err := engine.Render(c, with)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		if filepath.Ext(name) != ".yaml" {
+			continue
+		}
+		for each := yaml.NewYAMLOrJSONDecoder(bytes.NewReader([]byte(files[name])), 4096); ; {
+			var o object
+			if err := each.Decode(&o); errors.Is(err, io.EOF) {
+				break
+			} else if err != nil {
+				return nil, errors.New(name + ": " + err.Error() + "\n" + files[name])
+			}
+			if o != nil {
+				all = append(all, o)
+			}
+		}
+	}
+	return all, nil
+}
+
+func parsed(t *testing.T, text string) (values map[string]any) {
+	t.Helper()
+	if err := sigs.UnmarshalStrict([]byte(text), &values); err != nil {
+		t.Fatal(err)
+	}
+	return values
+}
+
+// releases are values as people write them.
+var releases = map[string]string{
+	"a region": `{regions: [us-east], run: {us-east: {brokers: 1}}, certificate: {secret: cert}, gossip: {secret: key}}`,
+	"a region of three that others reach": `
+regions: [us-east, eu-west, ap-south]
+run: {us-east: {brokers: 3, addresses: [us-east-1.example.com, us-east-2.example.com, 198.51.100.7]}}
+join: ["eu-west-1.example.com:7946"]
+loadBalancer: {enabled: true, annotations: {example.com/kind: internal}}
+image: {repository: registry.example.com/geomq, tag: "1.2", pullSecrets: [pull]}
+config: {status: {tolerance: 10s}, broker: {max_store: 90GiB}}
+storage: {class: fast}
+monitoring: {enabled: true, labels: {release: prometheus}}`,
+	"a witness": `
+regions: [shanghai, hangzhou]
+witnesses: [office]
+run: {office: {brokers: 1, addresses: ["2001:db8::7"]}}
+join: ["shanghai-1.example.com:7946"]`,
+	"all for a trial, without certificates": `
+regions: [us-east, eu-west]
+witnesses: [office]
+run: {us-east: {brokers: 3}, eu-west: {brokers: 1}, office: {brokers: 1}}
+apart: preferred
+gateway: false
+config: {insecure: true}
+certificate: {crt: "", key: "", ca: ""}
+monitoring: {enabled: true}`,
+}
+
+// certified are values with a certificate and a gossip key, and the folder that has both as a pod sees them.
+func certified(t *testing.T, values map[string]any) (folder string) {
+	t.Helper()
+	folder = t.TempDir()
+	hosts := "*.us-east.geomq.svc,us-east-clients.geomq.svc,us-east-1.example.com,us-east-2.example.com,198.51.100.7,2001:db8::7"
+	if out, err := geomq(t, "cert", "tls", "--dir", folder, "--host", hosts); err != nil {
+		t.Fatal(out)
+	}
+	write(t, filepath.Join(folder, "gossip.key"), "MDEyMzQ1Njc4OWFiY2RlZg==\n")
+	if _, set := values["gossip"]; !set {
+		values["gossip"] = map[string]any{"key": read(t, filepath.Join(folder, "gossip.key"))}
+	}
+	if _, set := values["certificate"]; !set {
+		values["certificate"] = map[string]any{
+			"crt": read(t, filepath.Join(folder, "tls.crt")), "key": read(t, filepath.Join(folder, "tls.key")), "ca": read(t, filepath.Join(folder, "ca.crt")),
+		}
+	}
+	return folder
+}
+
+// TestSlowTheChart: whatever somebody wants of the chart, Kubernetes takes it, and nodes take their configurations.
+func TestSlowTheChart(t *testing.T) {
+	for name, text := range releases {
+		t.Run(name, func(t *testing.T) {
+			values := parsed(t, text)
+			folder := certified(t, values)
+			for _, m := range lint.RunAll(chart, values, "geomq").Messages {
+				if m.Severity > support.InfoSev {
+					t.Error(m)
+				}
+			}
+			all, err := rendered(values)
+			if err != nil {
+				t.Fatal(err)
+			}
+			nodes := 0
+			for _, o := range all {
+				if err := fits(o); err != nil {
+					t.Errorf("%s: %v", o, err)
+				}
+				if o["kind"] != "ConfigMap" {
+					continue
+				}
+				for file, config := range o["data"].(map[string]any) {
+					nodes++
+					path := filepath.Join(folder, file)
+					write(t, path, config.(string))
+					if out, err := geomq(t, "config", "check", path); err != nil {
+						t.Errorf("%s\n%s", out, config)
+					}
+				}
+			}
+			if nodes == 0 {
+				t.Error("there is no configuration")
+			}
+		})
+	}
+}
+
+// TestSlowTheChartHasTheAlerts: those of deploy/prometheus, as they are.
+func TestSlowTheChartHasTheAlerts(t *testing.T) {
+	values := parsed(t, releases["a region of three that others reach"])
+	certified(t, values)
+	all, err := rendered(values)
+	if err != nil {
+		t.Fatal(err)
+	}
+	i := slices.IndexFunc(all, func(o object) bool { return o["kind"] == "PrometheusRule" })
+	if i < 0 {
+		t.Fatal("there are none")
+	}
+	is, err := sigs.Marshal(all[i]["spec"])
+	if err != nil {
+		t.Fatal(err)
+	}
+	want, err := sigs.Marshal(parsed(t, read(t, "../prometheus/geomq.yml")))
+	if err != nil || !bytes.Equal(is, want) {
+		t.Errorf("the chart has other alerts than deploy/prometheus: %v\n%s", err, is)
+	}
+}
+
+// TestSlowTheImageIsThisVersion: the chart and the Compose file start what deploy/release builds.
+func TestSlowTheImageIsThisVersion(t *testing.T) {
+	version := strings.TrimSpace(read(t, "../../VERSION"))
+	about := parsed(t, read(t, chart+"/Chart.yaml"))
+	if about["version"] != version || about["appVersion"] != version {
+		t.Errorf("the chart is %v with geomq %v, and VERSION says %s", about["version"], about["appVersion"], version)
+	}
+	for name, s := range project(t).Services {
+		if s.Image != "geomq:"+version {
+			t.Errorf("%s has the image %s, and VERSION says %s", name, s.Image, version)
+		}
+	}
+}
+
+// TestSlowTheChartRefuses what would start and not work.
+func TestSlowTheChartRefuses(t *testing.T) {
+	const one, secrets = "regions: [us-east], run: {us-east: {brokers: 3}}, ", "certificate: {secret: a}, gossip: {secret: b}, "
+	for text, says := range map[string]string{
+		one + "gossip: {secret: b}":                                                     "there is no certificate",
+		one + "certificate: {secret: a}":                                                "there is no gossip key",
+		one + "gossip: {secret: b}, certificate: {crt: text}":                           "needs certificate.key",
+		secrets + "regions: [us-east]":                                                  "run is empty",
+		secrets + "regions: [us-east], run: {us-east: {brokers: 2}}":                    "brokers",
+		secrets + "regions: [us-east], run: {us-east: {brokers: 1, addresses: [a, b]}}": "has 1 brokers and 2 addresses",
+		secrets + "regions: [us-east], run: {us-west: {brokers: 1}}":                    "us-west is neither in regions nor in witnesses",
+		secrets + "regions: [US East]":                                                  "regions",
+		secrets + one + "storge: {size: 1Gi}":                                           "storge",
+		secrets + one + "loadBalancer: {enabled: true}":                                 "no addresses",
+		secrets + "regions: [us-east, eu-west], run: {us-east: {brokers: 1}}":           "join is empty",
+		secrets + "witnesses: [office], run: {office: {brokers: 3}}":                    "a witness is one node",
+	} {
+		values := parsed(t, "{"+text+"}")
+		if _, err := rendered(values); err == nil || !strings.Contains(err.Error(), says) {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}

@@ -1,0 +1,163 @@
+//go:build slow && lint
+
+package lint
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/compose-spec/compose-go/v2/cli"
+	"github.com/compose-spec/compose-go/v2/types"
+)
+
+// project reads the Compose file as Compose does, against its schema.
+func project(t *testing.T) *types.Project {
+	t.Helper()
+	options, err := cli.NewProjectOptions([]string{"../compose/compose.yaml"}, cli.WithInterpolation(true))
+	if err != nil {
+		t.Fatal(err)
+	}
+	p, err := options.LoadProject(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+// machine plays the engine: a process for each container, with the very commands of the file. Hosts are
+// addresses of loopback, and volumes are folders.
+type machine struct {
+	project *types.Project
+	hosts   map[string]string // by service
+	volumes string            // folder
+	port    map[string]string // of gateways, which are all published on localhost
+}
+
+func newMachine(t *testing.T) *machine {
+	m := &machine{project: project(t), hosts: map[string]string{}, volumes: t.TempDir(), port: map[string]string{}}
+	for _, name := range m.project.ServiceNames() {
+		m.hosts[name] = fmt.Sprintf("127.0.9.%d", 10+len(m.hosts))
+		if slices.Contains(m.project.Services[name].Command, "gateway") {
+			free, err := net.Listen("tcp", "127.0.0.1:0")
+			if err != nil {
+				t.Fatal(err)
+			}
+			m.port[name] = free.Addr().String()
+			free.Close()
+		}
+	}
+	return m
+}
+
+var host = regexp.MustCompile(`(^|[/,=@])([a-z]+-[a-z]+-\d)\b`)
+
+// here is what a text of a service stands for on this machine.
+func (m *machine) here(s types.ServiceConfig, text string) string {
+	for _, v := range s.Volumes {
+		if rest, in := strings.CutPrefix(text, v.Target); in && (rest == "" || rest[0] == '/') {
+			return filepath.Join(m.volumes, v.Source) + rest
+		}
+	}
+	text = strings.ReplaceAll(text, "localhost", m.hosts[s.Name])
+	if text == "0.0.0.0:4222" {
+		return m.port[s.Name]
+	}
+	return host.ReplaceAllStringFunc(text, func(found string) string {
+		parts := host.FindStringSubmatch(found)
+		return parts[1] + m.hosts[parts[2]]
+	})
+}
+
+// command is what a service runs, or asks itself.
+func (m *machine) command(ctx context.Context, s types.ServiceConfig, args []string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, program)
+	for _, arg := range args {
+		cmd.Args = append(cmd.Args, m.here(s, arg))
+	}
+	if s.Name == "init" || slices.Contains(args, "server") || len(args) == 0 {
+		return cmd
+	}
+	cmd.Env = os.Environ()
+	for name, value := range s.Environment {
+		cmd.Env = append(cmd.Env, name+"="+m.here(s, *value))
+	}
+	return cmd
+}
+
+// TestSlowComposeStarts: what the Compose file runs is one deployment, whose gateways take applications in.
+func TestSlowComposeStarts(t *testing.T) {
+	m := newMachine(t)
+	first := m.project.Services["init"]
+	for range 2 { // each start begins with it
+		if out, err := m.command(t.Context(), first, first.Command).CombinedOutput(); err != nil {
+			t.Fatalf("init: %v\n%s", err, out)
+		}
+	}
+	for _, name := range m.project.ServiceNames() {
+		if name != "init" {
+			m.start(t, m.project.Services[name])
+		}
+	}
+	for _, s := range m.project.Services {
+		if s.HealthCheck != nil {
+			m.until(t, s.Name, s.HealthCheck.Test[2:]) // behind CMD and the program
+		}
+	}
+	for name, at := range m.port {
+		m.until(t, name, []string{"pub", "orders.created.42", "from " + name, "--nats", "nats://" + at})
+	}
+	for name := range m.port {
+		m.until(t, "ap-south-1", []string{"sub", "ORDERS@" + name, "--region", "ap-south", "--from", "beginning", "--count", "1"})
+	}
+	m.until(t, "us-east-1", []string{"status"})
+}
+
+// start runs a service until the test ends.
+func (m *machine) start(t *testing.T, s types.ServiceConfig) {
+	t.Helper()
+	if slices.Contains(s.Command, "server") {
+		if out, err := geomq(t, "config", "check", m.here(s, s.Command[2])); err != nil {
+			t.Errorf("%s: %s", s.Name, out)
+		}
+	}
+	var log bytes.Buffer
+	cmd := m.command(context.WithoutCancel(t.Context()), s, s.Command)
+	cmd.Stderr = &log
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		cmd.Process.Signal(syscall.SIGTERM)
+		if err := cmd.Wait(); err != nil || t.Failed() {
+			t.Errorf("%s ended: %v\n%s", s.Name, err, log.String()[max(0, log.Len()-3000):])
+		}
+	})
+}
+
+// until runs a command of geomq in a service's container until it does what it should.
+func (m *machine) until(t *testing.T, name string, args []string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	for {
+		out, err := m.command(ctx, m.project.Services[name], args).CombinedOutput()
+		if err == nil {
+			return
+		}
+		if ctx.Err() != nil {
+			t.Fatalf("%s: %v: %v\n%s", name, args, err, out)
+		}
+		time.Sleep(200 * time.Millisecond)
+	}
+}

@@ -1,0 +1,100 @@
+//go:build slow && lint
+
+package lint
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+
+	monitoring "github.com/prometheus-operator/prometheus-operator/pkg/apis/monitoring/v1"
+	"github.com/santhosh-tekuri/jsonschema/v6"
+)
+
+// The module that has the schemas of Kubernetes. Nothing of it is built.
+const (
+	validator = "sigs.k8s.io/kubectl-validate@v0.0.4"
+	sum       = "h1:tGKuv0awYHn11Cb6KPsZKxUmHgavF46K3NvVH0Nse9U="
+	version   = "1.30"
+)
+
+// schemas is the folder of Kubernetes' schemas.
+var schemas = sync.OnceValues(func() (string, error) {
+	out, err := exec.Command("go", "mod", "download", "-json", validator).Output()
+	var module struct{ Dir, Sum, Error string }
+	if err := errors.Join(err, json.Unmarshal(out, &module)); err != nil || module.Sum != sum {
+		return "", fmt.Errorf("%s can't be had, or is another one: %w\n%s", validator, err, out)
+	}
+	return filepath.Join(module.Dir, "pkg/openapiclient/builtins", version), nil
+})
+
+// fits says what Kubernetes would refuse in an object, fields that it doesn't know included.
+func fits(o object) error {
+	api, kind := o["apiVersion"].(string), o["kind"].(string)
+	if strings.HasPrefix(api, "monitoring.coreos.com/") {
+		return fitsOperator(o, kind)
+	}
+	folder, err := schemas()
+	if err != nil {
+		return err
+	}
+	group, at := "core", filepath.Join(folder, "api", api+".json")
+	if name, number, grouped := strings.Cut(api, "/"); grouped {
+		group, api, at = name, number, filepath.Join(folder, "apis", name, number+".json")
+	}
+	schema, err := compiled(at, fmt.Sprintf("io.k8s.api.%s.%s.%s", group, api, kind))
+	if err != nil {
+		return err
+	}
+	return schema.Validate(map[string]any(o))
+}
+
+func compiled(file, kind string) (*jsonschema.Schema, error) {
+	all, err := (jsonschema.FileLoader{}).Load("file://" + file)
+	if err != nil {
+		return nil, err
+	}
+	closed(all)
+	compiler := jsonschema.NewCompiler()
+	if err := compiler.AddResource("file://"+file, all); err != nil {
+		return nil, err
+	}
+	return compiler.Compile("file://" + file + "#/components/schemas/" + kind)
+}
+
+// closed has each type refuse fields that it doesn't name.
+func closed(schema any) {
+	switch s := schema.(type) {
+	case map[string]any:
+		if _, named := s["properties"].(map[string]any); named && s["type"] == "object" {
+			s["additionalProperties"] = false
+		}
+		for _, part := range s {
+			closed(part)
+		}
+	case []any:
+		for _, part := range s {
+			closed(part)
+		}
+	}
+}
+
+// fitsOperator reads what is Prometheus's operator's as that does.
+func fitsOperator(o object, kind string) error {
+	into, known := map[string]any{"ServiceMonitor": &monitoring.ServiceMonitor{}, "PrometheusRule": &monitoring.PrometheusRule{}}[kind]
+	if !known {
+		return fmt.Errorf("%s is unknown", kind)
+	}
+	text, err := json.Marshal(o)
+	if err != nil {
+		return err
+	}
+	strict := json.NewDecoder(bytes.NewReader(text))
+	strict.DisallowUnknownFields()
+	return strict.Decode(into)
+}

@@ -1,0 +1,235 @@
+//go:build slow
+
+package deploy
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"geomq/geotest"
+)
+
+// made names a folder in which deploy/release has put a release.
+const made = "GEOMQ_RELEASE"
+
+// released is the one file of the release that pattern names.
+func released(t *testing.T, pattern string) string {
+	t.Helper()
+	dir := os.Getenv(made)
+	if dir == "" {
+		t.Skipf("run deploy/release DIR first, and name DIR in %s", made)
+	}
+	files, err := filepath.Glob(filepath.Join(dir, pattern))
+	if err != nil || len(files) != 1 {
+		t.Fatalf("%s in %s: %q, %v", pattern, dir, files, err)
+	}
+	return files[0]
+}
+
+// TestSlowThePackage is installed on a machine of its own, where systemd runs the node as the unit
+// says. Nothing that happens to the program afterwards takes messages away.
+func TestSlowThePackage(t *testing.T) {
+	deb := released(t, "geomq_*_"+runtime.GOARCH+".deb")
+	m := boot(t)
+	command(t, "cp", deb, filepath.Join(m.root, "root/geomq.deb"))
+	message := func() {
+		t.Helper()
+		m.comesTo(t, "geomq sub ORDERS --region berlin --from beginning --count 1", "paid")
+	}
+	pid := func() string { return m.does(t, "systemctl show -P MainPID geomq") }
+
+	m.does(t, "dpkg --force-confold -i /root/geomq.deb")
+	if out, _ := m.run("systemctl is-active geomq"); out != "inactive" {
+		t.Errorf("before its region has a name the node is %s", out)
+	}
+	m.does(t, "systemd-analyze verify --man=no geomq.service")
+	m.does(t, "systemd-analyze security --offline=yes --threshold=20 geomq.service")
+	m.does(t, "sed -i 's/us-east/berlin/' /etc/geomq/geomq.yaml && systemctl enable --now geomq")
+	m.comesTo(t, "geomq pub orders.created.42 paid", "ORDERS@berlin  offset 1 ")
+	message()
+	if user := m.does(t, "stat -c %U:%G:%a /proc/"+pid()+" /etc/geomq/geomq.yaml /var/lib/geomq"); user != "geomq:geomq:555\nroot:geomq:640\ngeomq:geomq:750" {
+		t.Errorf("the process, its configuration and its data belong to\n%s", user)
+	}
+
+	running := pid()
+	m.does(t, "systemctl reload geomq")
+	m.does(t, "cp -p /etc/geomq/geomq.yaml /root && echo 'lgos: []' >> /etc/geomq/geomq.yaml")
+	if out, err := m.run("systemctl reload geomq"); err == nil || !strings.Contains(m.journal(), "lgos") {
+		t.Errorf("a file with a mistake is taken, or the mistake isn't named: %s\n%s", out, m.journal())
+	}
+	m.does(t, "cp -p /root/geomq.yaml /etc/geomq")
+	if running != pid() {
+		t.Error("a reload has ended the node")
+	}
+	m.does(t, "kill -9 "+running)
+	message()
+
+	running = pid()
+	m.does(t, `cd /root && dpkg-deb -R geomq.deb next && sed -i 's/^Version: .*/Version: 99.0.0/' next/DEBIAN/control &&
+		sed -i 's/^# A log/# Each log/' next/etc/geomq/geomq.yaml && dpkg-deb -Znone -b next next.deb && dpkg --force-confold -i next.deb`)
+	if running != pid() {
+		t.Error("an upgrade has ended the node, whose turn it may not be")
+	}
+	began := time.Now()
+	m.does(t, "systemctl restart geomq")
+	t.Logf("a restart took %s", time.Since(began))
+	message()
+
+	m.does(t, "dpkg --remove geomq")
+	if out, err := m.run("pgrep -x geomq || test -e /usr/bin/geomq"); err == nil {
+		t.Errorf("the program is still there: %s", out)
+	}
+	m.does(t, "test -s /etc/geomq/geomq.yaml && dpkg --force-confold -i /root/geomq.deb && systemctl start geomq")
+	message()
+
+	if out := m.does(t, "dpkg --purge geomq"); !strings.Contains(out, "the messages stay in /var/lib/geomq") {
+		t.Errorf("purging tells nothing of the messages: %s", out)
+	}
+	m.does(t, "test ! -e /etc/geomq && dpkg --force-confold -i /root/geomq.deb && sed -i 's/us-east/berlin/' /etc/geomq/geomq.yaml && systemctl start geomq")
+	message()
+}
+
+// TestSlowTheOtherPackage has what the first one has, for distributions with RPM, and takes no messages away either.
+// The machine is a Debian, as only that is at hand: rpm knows nothing of its packages, and systemd is a script that
+// notes what it was told.
+func TestSlowTheOtherPackage(t *testing.T) {
+	needs(t, "rpm", "dpkg-deb", "mmdebstrap")
+	arch := map[string]string{"amd64": "x86_64", "arm64": "aarch64"}[runtime.GOARCH]
+	pkg := released(t, "geomq-*."+arch+".rpm")
+	lists := [2][]string{
+		strings.Fields(command(t, "rpm", "-qp", "--qf", "[%{FILENAMES}:%{FILEGROUPNAME}\n]", pkg)),
+		strings.Fields(command(t, "sh", "-c", `dpkg-deb -c "$0" | grep -v '^d.* root/root' | sed -E 's,^[^ ]+ [^/]+/([^ ]+) .* \./(.*[^/])/?$,/\2:\1,; s,vendor-completions,site-functions,'`, released(t, "geomq_*_"+runtime.GOARCH+".deb"))),
+	}
+	for i := range lists {
+		slices.Sort(lists[i])
+	}
+	if !slices.Equal(lists[0], lists[1]) || len(lists[0]) < 50 {
+		t.Errorf("the packages differ:\n%q\n%q", lists[0], lists[1])
+	}
+
+	root := filepath.Join(t.TempDir(), "root")
+	command(t, "sh", "-c", `. /etc/os-release && mmdebstrap --quiet --variant=essential --include=passwd "$VERSION_CODENAME" "$0"`, root)
+	in := func(line string) string { return command(t, "chroot", root, "sh", "-c", line) }
+	rpm := func(args ...string) string {
+		return command(t, "rpm", append([]string{"--root", root, "--nodeps", "--force-debian"}, args...)...)
+	}
+	told := func(want string) {
+		t.Helper()
+		if got := in("cat /told; : > /told"); got != want {
+			t.Errorf("systemd was told\n%s\nand not\n%s", got, want)
+		}
+	}
+	in(`mkdir -p /run/systemd/system && printf '#!/bin/sh\necho "$*" >> /told\n' > /usr/bin/systemctl && chmod +x /usr/bin/systemctl`)
+
+	rpm("-i", pkg)
+	told("daemon-reload\nis-active --quiet geomq")
+	if owners := in("stat -c %U:%G:%a /etc/geomq /etc/geomq/geomq.yaml /var/lib/geomq"); owners != "root:geomq:750\nroot:geomq:640\ngeomq:geomq:750" {
+		t.Errorf("configuration and data belong to\n%s", owners)
+	}
+	in("geomq config check /etc/geomq/geomq.yaml")
+	in("sed -i s/us-east/berlin/ /etc/geomq/geomq.yaml && install -o geomq -g geomq -m 600 /etc/hostname /var/lib/geomq/messages")
+	kept := func(configuration string) {
+		t.Helper()
+		in("grep -q berlin " + configuration + ` && test "$(stat -c %U /var/lib/geomq/messages)" = geomq`)
+	}
+
+	rpm("-U", later(t, root))
+	told("daemon-reload\nis-active --quiet geomq\ndaemon-reload") // the node runs on
+	kept("/etc/geomq/geomq.yaml")
+	in("grep -q '# Each log' /etc/geomq/geomq.yaml.rpmnew")
+
+	if out := rpm("-e", "geomq"); !strings.Contains(out, "the messages stay in /var/lib/geomq") {
+		t.Errorf("removing tells nothing of the messages: %s", out)
+	}
+	told("disable --now geomq\ndaemon-reload")
+	kept("/etc/geomq/geomq.yaml.rpmsave")
+	in("test ! -e /usr/bin/geomq")
+	rpm("-i", pkg)
+	kept("/etc/geomq/geomq.yaml.rpmsave")
+}
+
+// later is a package of a later version, with another configuration to begin with, of what is installed in root.
+func later(t *testing.T, root string) (pkg string) {
+	t.Helper()
+	to := t.TempDir()
+	command(t, "sh", "-ec", `
+		export VERSION=99.0.0 ARCH=`+runtime.GOARCH+` FILES=$1
+		cd "$0" && mkdir "$1/linux_$ARCH" "$1/completion"
+		cp usr/bin/geomq "$1/linux_$ARCH" && cp -R usr/share/man/man1 "$1/man" && cp usr/share/doc/geomq/copyright "$1/licenses.txt"
+		cp usr/share/bash-completion/completions/geomq "$1/completion/geomq.bash"
+		cp usr/share/fish/vendor_completions.d/geomq.fish "$1/completion" && cp usr/share/zsh/site-functions/_geomq "$1/completion/geomq.zsh"
+		cd "$OLDPWD/.." && sed 's/^# A log/# Each log/' deploy/packages/geomq.yaml > "$1/geomq.yaml"
+		sed "s,deploy/packages/geomq.yaml,$1/geomq.yaml," deploy/packages/nfpm.yaml > "$1/nfpm.yaml"
+		go tool -modfile=tools.mod nfpm package -f "$1/nfpm.yaml" -p rpm -t "$1/later.rpm"`, root, to)
+	return filepath.Join(to, "later.rpm")
+}
+
+// TestSlowTheImage runs as it says itself, not as root, and keeps its data in /data.
+func TestSlowTheImage(t *testing.T) {
+	needs(t, "buildah")
+	image, dir := released(t, "geomq_*_image.tar"), t.TempDir()
+	buildah := func(args ...string) *exec.Cmd {
+		return exec.Command("buildah", append([]string{"--root", dir + "/store", "--runroot", dir + "/run", "--storage-driver", "vfs"}, args...)...)
+	}
+	out, err := buildah("from", "--quiet", "oci-archive:"+image).Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	container := strings.TrimSpace(string(out))
+	if out, err = buildah("inspect", container).Output(); err != nil {
+		t.Fatal(err)
+	}
+	var says struct {
+		OCIv1 struct {
+			Config struct{ Entrypoint, Cmd []string }
+		}
+	}
+	if err := json.Unmarshal(out, &says); err != nil {
+		t.Fatal(err)
+	}
+
+	admin, file := geotest.FreePort(t), dir+"/geomq.yaml"
+	text := fmt.Sprintf("region: berlin\ndata: /data\nlisten: {nats: %q, gossip: %q, admin: %q}\nlogs: [{name: ORDERS, topics: [orders.>]}]\n", geotest.FreePort(t), geotest.FreePort(t), admin)
+	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	run := func(args ...string) *exec.Cmd {
+		return buildah(slices.Concat([]string{"run", "--isolation", "chroot", "-v", file + ":/etc/geomq/geomq.yaml:ro", container, "--"}, says.OCIv1.Config.Entrypoint, args)...)
+	}
+	var log strings.Builder
+	node := run(says.OCIv1.Config.Cmd...)
+	node.Stderr, node.SysProcAttr = &log, &syscall.SysProcAttr{Setpgid: true}
+	if err := node.Start(); err != nil {
+		t.Fatal(err)
+	}
+	stop := func() {
+		syscall.Kill(-node.Process.Pid, syscall.SIGTERM)
+		node.Wait()
+	}
+	defer stop()
+	geotest.Await(t, time.Minute, func(context.Context) error {
+		out, err := run("pub", "orders.created.42", "paid", "--admin", "http://"+admin).CombinedOutput()
+		if err != nil || !strings.Contains(string(out), "ORDERS@berlin") {
+			return fmt.Errorf("%w: %s", err, out)
+		}
+		return nil
+	})
+	out, err = buildah("mount", container).Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	data := strings.TrimSpace(string(out)) + "/data"
+	if owner := command(t, "stat", "-c", "%u:%g", data); owner != "65532:65532" {
+		t.Errorf("/data belongs to %s", owner)
+	}
+}

@@ -1,0 +1,39 @@
+package gossip
+
+import (
+	"errors"
+	"testing"
+)
+
+// TestAKeyIsChangedInRounds: nodes see each other in each round, also while only one of them has had its turn, and
+// who has the old key alone stays out in the end.
+func TestAKeyIsChangedInRounds(t *testing.T) {
+	a := start(t, keyed(config("us-east"), keyA))
+	b := start(t, keyed(seeded("eu-west", a.Addr()), keyA))
+	both := []*Members{a, b}
+	awaitLives(t, both, a, b)
+	for _, keys := range [][][]byte{{keyA, keyB}, {keyB, keyA}, {keyB}} {
+		for _, m := range both {
+			if err := m.UseKeys(keys); err != nil {
+				t.Fatal(err)
+			}
+			visitor := start(t, keyed(seeded("ap-south", a.Addr()), a.keys.GetPrimaryKey()))
+			awaitLives(t, []*Members{a, b, visitor}, a, b, visitor)
+			if err := visitor.Leave(visitor.cfg.Timing.Stream); err != nil {
+				t.Fatal(err)
+			}
+			visitor.Close()
+			awaitLives(t, both, a, b)
+		}
+	}
+	old := start(t, keyed(seeded("ap-south", a.Addr()), keyA))
+	eventually(t, "the old key to be refused", func() bool { host, _ := a.OtherKey(); return host != "" })
+	awaitLives(t, both, a, b)
+	awaitLives(t, []*Members{old}, old)
+	if err := a.UseKeys(nil); !errors.Is(err, ErrConfig) {
+		t.Errorf("gossip goes on in clear: %v", err)
+	}
+	if err := a.UseKeys([][]byte{[]byte("short")}); !errors.Is(err, ErrConfig) {
+		t.Errorf("a short key: %v", err)
+	}
+}

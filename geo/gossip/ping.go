@@ -1,0 +1,222 @@
+package gossip
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/rand"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+)
+
+// Errors of Ping.
+var (
+	// ErrOtherKey says that somebody gossips at the address, with another key. All nodes of all
+	// regions need the same one.
+	ErrOtherKey = errors.New("gossip there is encrypted with another key, or not at all")
+	// ErrSilent says that nothing came back. The operator looks at firewalls and addresses.
+	ErrSilent = errors.New("no answer")
+)
+
+const (
+	// pingTries is how often a packet is sent that has no answer: UDP may lose some.
+	pingTries = 3
+	// longestReply is more than members answer to a ping.
+	longestReply = 64 << 10
+
+	// As memberlist numbers its messages.
+	pingType, ackType, sealedType = 0, 2, 10
+)
+
+// Ping asks the member at host:port for a sign of life, over "tcp" or "udp", without becoming a
+// member. An empty member is whoever listens there; else it is region/name/boot, and nobody else
+// answers. The error wraps ErrOtherKey, ErrSilent or what the network says.
+func Ping(ctx context.Context, network, address, member string, key []byte) error {
+	conn, err := (&net.Dialer{}).DialContext(ctx, network, address)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.SetDeadline(time.Unix(1, 0)) })()
+	if network == "udp" {
+		err = pingPacket(ctx, conn, pingMessage(member), key)
+	} else {
+		err = pingStream(conn, pingMessage(member), key)
+	}
+	if errors.Is(err, context.DeadlineExceeded) || isTimeout(err) || errors.Is(err, io.EOF) {
+		return ErrSilent
+	}
+	return err
+}
+
+func isTimeout(err error) bool {
+	var timed net.Error
+	return errors.As(err, &timed) && timed.Timeout()
+}
+
+// pingMessage is what memberlist takes for a ping: {"SeqNo": 1, "Node": member} in MessagePack.
+func pingMessage(member string) []byte {
+	message := append([]byte{pingType, 0x82, 0xa5}, "SeqNo\x01\xa4Node\xda"...)
+	message = binary.BigEndian.AppendUint16(message, uint16(len(member)))
+	return append(message, member...)
+}
+
+func pingPacket(ctx context.Context, conn net.Conn, message, key []byte) error {
+	packet, err := sealed(message, []byte(label), key)
+	if err != nil {
+		return err
+	}
+	if packet, err = memberlist.AddLabelHeaderToPacket(packet, label); err != nil {
+		return err
+	}
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		deadline = time.Now().Add(pingTries * time.Second)
+	}
+	pause := time.Until(deadline) / pingTries
+	reply := make([]byte, longestReply)
+	for range pingTries {
+		if _, err = conn.Write(packet); err != nil {
+			return err
+		}
+		conn.SetReadDeadline(time.Now().Add(pause))
+		var n int
+		if n, err = conn.Read(reply); err == nil {
+			return judgePacket(reply[:n], key)
+		}
+		if !isTimeout(err) || ctx.Err() != nil {
+			break
+		}
+	}
+	return err
+}
+
+// judgePacket takes whatever only a member can have written.
+func judgePacket(packet, key []byte) error {
+	body, from, err := memberlist.RemoveLabelHeaderFromPacket(packet)
+	if err != nil || from != label {
+		return fmt.Errorf("%w of a geomq node: something else listens there", ErrSilent)
+	}
+	_, err = unsealed(body, []byte(label), key)
+	return err
+}
+
+func pingStream(conn net.Conn, message, key []byte) error {
+	if err := memberlist.AddLabelHeaderToStream(conn, label); err != nil {
+		return err
+	}
+	if err := writeStream(conn, message, key); err != nil {
+		return err
+	}
+	reply, err := readStream(bufio.NewReader(conn), key)
+	if err == nil && reply[0] != ackType {
+		err = ErrOtherKey // it says in clear what it doesn't like
+	}
+	return err
+}
+
+// writeStream writes a message as memberlist does on streams.
+func writeStream(w io.Writer, message, key []byte) error {
+	if key != nil {
+		head := binary.BigEndian.AppendUint32([]byte{sealedType}, uint32(sealedLength(len(message))))
+		body, err := sealed(message, append(bytes.Clone(head), label...), key)
+		if err != nil {
+			return err
+		}
+		message = append(head, body...)
+	}
+	_, err := w.Write(message)
+	return err
+}
+
+// readStream reads a message that isn't empty. In clear its end is not marked, and what has come is returned.
+func readStream(r *bufio.Reader, key []byte) ([]byte, error) {
+	first, err := r.Peek(1)
+	if err != nil {
+		return nil, err
+	}
+	if first[0] != sealedType {
+		if key != nil {
+			return nil, ErrOtherKey
+		}
+		return r.Peek(r.Buffered())
+	}
+	if key == nil {
+		return nil, ErrOtherKey
+	}
+	head := make([]byte, 5)
+	if _, err := io.ReadFull(r, head); err != nil {
+		return nil, err
+	}
+	length := binary.BigEndian.Uint32(head[1:])
+	if length > longestReply {
+		return nil, fmt.Errorf("%w of a geomq node: something else listens there", ErrSilent)
+	}
+	body := make([]byte, length)
+	if _, err := io.ReadFull(r, body); err != nil {
+		return nil, err
+	}
+	return unsealed(body, append(head, label...), key)
+}
+
+// The form of encrypted gossip: a version, a nonce, and AES-GCM with what stands around it as
+// associated data.
+const (
+	sealVersion = 1
+	nonceLength = 12
+	tagLength   = 16
+)
+
+func sealedLength(message int) int { return 1 + nonceLength + message + tagLength }
+
+// sealed is message as it is, where there is no key.
+func sealed(message, around, key []byte) ([]byte, error) {
+	if key == nil {
+		return message, nil
+	}
+	gcm, err := aead(key)
+	if err != nil {
+		return nil, err
+	}
+	out := make([]byte, 1+nonceLength, sealedLength(len(message)))
+	out[0] = sealVersion
+	if _, err := rand.Read(out[1:]); err != nil {
+		return nil, err
+	}
+	return gcm.Seal(out, out[1:], message, around), nil
+}
+
+// unsealed undoes sealed. The error is ErrOtherKey.
+func unsealed(body, around, key []byte) ([]byte, error) {
+	if key == nil {
+		return body, nil
+	}
+	gcm, err := aead(key)
+	if err != nil {
+		return nil, err
+	}
+	if len(body) <= sealedLength(0) || body[0] != sealVersion {
+		return nil, ErrOtherKey
+	}
+	message, err := gcm.Open(nil, body[1:1+nonceLength], body[1+nonceLength:], around)
+	if err != nil {
+		return nil, ErrOtherKey
+	}
+	return message, nil
+}
+
+func aead(key []byte) (cipher.AEAD, error) {
+	block, err := aes.NewCipher(key)
+	if err != nil {
+		return nil, err
+	}
+	return cipher.NewGCM(block)
+}

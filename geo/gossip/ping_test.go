@@ -1,0 +1,73 @@
+package gossip
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"net"
+	"testing"
+	"time"
+)
+
+var pingKeys = map[string][]byte{"in clear": nil, "with a key": bytes.Repeat([]byte{7}, 32)}
+
+// TestPing: a member and its stand-in answer who means them and has their key, over TCP and UDP.
+func TestPing(t *testing.T) {
+	for name, key := range pingKeys {
+		t.Run(name, func(t *testing.T) {
+			member := start(t, keyed(config("us-east"), key))
+			name := member.cfg.Self.member()
+			instead, err := Stand("127.0.0.1:0", name, key)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer instead.Close()
+			for what, address := range map[string]string{"member": member.Addr(), "stand-in": instead.Addr()} {
+				for _, network := range []string{"tcp", "udp"} {
+					if err := pinged(t, network, address, name, key); err != nil {
+						t.Errorf("%s over %s: %v", what, network, err)
+					}
+					if err := pinged(t, network, address, "us-east/us-east-1/another", key); !errors.Is(err, ErrSilent) {
+						t.Errorf("%s over %s, somebody else asked for: %v", what, network, err)
+					}
+				}
+				for _, other := range [][]byte{bytes.Repeat([]byte{8}, 16), pingKeys["in clear"], pingKeys["with a key"]} {
+					if bytes.Equal(other, key) {
+						continue
+					}
+					if err := pinged(t, "tcp", address, name, other); !errors.Is(err, ErrOtherKey) {
+						t.Errorf("%s with key %v: %v", what, other, err)
+					}
+				}
+			}
+			if err := pinged(t, "udp", member.Addr(), "", key); err != nil {
+				t.Errorf("whoever is there: %v", err)
+			}
+			if n := len(member.Nodes()); n != 1 {
+				t.Errorf("pings have left %d nodes", n)
+			}
+		})
+	}
+}
+
+// TestPingOfOthers: what is no member, or says nothing, is told apart from one.
+func TestPingOfOthers(t *testing.T) {
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	if err := pinged(t, "tcp", silent.Addr().String(), "", nil); !errors.Is(err, ErrSilent) {
+		t.Errorf("nobody speaks: %v", err)
+	}
+	if err := pinged(t, "tcp", freeAddr(t), "", nil); err == nil || errors.Is(err, ErrSilent) {
+		t.Errorf("nobody listens: %v", err)
+	}
+}
+
+func pinged(t *testing.T, network, address, member string, key []byte) error {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+	defer cancel()
+	return Ping(ctx, network, address, member, key)
+}

@@ -1,0 +1,101 @@
+package gossip
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"net"
+
+	"sync"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+)
+
+// standInPatience is for how long a StandIn reads what somebody who has connected says.
+const standInPatience = time.Second
+
+// StandIn answers the pings for a member that doesn't run, and nothing else: nobody hears of it, and
+// it hears of nobody.
+type StandIn struct {
+	message []byte // the only one that is answered
+	key     []byte
+	stream  net.Listener
+	packets net.PacketConn
+	running sync.WaitGroup
+}
+
+// Stand listens at host:port, over TCP and UDP, until Close. The error wraps ErrListen.
+func Stand(address, member string, key []byte) (*StandIn, error) {
+	s := &StandIn{message: pingMessage(member), key: key}
+	var err error
+	if s.stream, err = net.Listen("tcp", address); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrListen, err)
+	}
+	if s.packets, err = net.ListenPacket("udp", s.stream.Addr().String()); err != nil {
+		s.stream.Close()
+		return nil, fmt.Errorf("%w: %w", ErrListen, err)
+	}
+	s.running.Go(s.answerStreams)
+	s.running.Go(s.answerPackets)
+	return s, nil
+}
+
+// Addr is host:port, with the real port.
+func (s *StandIn) Addr() string { return s.stream.Addr().String() }
+
+// Close ends everything and waits for that.
+func (s *StandIn) Close() {
+	s.stream.Close()
+	s.packets.Close()
+	s.running.Wait()
+}
+
+func (s *StandIn) answerStreams() {
+	for {
+		conn, err := s.stream.Accept()
+		if err != nil {
+			return
+		}
+		s.running.Go(func() {
+			defer conn.Close()
+			conn.SetDeadline(time.Now().Add(standInPatience))
+			inner, from, err := memberlist.RemoveLabelHeaderFromStream(conn)
+			if err != nil || from != label {
+				return
+			}
+			message, err := readStream(bufio.NewReader(inner), s.key)
+			if errors.Is(err, ErrOtherKey) || err == nil && bytes.Equal(message, s.message) {
+				writeStream(conn, ack, s.key) // who has asked finds out if it fails, or has another key
+			}
+		})
+	}
+}
+
+func (s *StandIn) answerPackets() {
+	buffer := make([]byte, longestReply)
+	for {
+		n, from, err := s.packets.ReadFrom(buffer)
+		if err != nil {
+			if errors.Is(err, net.ErrClosed) {
+				return
+			}
+			continue // such as a port that somebody else has closed
+		}
+		body, of, err := memberlist.RemoveLabelHeaderFromPacket(buffer[:n])
+		if err != nil || of != label {
+			continue
+		}
+		if message, err := unsealed(body, []byte(label), s.key); err != nil || !bytes.Equal(message, s.message) {
+			continue
+		}
+		if reply, err := sealed(ack, []byte(label), s.key); err == nil {
+			reply, _ = memberlist.AddLabelHeaderToPacket(reply, label) // the label is short enough
+			s.packets.WriteTo(reply, from)
+		}
+	}
+}
+
+// ack is memberlist's answer to a ping: {"SeqNo": 1}.
+var ack = append([]byte{ackType, 0x81, 0xa5}, "SeqNo\x01"...)

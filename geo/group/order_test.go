@@ -1,0 +1,162 @@
+package group
+
+import (
+	"slices"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"geomq/geo"
+)
+
+// market is a queue in three regions whose producers have one key. Who is lost has its work done by the next.
+type market struct {
+	lines   Lines
+	entries [][]int // by line: what was published there, numbered in this order
+	worked  []int
+	number  int
+}
+
+func newMarket() *market {
+	m := &market{entries: make([][]int, 3)}
+	for _, r := range []geo.Region{"a", "b", "c"} {
+		m.lines = append(m.lines, Line{Origin: r, StandIn: r, Progress: Progress{Turn: Turn{Region: r}}})
+	}
+	return m
+}
+
+func (m *market) at(r geo.Region) int {
+	return slices.IndexFunc(m.lines, func(l Line) bool { return l.Origin == r })
+}
+
+// publish is done by a's producer, wherever it is now.
+func (m *market) publish(to geo.Region) {
+	i := m.at(to)
+	m.number++
+	m.entries[i] = append(m.entries[i], m.number)
+	m.lines[i].Last++
+	m.lines[i].End++
+}
+
+// work has the group do the next entry of a line, if it may, and tells whether it did.
+func (m *market) work(i int) bool {
+	l := &m.lines[i]
+	next, first := l.Progress.Done.Floor()+1, m.lines.First(l.Origin)
+	if first != "" && m.lines.AtHome() {
+		panic("somebody waits, and all are at home")
+	}
+	if next > l.Last || first != "" {
+		return false
+	}
+	m.worked = append(m.worked, m.entries[i][next-1])
+	l.Progress.Done = UpTo(next)
+	return true
+}
+
+// lose has the work of a region done by another one, that serves.
+func (m *market) lose(i, heir int) {
+	for j := range m.lines {
+		if j == i || m.lines[j].StandIn == m.lines[i].Origin {
+			m.lines[j].StandIn = m.lines[heir].Origin
+		}
+	}
+}
+
+// home brings it back.
+func (m *market) home(i int) {
+	l := &m.lines[i]
+	heir := m.lines[m.at(l.StandIn)]
+	ahead := &Ahead{Origin: heir.Origin, Through: heir.Last, From: l.Last}
+	l.StandIn = l.Origin
+	l.Progress = l.Progress.HandOver(l.Origin, nil)
+	l.Progress.Ahead = ahead
+}
+
+// finish works until nothing moves any more, and wants nothing to be left.
+func (m *market) finish(t *rapid.T) {
+	for moved := true; moved; {
+		moved = false
+		for i := range m.lines {
+			moved = m.work(i) || moved
+		}
+	}
+	if len(m.worked) != m.number {
+		t.Fatalf("%d of %d were worked on, and nobody goes on: %+v", len(m.worked), m.number, m.lines)
+	}
+}
+
+// TestOrderHoldsThroughALossAndBack: whoever works when, and however much is left when a region is lost or
+// comes home.
+func TestOrderHoldsThroughALossAndBack(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		m := newMarket()
+		some := func(at geo.Region) {
+			for range rapid.IntRange(0, 20).Draw(t, "steps") {
+				if rapid.Bool().Draw(t, "publishes") {
+					m.publish(at)
+					continue
+				}
+				m.work(rapid.IntRange(0, 2).Draw(t, "works"))
+			}
+		}
+		for range rapid.IntRange(1, 3).Draw(t, "losses") {
+			some("a")
+			m.lose(0, 1)
+			some("b")
+			m.home(0)
+			some("a")
+			m.finish(t)
+		}
+		if !slices.IsSorted(m.worked) {
+			t.Fatalf("worked on in this order: %v", m.worked)
+		}
+	})
+}
+
+// TestOrderNeverStopsTheWork: regions are lost and come home again and again, before anything is finished.
+func TestOrderNeverStopsTheWork(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		m := newMarket()
+		for range rapid.IntRange(1, 60).Draw(t, "steps") {
+			i := rapid.IntRange(0, 2).Draw(t, "region")
+			j := rapid.IntRange(0, 2).Draw(t, "other")
+			serves := func(k int) bool { return m.lines[k].StandIn == m.lines[k].Origin }
+			switch rapid.IntRange(0, 4).Draw(t, "what") {
+			case 0, 1:
+				if serves(i) {
+					m.publish(m.lines[i].Origin)
+				}
+			case 2:
+				m.work(i)
+			case 3:
+				if i != j && serves(i) && serves(j) {
+					m.lose(i, j)
+				}
+			case 4:
+				if !serves(i) {
+					m.home(i)
+				}
+			}
+		}
+		m.finish(t)
+	})
+}
+
+// TestOrderDoesNotWaitForWhatIsGone: entries are removed before anybody has worked on them.
+func TestOrderDoesNotWaitForWhatIsGone(t *testing.T) {
+	home := Line{Origin: "a", StandIn: "a", Progress: Progress{Ahead: &Ahead{Origin: "b", Through: 9}}, Last: 5, End: 5}
+	for name, c := range map[string]struct {
+		other Line
+		first geo.Region
+	}{
+		"it is there":                           {Line{Origin: "b", StandIn: "b", Last: 12, End: 12, Progress: Progress{Done: UpTo(8)}}, "b"},
+		"it is done":                            {Line{Origin: "b", StandIn: "b", Last: 12, End: 12, Progress: Progress{Done: UpTo(9)}}, ""},
+		"it is yet to come":                     {Line{Origin: "b", StandIn: "b", Last: 7, End: 7, Progress: Progress{Done: UpTo(7)}}, "b"},
+		"its region is lost, and nobody has it": {Line{Origin: "b", StandIn: "c", Last: 7, End: 7, Progress: Progress{Done: UpTo(7)}}, ""},
+		"it was removed":                        {Line{Origin: "b", StandIn: "b", Last: 7, End: 12, Progress: Progress{Done: UpTo(7)}}, ""},
+	} {
+		if first := (Lines{home, c.other}).First("a"); first != c.first {
+			t.Errorf("%s: a waits for %q", name, first)
+		}
+	}
+}

@@ -1,0 +1,149 @@
+package users
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/nats-io/nkeys"
+
+	"geomq/geo"
+)
+
+// Problem is one mistake in what a Directory is to be made of.
+type Problem struct {
+	// Path names the field, e.g. "users[1].team"; empty for all of it.
+	Path string
+	Text string
+}
+
+// Problems is every mistake.
+type Problems []Problem
+
+// Error writes one problem per line.
+func (ps Problems) Error() string {
+	lines := make([]string, len(ps))
+	for i, p := range ps {
+		lines[i] = strings.TrimPrefix(p.Path+": "+p.Text, ": ")
+	}
+	return strings.Join(lines, "\n")
+}
+
+func (ps *Problems) add(path, format string, args ...any) {
+	*ps = append(*ps, Problem{Path: path, Text: fmt.Sprintf(format, args...)})
+}
+
+const (
+	longestName = 64
+	// dearestCost is a second or so for each login; a few more would be hours.
+	dearestCost = 14
+)
+
+// ours are users of geomq's own brokers and tools.
+var ours = []string{"geomq", "client", "link", "sys", "route", "leaf"}
+
+func (d *Directory) check() Problems {
+	var ps Problems
+	if d.refuse && len(d.users) == 0 {
+		ps.add("unlisted", "refuses everybody, since nobody is listed; list users first")
+	}
+	seen := map[string]string{}
+	once := func(path, kind, value, what string) {
+		if value == "" {
+			return
+		}
+		if first, twice := seen[kind+value]; twice {
+			ps.add(path, "%s is already the %s of %s; each has one of its own", clip(value), what, first)
+			return
+		}
+		seen[kind+value], _, _ = strings.Cut(path, ".")
+	}
+	for i, t := range d.teams {
+		at := fmt.Sprintf("teams[%d]", i)
+		t.check(&ps, at)
+		once(at+".name", "team", t.Name, "name")
+	}
+	for i, u := range d.users {
+		at := fmt.Sprintf("users[%d]", i)
+		u.check(&ps, at)
+		once(at+".name", "user", u.Name, "name")
+		once(at+".nkey", "nkey", u.NKey, "key")
+		if u.Certificate != "" {
+			once(at+".certificate", "certificate", subject(u.Certificate), "certificate")
+		}
+		if _, known := d.Team(u.Team); u.Team != "" && !known {
+			ps.add(at+".team", "%s is none of teams; add it there, or name one of those", clip(u.Team))
+		}
+	}
+	return ps
+}
+
+func (u User) check(ps *Problems, at string) {
+	checkName(ps, at+".name", u.Name, "@.") // people's may be their addresses
+	if slices.Contains(ours, u.Name) {
+		ps.add(at+".name", "%s is a user of geomq's own; choose another name", u.Name)
+	}
+	if u.Password == "" && u.NKey == "" && u.Certificate == "" {
+		ps.add(at, "%s has nothing to log in with; give it a password, an nkey or a certificate", clip(u.Name))
+	}
+	if cost := costOf(u.Password); u.Password != "" && (cost == 0 || len(u.Password) != 60) {
+		ps.add(at+".password", "is no hash by bcrypt, which begins with $2a$; passwords themselves never stand in this file")
+	} else if cost > dearestCost {
+		ps.add(at+".password", "takes too long to check: its cost is %d, at most %d is allowed", cost, dearestCost)
+	}
+	if u.NKey != "" && !nkeys.IsValidPublicUserKey(u.NKey) {
+		ps.add(at+".nkey", "is no public key of a user, which has 56 characters and begins with U")
+	}
+	if u.Certificate != "" && !strings.Contains(u.Certificate, "=") {
+		ps.add(at+".certificate", "%s is no certificate's subject; write it like CN=%s", clip(u.Certificate), clip(u.Certificate))
+	}
+	if !slices.Contains(roles, u.Admin) {
+		ps.add(at+".admin", "%s is unknown; known are view, operate and admin", clip(string(u.Admin)))
+	}
+}
+
+func (t Team) check(ps *Problems, at string) {
+	checkName(ps, at+".name", t.Name, "")
+	for i, topic := range t.Publish {
+		if _, err := geo.ParseTopic(string(topic)); err != nil {
+			ps.add(fmt.Sprintf("%s.publish[%d]", at, i), "%v", err)
+		}
+		for _, other := range t.Publish[:i] { // a message that fits both would be stored twice
+			if topic.Overlaps(other) && !topic.Covers(other) && !other.Covers(topic) {
+				ps.add(fmt.Sprintf("%s.publish[%d]", at, i), "%s and %s have subjects in common; write one topic that has both", clip(string(topic)), clip(string(other)))
+			}
+		}
+	}
+	for i, log := range t.Read {
+		if _, err := geo.ParseLogName(string(log)); err != nil {
+			ps.add(fmt.Sprintf("%s.read[%d]", at, i), "%v", err)
+		}
+	}
+	for i, group := range t.Groups {
+		if group == "" || strings.ContainsAny(group, ".*>/\\ \t\r\n") {
+			ps.add(fmt.Sprintf("%s.groups[%d]", at, i), "%s can't be a consumer group's name", clip(group))
+		}
+	}
+}
+
+// checkName takes what can stand in commands, in URLs and on a page as it is.
+func checkName(ps *Problems, at, name, more string) {
+	const letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
+	switch {
+	case name == "":
+		ps.add(at, "is required")
+	case len(name) > longestName:
+		ps.add(at, "%s has %d characters, at most %d fit", clip(name), len(name), longestName)
+	case strings.Trim(name, letters+"-_"+more) != "" || !strings.Contains(letters, name[:1]):
+		ps.add(at, "%s can't be a name; use letters, digits, - and _, beginning with a letter or digit", clip(name))
+	}
+}
+
+// clip quotes what a person wrote, as far as a message has room.
+func clip(text string) string {
+	const longest = 60
+	if len(text) > longest {
+		return fmt.Sprintf("%.60q…", text)
+	}
+	return fmt.Sprintf("%q", text)
+}

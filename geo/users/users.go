@@ -1,0 +1,163 @@
+package users
+
+import (
+	"crypto/x509"
+	"slices"
+
+	"geomq/geo"
+)
+
+// Role is what orders somebody may give by the admin API, the commands and the dashboard; empty: none, nor
+// may they look.
+type Role string
+
+const (
+	// View may look at everything.
+	View Role = "view"
+	// Operate may also give orders that lose nothing for good.
+	Operate Role = "operate"
+	// Admin may give all orders.
+	Admin Role = "admin"
+)
+
+var roles = []Role{"", View, Operate, Admin}
+
+// Covers tells whether who has the role r may do what takes the role what.
+func (r Role) Covers(what Role) bool {
+	have, need := slices.Index(roles, r), slices.Index(roles, what)
+	return have >= need && need >= 0
+}
+
+// User is somebody who logs in, by whichever of the three proofs is given.
+type User struct {
+	Name string
+	// Password is a hash by bcrypt, see Hash.
+	Password string
+	// NKey is the public key of a user, which begins with U.
+	NKey string
+	// Certificate is the whole subject of one, such as "CN=billing" or "CN=billing,O=Shop".
+	Certificate string
+	// Team is one of the Directory's; empty: the user has the rights of clients without credentials.
+	Team string
+	// Admin is the user's part in running the deployment.
+	Admin Role
+}
+
+// Team is users with the same rights.
+type Team struct {
+	Name string
+	// Publish are topics of logs that it may write.
+	Publish []geo.Topic
+	// Read are logs that it may read.
+	Read []geo.LogName
+	// Groups are consumer groups on these logs that are the team's.
+	Groups []string
+	// MaxBytes is what its own streams may keep in a region; 0 is no limit.
+	MaxBytes uint64
+}
+
+// Directory lists users and teams.
+type Directory struct {
+	users         []User
+	teams         []Team
+	refuse        bool
+	byName        map[string]*User
+	byKey         map[string]*User
+	byCertificate map[string]*User
+	dearest       string // the hash that takes longest
+}
+
+// New is the directory of these users and teams; refuseUnlisted keeps out everybody else. The error is
+// Problems, with all of them.
+func New(users []User, teams []Team, refuseUnlisted bool) (*Directory, error) {
+	d := &Directory{
+		users: slices.Clone(users), teams: slices.Clone(teams), refuse: refuseUnlisted,
+		byName: map[string]*User{}, byKey: map[string]*User{}, byCertificate: map[string]*User{},
+	}
+	if found := d.check(); len(found) > 0 {
+		return nil, found
+	}
+	cost := 0
+	for i := range d.users {
+		u := &d.users[i]
+		d.byName[u.Name] = u
+		if u.NKey != "" {
+			d.byKey[u.NKey] = u
+		}
+		if u.Certificate != "" {
+			d.byCertificate[subject(u.Certificate)] = u
+		}
+		if its := costOf(u.Password); its > cost {
+			cost, d.dearest = its, u.Password
+		}
+	}
+	return d, nil
+}
+
+// RefusesUnlisted tells whether only those who are listed may connect.
+func (d *Directory) RefusesUnlisted() bool { return d != nil && d.refuse }
+
+// Users are all who are listed, in the order of the file.
+func (d *Directory) Users() []User {
+	if d == nil {
+		return nil
+	}
+	return slices.Clone(d.users)
+}
+
+// User is the one of that name.
+func (d *Directory) User(name string) (User, bool) {
+	if d == nil || d.byName[name] == nil {
+		return User{}, false
+	}
+	return *d.byName[name], true
+}
+
+// Teams are all teams, in the order of the file.
+func (d *Directory) Teams() []Team {
+	if d == nil {
+		return nil
+	}
+	return slices.Clone(d.teams)
+}
+
+// Team is the one of that name.
+func (d *Directory) Team(name string) (Team, bool) {
+	for _, t := range d.Teams() {
+		if t.Name == name {
+			return t, true
+		}
+	}
+	return Team{}, false
+}
+
+// ByCertificate is whose certificate c is; nil: nobody's. That an authority has signed it was checked before.
+func (d *Directory) ByCertificate(c *x509.Certificate) *User {
+	if d == nil || c == nil {
+		return nil
+	}
+	return d.byCertificate[subject(c.Subject.String())]
+}
+
+// BySignature is who signed nonce with the key of nkey; nil: nobody.
+func (d *Directory) BySignature(nkey, nonce, signature string) *User {
+	if d == nil || d.byKey[nkey] == nil || !signed(nkey, nonce, signature) {
+		return nil
+	}
+	return d.byKey[nkey]
+}
+
+// ByPassword is who has that name and password; nil: nobody.
+func (d *Directory) ByPassword(name, password string) *User {
+	if d == nil || d.dearest == "" {
+		return nil
+	}
+	u, hash := d.byName[name], d.dearest // so that nobody learns from the time it takes who is listed
+	if u != nil && u.Password != "" {
+		hash = u.Password
+	}
+	if !matches(name, hash, password) || u == nil || u.Password == "" {
+		return nil
+	}
+	return u
+}

@@ -1,0 +1,157 @@
+package users
+
+import (
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+
+	"github.com/nats-io/nkeys"
+	"golang.org/x/crypto/bcrypt"
+)
+
+func hashed(t testing.TB, password string) string {
+	t.Helper()
+	hash, err := bcrypt.GenerateFromPassword([]byte(password), bcrypt.MinCost)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(hash)
+}
+
+func TestRolesCoverLesserOnes(t *testing.T) {
+	for i, have := range roles {
+		for j, need := range roles {
+			if have.Covers(need) != (i >= j) {
+				t.Errorf("%q covers %q: %v", have, need, have.Covers(need))
+			}
+		}
+	}
+	if Admin.Covers("root") || Role("root").Covers("") {
+		t.Error("a role that there isn't covers something")
+	}
+}
+
+// TestPasswords: many log in at once, one changes the password, and nobody gets in by an answer that was remembered
+// of another name or hash.
+func TestPasswords(t *testing.T) {
+	list := []User{{Name: "ann", Password: hashed(t, "one")}, {Name: "bob", Password: hashed(t, "two")}, {Name: "carl", Certificate: "CN=carl"}}
+	before, err := New(list, nil, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	list[0].Password = hashed(t, "three")
+	after, err := New(list, nil, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var all sync.WaitGroup
+	for range 20 {
+		all.Go(func() {
+			for _, c := range []struct {
+				d              *Directory
+				name, password string
+				in             bool
+			}{
+				{before, "ann", "one", true}, {before, "ann", "two", false}, {before, "bob", "two", true}, {before, "", "two", false},
+				{before, "nobody", "two", false}, {before, "carl", "two", false}, {before, "ann", "", false},
+				{after, "ann", "one", false}, {after, "ann", "three", true}, {nil, "ann", "one", false},
+			} {
+				if u := c.d.ByPassword(c.name, c.password); (u != nil) != c.in || u != nil && u.Name != c.name {
+					t.Errorf("%q with %q is %+v", c.name, c.password, u)
+				}
+			}
+		})
+	}
+	all.Wait()
+}
+
+// TestAnswersAreBounded, and guesses push out no right one.
+func TestAnswersAreBounded(t *testing.T) {
+	a := newAnswers()
+	hash := hashed(t, "one")
+	a.ask("ann", hash, "one")
+	for i := range most + 10 {
+		a.keep([32]byte{byte(i), byte(i >> 8), byte(i >> 16)}, false)
+	}
+	if len(a.known[false]) != most || len(a.known[true]) != 1 {
+		t.Errorf("%d wrong and %d right ones are remembered", len(a.known[false]), len(a.known[true]))
+	}
+}
+
+func TestAStrangerTakesAsLongAsAWrongPassword(t *testing.T) {
+	d, err := New([]User{{Name: "ann", Password: hashed(t, "one")}}, nil, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	wrong := func() int { return len(remembered.known[false]) }
+	for _, name := range []string{"ann", "nobody"} {
+		for i := range 3 { // computed each time: no answer for one name counts for the other
+			before := wrong()
+			if d.ByPassword(name, fmt.Sprint("guess ", i)); wrong() != before+1 {
+				t.Errorf("a guess for %s was not computed", name)
+			}
+		}
+	}
+}
+
+func TestNKeysSign(t *testing.T) {
+	pair, err := nkeys.CreateUser()
+	if err != nil {
+		t.Fatal(err)
+	}
+	key, _ := pair.PublicKey()
+	d, err := New([]User{{Name: "robot", NKey: key}}, nil, true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	signature, _ := pair.Sign([]byte("nonce"))
+	for _, form := range []*base64.Encoding{base64.RawURLEncoding, base64.StdEncoding} {
+		if u := d.BySignature(key, "nonce", form.EncodeToString(signature)); u == nil || u.Name != "robot" {
+			t.Errorf("its own signature: %+v", u)
+		}
+	}
+	if u := d.BySignature(key, "another", base64.RawURLEncoding.EncodeToString(signature)); u != nil {
+		t.Error("a signature for another connection counts")
+	}
+	if u := d.BySignature(key, "nonce", "?"); u != nil {
+		t.Error("no signature counts")
+	}
+}
+
+// TestSubjects: a certificate's subject counts as a whole, in any order and spelling of its parts.
+func TestSubjects(t *testing.T) {
+	d, err := New([]User{{Name: "a", Certificate: "CN=billing"}, {Name: "b", Certificate: `o=Shop\, Ltd, CN=billing`}}, nil, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, shown := range map[string]pkix.Name{
+		"a": {CommonName: "billing"}, "b": {CommonName: "billing", Organization: []string{"Shop, Ltd"}}, "": {CommonName: "billing", Organization: []string{"Other"}},
+	} {
+		if u := d.ByCertificate(&x509.Certificate{Subject: shown}); (u == nil) != (name == "") || u != nil && u.Name != name {
+			t.Errorf("%s is %+v, expected %q", shown, u, name)
+		}
+	}
+}
+
+func TestHashesAreChecked(t *testing.T) {
+	hash, err := Hash("pay me")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if d, err := New([]User{{Name: "ann", Password: hash}}, nil, false); err != nil || d.ByPassword("ann", "pay me") == nil {
+		t.Errorf("what Hash makes does not count: %v", err)
+	}
+	for _, password := range []string{"", string(make([]byte, 73))} {
+		if _, err := Hash(password); !errors.Is(err, ErrPassword) {
+			t.Errorf("a password of %d bytes gives %v", len(password), err)
+		}
+	}
+	var found Problems
+	if _, err := New([]User{{Name: "ann", Password: "$2a$31$" + hash[7:]}}, nil, true); !errors.As(err, &found) {
+		t.Errorf("a hash that takes days gives %v", err)
+	}
+}

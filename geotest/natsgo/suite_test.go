@@ -1,0 +1,128 @@
+package natsgo
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/json"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/synadia-io/orbit.go/ntf"
+	"github.com/synadia-io/orbit.go/ntf/backend"
+)
+
+// listening are tests that wait, five seconds at a time, to see requests to JetStream's API. geomq keeps those from
+// clients.
+const listening = "^Test(JetStream_)?((Create|CreateOrUpdate|Update)Consumer|DeleteMsg|SecureDeleteMsg)$"
+
+// TestTheSuiteOfNatsGo runs nats.go's own tests of streams, consumers, buckets, object stores and services.
+// Whatever fails there has its reason in differs.txt, or gave the server a configuration.
+func TestTheSuiteOfNatsGo(t *testing.T) {
+	r := &regions{program: build(t), folder: t.TempDir(), nodes: map[string][]*node{}, refused: map[string]bool{}}
+	factory := func(context.Context, backend.Options) (backend.Backend, error) { return r, nil }
+	service, err := ntf.New(t.Context(), ntf.Options{Backends: map[string]backend.Factory{"geomq": factory}, Backend: "geomq"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer service.Close()
+
+	passed, failed := run(t, source(t), service.ClientURL())
+	differs := reasons(t)
+	for _, name := range slices.Sorted(maps.Keys(failed)) {
+		if differs[name] == "" && !r.refused[name] {
+			t.Errorf("%s fails:\n%s", name, failed[name])
+		}
+	}
+	for name := range differs {
+		if passed[name] {
+			t.Errorf("%s passes by now: take it out of differs.txt", name)
+		}
+	}
+	t.Logf("%d tests pass; of %d others %d give the server a configuration", len(passed), len(failed), len(r.refused))
+}
+
+// build makes the program under test.
+func build(t *testing.T) string {
+	program := filepath.Join(t.TempDir(), "geomq")
+	building := exec.Command("go", "build", "-o", program, "./cmd/geomq")
+	building.Dir = "../.."
+	if out, err := building.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return program
+}
+
+// source copies nats.go to where its tests may be built.
+func source(t *testing.T) string {
+	found, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/nats-io/nats.go").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	folder := filepath.Join(t.TempDir(), "nats.go")
+	if err := os.CopyFS(folder, os.DirFS(strings.TrimSpace(string(found)))); err != nil {
+		t.Fatal(err)
+	}
+	return folder
+}
+
+// run has the tests in a folder ask the service at url for servers, and returns what the failed ones said.
+func run(t *testing.T, folder, url string) (passed map[string]bool, failed map[string]string) {
+	running := exec.CommandContext(t.Context(), "go", "test", "-modfile=go_test.mod", "-tags=internal_testing", "-vet=off", "-count=1", "-timeout="+cmp.Or(os.Getenv("GEOMQ_NATSGO_TIMEOUT"), "25m"), "-json", "-p=1",
+		"-run", os.Getenv("GEOMQ_NATSGO_RUN"), "-skip", listening, "./jetstream/test", "./micro/test")
+	running.Dir, running.Env = folder, append(os.Environ(), "TESTER_NATS_URL="+url, "GITHUB_ACTIONS=")
+	running.Stderr = os.Stderr
+	out, err := running.StdoutPipe()
+	if err == nil {
+		err = running.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	passed, failed = map[string]bool{}, map[string]string{}
+	said := map[string]string{}
+	for lines := json.NewDecoder(bufio.NewReader(out)); lines.More(); {
+		var e struct{ Action, Test, Output string }
+		if err := lines.Decode(&e); err != nil {
+			t.Fatal(err)
+		}
+		name, _, _ := strings.Cut(e.Test, "/")
+		switch said[name] += e.Output; {
+		case name == "" || name != e.Test: // a package, or a part of a test
+		case e.Action == "pass":
+			passed[name] = true
+		case e.Action == "fail":
+			failed[name] = said[name]
+		}
+	}
+	_ = running.Wait() // some tests fail
+	for name, text := range said {
+		if _, known := failed[name]; name != "" && !passed[name] && !known && !strings.Contains(text, "--- SKIP") {
+			failed[name] = text // it has not ended
+		}
+	}
+	if len(passed) == 0 {
+		t.Fatalf("no test has passed:\n%s", said[""])
+	}
+	return passed, failed
+}
+
+// reasons are those in differs.txt: a test's name, a colon, and why it differs.
+func reasons(t *testing.T) map[string]string {
+	text, err := os.ReadFile("differs.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := map[string]string{}
+	for line := range strings.Lines(string(text)) {
+		if name, why, ok := strings.Cut(line, ": "); ok && strings.HasPrefix(name, "Test") {
+			all[name] = strings.TrimSpace(why)
+		}
+	}
+	return all
+}

@@ -1,0 +1,85 @@
+package sidebyside
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+)
+
+const (
+	// All is how many parallel tests a package has at most: Deploy says then whose turn it is.
+	All = 1000
+	// few brokers of a package run at once however busy the machine is, and most if it is not.
+	few, most = 8, 40
+	// look is for how long the processors are watched before one more begins: it takes that
+	// long until the one before shows.
+	look = 300 * time.Millisecond
+	// spare is the part of the processors' time that has to be left over meanwhile.
+	spare = 0.1
+)
+
+// turns are those of the tests of a package.
+var turns = struct {
+	sync.Mutex
+	next    *sync.Cond
+	waiting []int // how many brokers each of them wants to start
+	looking bool  // one of them waits for the machine
+	running int   // brokers
+}{}
+
+func init() { turns.next = sync.NewCond(&turns.Mutex) }
+
+// Deploy waits until the machine has time for a test's deployment of so many brokers, and counts them
+// until the test ends. Many run at once where they wait for timers, and few where others need the machine: there
+// brokers would miss their deadlines. Those of most brokers go first, since they take longest.
+func Deploy(t testing.TB, brokers int) {
+	t.Helper()
+	turns.Lock()
+	defer turns.Unlock()
+	turns.waiting = append(turns.waiting, brokers)
+	for turns.looking || brokers < slices.Max(turns.waiting) {
+		turns.next.Wait()
+	}
+	turns.looking = true
+	for turns.running > 0 && turns.running+brokers > few {
+		turns.Unlock()
+		full := busy()
+		turns.Lock()
+		if !full && turns.running < most {
+			break
+		}
+	}
+	turns.looking = false
+	i := slices.Index(turns.waiting, brokers)
+	turns.waiting = slices.Delete(turns.waiting, i, i+1)
+	turns.running += brokers
+	turns.next.Broadcast()
+	t.Cleanup(func() {
+		turns.Lock()
+		defer turns.Unlock()
+		turns.running -= brokers
+	})
+}
+
+// busy watches the processors for a while. Where they can't be watched they are never busy.
+func busy() bool {
+	idle, all, err := processors()
+	<-time.After(look)
+	idleNow, allNow, errNow := processors()
+	return err == nil && errNow == nil && float64(idleNow-idle) < spare*float64(allNow-all)
+}
+
+// processors returns for how long they were idle since the machine's start, of how long.
+func processors() (idle, all uint64, err error) {
+	text, err := os.ReadFile("/proc/stat")
+	if err != nil {
+		return 0, 0, err
+	}
+	var user, nice, system, rest, disk, interrupts, soft, stolen uint64
+	_, err = fmt.Sscanf(string(text), "cpu %d %d %d %d %d %d %d %d", &user, &nice, &system, &rest, &disk, &interrupts, &soft, &stolen)
+	idle = rest + disk
+	return idle, idle + user + nice + system + interrupts + soft + stolen, err
+}

@@ -1,0 +1,141 @@
+// Package frames keeps entries in a file or a stream of bytes, packed as links pack them.
+//
+//	w := frames.NewWriter(to)
+//	err := w.Add(&e) // in ascending order; offsets may be left out
+//	err = w.Close()  // writes the end, without which nothing counts as whole
+//
+//	for entries, err := range frames.Read(from) { … }
+//
+// Each frame stands behind its length, and has a checksum. A length of zero is the end. Writers and readers
+// belong to one goroutine.
+package frames
+
+import (
+	"bufio"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+
+	"geomq/geo/entry"
+	"geomq/mirror"
+)
+
+// ErrDamaged goes to who reads what no Writer has written to its end.
+var ErrDamaged = errors.New("damaged or cut off")
+
+const (
+	// full is how many bytes of entries make a frame.
+	full = 224 << 10
+	// longest bounds a frame: the largest message that NATS allows, and some.
+	longest = 80 << 20
+)
+
+// Writer packs entries.
+type Writer struct {
+	to     io.Writer
+	packer mirror.Packer
+	codec  mirror.Codec
+	buffer []byte
+}
+
+// NewWriter writes to to. Whoever gave it that closes it.
+func NewWriter(to io.Writer) *Writer { return &Writer{to: to, codec: mirror.Zstd} }
+
+// Add writes an entry, sooner or later. It may be used again afterwards.
+func (w *Writer) Add(e *entry.Entry) error {
+	if n := w.packer.Count(); n > 0 && (w.packer.Next() != e.Offset || n == mirror.MaxEntries || w.packer.Size()+e.Size() > full) {
+		if err := w.flush(); err != nil {
+			return err
+		}
+	}
+	w.packer.Add(e)
+	return nil
+}
+
+func (w *Writer) flush() error {
+	w.buffer = mirror.Encode(append(w.buffer[:0], 0, 0, 0, 0), w.packer.Pack(w.codec))
+	binary.LittleEndian.PutUint32(w.buffer, uint32(len(w.buffer)-4))
+	_, err := w.to.Write(w.buffer)
+	return err
+}
+
+// Close writes what is left, and the end.
+func (w *Writer) Close() error {
+	if w.packer.Count() > 0 {
+		if err := w.flush(); err != nil {
+			return err
+		}
+	}
+	_, err := w.to.Write(make([]byte, 4))
+	return err
+}
+
+// Read gives the entries of each frame. They are valid until the next ones. An error, which wraps ErrDamaged
+// or is from's, is the last that comes.
+func Read(from io.Reader) iter.Seq2[[]entry.Entry, error] {
+	return func(yield func([]entry.Entry, error) bool) {
+		r := reader{from: bufio.NewReaderSize(from, 1<<20)}
+		for {
+			entries, err := r.next()
+			if err == io.EOF {
+				return
+			}
+			if !yield(entries, err) || err != nil {
+				return
+			}
+		}
+	}
+}
+
+type reader struct {
+	from     *bufio.Reader
+	unpacker mirror.Unpacker
+	buffer   []byte
+	entries  []entry.Entry
+}
+
+// next returns io.EOF behind the end that a Writer has written.
+func (r *reader) next() ([]entry.Entry, error) {
+	var length [4]byte
+	if _, err := io.ReadFull(r.from, length[:]); err != nil {
+		return nil, cutOff(err)
+	}
+	n := binary.LittleEndian.Uint32(length[:])
+	switch {
+	case n == 0:
+		if _, err := r.from.ReadByte(); err != io.EOF {
+			return nil, fmt.Errorf("%w: something follows the end", ErrDamaged)
+		}
+		return nil, io.EOF
+	case n > longest:
+		return nil, fmt.Errorf("%w: a frame of %d bytes", ErrDamaged, n)
+	}
+	if uint32(cap(r.buffer)) < n {
+		r.buffer = make([]byte, n)
+	}
+	r.buffer = r.buffer[:n]
+	if _, err := io.ReadFull(r.from, r.buffer); err != nil {
+		return nil, cutOff(err)
+	}
+	m, err := mirror.Decode(r.buffer)
+	frame, is := m.(*mirror.Frame)
+	if err == nil && !is {
+		err = fmt.Errorf("a %s", m.Kind())
+	}
+	if err == nil {
+		r.entries, err = r.unpacker.Unpack(r.entries[:0], frame)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
+	}
+	return r.entries, nil
+}
+
+func cutOff(err error) error {
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return fmt.Errorf("%w: the end is missing", ErrDamaged)
+	}
+	return err
+}

@@ -1,0 +1,69 @@
+package node
+
+import (
+	"context"
+
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/node/logs"
+	"geomq/node/retired"
+)
+
+// bucketNode is a node as the Keeper of its buckets wants to know it.
+type bucketNode struct{ node *Node }
+
+func (b bucketNode) Begin(bucket geo.Bucket, log configs.Log, id geo.CommitLog) {
+	n := b.node
+	for _, d := range n.duties.all() {
+		if of, _, is := d.ID.Log.Bucket(); is && of == bucket && d.ID != id {
+			n.duties.drop(d.ID)
+		}
+	}
+	if _, named := n.logs.Named(id.Log); !named || len(n.duties.all()) == 0 {
+		return // it is deleted, or planned with the others
+	}
+	if id.Origin == n.cfg.Region {
+		if err := n.broker.Shut(log.Topics); err != nil { // until it is open
+			n.log.Error("could not keep clients out of a bucket until it is open", "log", log.Name, "error", err)
+		}
+	}
+	n.queues.Begin(id.Origin, logs.Generation{Log: log.Name})
+}
+
+func (b bucketNode) End(ctx context.Context, id geo.CommitLog, through geo.Offset, why string) error {
+	n := b.node
+	n.duties.drop(id)
+	held, err := n.store.Lookup(ctx, id)
+	if err != nil {
+		return err
+	}
+	last, err := held.Fence(ctx)
+	if err == nil && last > through {
+		_, _, err = n.records.KeepReadable(ctx, held, geo.Range{First: through + 1, Last: last}, why)
+	}
+	if err != nil {
+		return err
+	}
+	return retiredNode(b).Remove(ctx, id)
+}
+
+func (b bucketNode) Close(ctx context.Context, id geo.CommitLog, why string) error {
+	log := b.Worked(id)
+	if log == nil {
+		return nil
+	}
+	return retired.Retire(ctx, log, why)
+}
+
+func (b bucketNode) Make(ctx context.Context, log configs.Log, id geo.CommitLog, like geo.Extent) (logs.Stored, error) {
+	cfg := b.node.bareDuty(id, log).originConfig()
+	cfg.Fenced, cfg.First, cfg.Epochs = true, like.First, like.Epochs
+	made, err := b.node.broker.OpenOrigin(ctx, cfg)
+	return b.node.store.Of(made), err
+}
+
+func (b bucketNode) Settle(id geo.CommitLog, end geo.Offset) error {
+	return b.node.folder.Settle(id, end)
+}
+
+func (b bucketNode) Worked(id geo.CommitLog) *logs.Log { return b.node.duties.logOf(id) }

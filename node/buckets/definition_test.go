@@ -1,0 +1,62 @@
+package buckets
+
+import (
+	"testing"
+
+	"geomq/geo"
+)
+
+// TestWhatABucketHasOfItsFormerLogs: each log that it had, and one that was made at the same moment as another
+// and doesn't count.
+func TestWhatABucketHasOfItsFormerLogs(t *testing.T) {
+	first := Definition{Bucket: "conf", Number: 1, Home: "us-east", History: 1}
+	second := first.at("eu-west", 100)
+	rival := first.at("ap-south", 90)
+	third := second.at("us-east", 250)
+	for log, want := range map[geo.CommitLog]geo.Offset{first.Log(): 100, second.Log(): 250, rival.Log(): 100} {
+		if got := third.through(log); got != want {
+			t.Errorf("of %s it has what lies up to %d, not %d", log, got, want)
+		}
+	}
+	if third.begins() != 250 || first.begins() != 0 {
+		t.Errorf("the third log begins to count at %d, the first at %d", third.begins(), first.begins())
+	}
+	if !second.replaces(rival) || rival.replaces(second) || second.replaces(second) || !third.replaces(second) {
+		t.Error("regions go by different definitions")
+	}
+	for range 2 * mostFormer {
+		third = third.at("eu-west", 300)
+	}
+	if len(third.Former) != mostFormer {
+		t.Errorf("a definition names %d former logs", len(third.Former))
+	}
+}
+
+// TestALogInTheMakingIsKept: a region makes a bucket's next log before it records that it is the new home. Its other
+// brokers know the present home only, and must not take that log for one that was left behind.
+func TestALogInTheMakingIsKept(t *testing.T) {
+	first := Definition{Bucket: "conf", Number: 1, Home: "us-east", History: 1}
+	second, rival := first.at("eu-west", 100), first.at("ap-south", 90)
+	other := Definition{Bucket: "users", Number: 1, Home: "us-east"}
+	deleted := second
+	deleted.Number, deleted.Deleted = 3, true
+	for _, c := range []struct {
+		d    Definition
+		log  geo.CommitLog
+		gone bool
+	}{
+		{first, first.Log(), false},
+		{first, second.Log(), false},
+		{second, first.Log(), true},
+		{second, rival.Log(), true},
+		{rival, second.Log(), false}, // it counts as soon as it is recorded
+		{second, other.Log(), false},
+		{deleted, second.Log(), true},
+		{deleted, deleted.Log(), true},
+		{deleted, first.at("eu-west", 1).at("us-east", 1).at("eu-west", 1).Log(), false},
+	} {
+		if c.d.outlives(c.log) != c.gone {
+			t.Errorf("with %s in %s, deleted: %t, %s is removed: %t", c.d.Log(), c.d.Home, c.d.Deleted, c.log, !c.gone)
+		}
+	}
+}

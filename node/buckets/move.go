@@ -1,0 +1,258 @@
+package buckets
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/nats-io/nats.go"
+
+	"geomq/admin"
+	"geomq/broker"
+	"geomq/geo"
+	"geomq/geo/entry"
+	"geomq/mirror"
+	"geomq/node/ends"
+	"geomq/node/logs"
+	"geomq/node/steps"
+)
+
+// A bucket that gets another home goes on in a new log there, since a region writes its own logs only. It
+// begins with a copy of what the region holds of the old one, at the same offsets, so that revisions stay. The old home
+// is closed before, and the copy waited for; where it is lost, what it alone had goes to its ledger when it is back, and
+// new revisions begin far behind all that it may have given.
+
+// closing is what the new home sends to the old one, in place of a client's subject.
+const closing = "close."
+
+// closed is the old home's answer.
+type closed struct {
+	Last  geo.Offset `json:"last"`
+	Error string     `json:"error,omitempty"`
+}
+
+// MoveBucket implements admin.BucketKeeper.
+func (o Orders) MoveBucket(ctx context.Context, order admin.MoveBucketOrder, report admin.Report) (admin.Outcome, error) {
+	if err := o.Lead.Elsewhere(); err != nil {
+		return admin.Outcome{}, err
+	}
+	s := steps.New(report, order.DryRun)
+	d, err := o.named(order.Bucket)
+	if err != nil {
+		return admin.Outcome{}, err
+	}
+	text := fmt.Sprintf("bucket %s has its home in %s", d.Bucket, order.Home)
+	if d.Home == order.Home { // or an order was broken off that has closed it
+		err := s.Do(ctx, "open it in "+string(d.Home), 0, "its home is there already", func(ctx context.Context, _ func(uint64)) error {
+			return o.Node.Close(ctx, d.Log(), "")
+		})
+		if err == nil {
+			err = o.spread(ctx, s, d)
+		}
+		return admin.Outcome{Text: text}, err
+	}
+	if err := o.movable(ctx, d, order); err != nil {
+		return admin.Outcome{}, err
+	}
+	next, err := o.move(ctx, s, d, order)
+	if err == nil {
+		err = o.record(ctx, s, next, text+" now"+steps.Because(order.Reason))
+	}
+	if err == nil {
+		err = o.spread(ctx, s, next)
+	}
+	if order.DryRun {
+		text = fmt.Sprintf("bucket %s would have its home in %s", d.Bucket, order.Home)
+	}
+	if order.Lost {
+		text += fmt.Sprintf(". What only %s had acknowledged is not in it, and will be in the ledger of %s when that is back: geomq ledger ls", d.Home, d.Home)
+	}
+	return admin.Outcome{Text: text}, err
+}
+
+func (o Orders) named(bucket geo.Bucket) (Definition, error) {
+	d, known := o.Of(bucket)
+	if !known || d.Deleted {
+		return d, fmt.Errorf("%w: there is no bucket %s that all regions have; see geomq bucket ls", admin.ErrNotFound, bucket)
+	}
+	return d, nil
+}
+
+// movable refuses what would lose something that nobody has agreed to lose.
+func (o Orders) movable(ctx context.Context, d Definition, order admin.MoveBucketOrder) error {
+	if err := o.possible(ctx, Definition{Bucket: d.Bucket, Home: order.Home}); err != nil {
+		return err
+	}
+	silent := o.lost(d.Home)
+	switch log := o.Node.Worked(d.Log()); {
+	case log == nil:
+		return fmt.Errorf("%w: %s has nothing of the bucket yet", admin.ErrNotReady, order.Home)
+	case silent && !order.Lost:
+		return fmt.Errorf("%w: %s, the home of %s, does not answer: start it, or move the bucket without it (--lost). What only %s had acknowledged is then in its ledger when it is back", admin.ErrRefused, d.Home, d.Bucket, d.Home)
+	case !silent && order.Lost:
+		return fmt.Errorf("%w: %s, the home of %s, answers: move the bucket without --lost, and nothing is lost", admin.ErrRefused, d.Home, d.Bucket)
+	}
+	return nil
+}
+
+// move makes the bucket's next log, which nobody writes yet.
+func (o Orders) move(ctx context.Context, s steps.Steps, d Definition, order admin.MoveBucketOrder) (next Definition, err error) {
+	log, through := o.Node.Worked(d.Log()), geo.Offset(0)
+	if order.Lost {
+		told, _ := log.AskAll(ctx, log.OtherRegions())
+		for _, there := range told {
+			through = max(through, there.Extent.Last)
+		}
+	} else {
+		err = s.Do(ctx, "close it in "+string(d.Home), 0, "puts are refused until it is open again", func(ctx context.Context, _ func(uint64)) (err error) {
+			through, err = o.closeAt(ctx, d, order.Home)
+			return err
+		})
+	}
+	if err != nil {
+		return d, err
+	}
+	err = s.Do(ctx, "get the rest of it", uint64(through), "", func(ctx context.Context, done func(uint64)) error {
+		return steps.Until(ctx, func() bool {
+			held, err := log.Lookup(ctx)
+			if errors.Is(err, mirror.ErrNoLog) {
+				return through == 0
+			}
+			extent, err := held.Extent(ctx)
+			done(uint64(extent.Last))
+			return err == nil && extent.Last >= through
+		})
+	})
+	if err != nil {
+		return d, err
+	}
+	next = d.at(order.Home, through)
+	err = s.Do(ctx, "copy it into a log of "+string(order.Home), 0, "", func(ctx context.Context, _ func(uint64)) error {
+		held, err := log.Lookup(ctx)
+		if err != nil {
+			return err
+		}
+		next, err = o.copyInto(ctx, held, d, order)
+		return err
+	})
+	return next, err
+}
+
+// closeAt has the home refuse puts, and returns where its log ends.
+func (k *Keeper) closeAt(ctx context.Context, d Definition, next geo.Region) (geo.Offset, error) {
+	ctx, cancel := context.WithTimeout(ctx, logs.AskPatience)
+	defer cancel()
+	answer, err := k.Put(ctx, d.Home, &nats.Msg{Subject: closing + string(d.Bucket), Data: []byte(next)})
+	var told closed
+	if err == nil {
+		err = json.Unmarshal(answer, &told)
+	}
+	if err == nil && told.Error != "" {
+		err = errors.New(told.Error)
+	}
+	if err != nil {
+		return 0, fmt.Errorf("%w: %s could not be asked to close the bucket: %w. The same command tries again; geomq bucket move %s --home %s opens it where it is", admin.ErrNotReady, d.Home, err, d.Bucket, d.Home)
+	}
+	return told.Last, nil
+}
+
+// close answers another region that is to be a bucket's home.
+func (k *Keeper) close(ctx context.Context, m *nats.Msg) []byte {
+	d, known := k.Of(geo.Bucket(strings.TrimPrefix(m.Subject, closing)))
+	answer := closed{}
+	err := errors.New("its home is elsewhere")
+	if known && !d.Deleted && d.Home == k.Config.Region {
+		err = k.Node.Close(ctx, d.Log(), "it gets another home, "+string(m.Data))
+	}
+	if err == nil {
+		var log *broker.CommitLog
+		if log, err = k.Broker.Lookup(ctx, d.Log()); err == nil {
+			answer.Last, err = log.Fence(ctx)
+		}
+	}
+	if err != nil {
+		answer.Error = err.Error()
+	}
+	text, _ := json.Marshal(answer) // a number and text: can't fail
+	return text
+}
+
+// copyInto makes the log in which the bucket goes on here. One that was left half made is made anew.
+func (o Orders) copyInto(ctx context.Context, from logs.Stored, d Definition, order admin.MoveBucketOrder) (Definition, error) {
+	extent, err := from.Extent(ctx)
+	if err != nil {
+		return d, err
+	}
+	next := d.at(order.Home, extent.Last)
+	if _, err := o.Broker.Lookup(ctx, next.Log()); err == nil {
+		if err := o.Node.End(ctx, next.Log(), extent.Last, ""); err != nil {
+			return d, err
+		}
+	}
+	log, err := o.Node.Make(ctx, o.logOf(next), next.Log(), extent)
+	if err != nil {
+		return d, err
+	}
+	if err := log.BeginRestore(ctx, extent.Last+1); err != nil {
+		return d, err
+	}
+	if err := copyEntries(ctx, from, log, extent); err != nil {
+		return d, err
+	}
+	end := extent.Last
+	if order.Lost {
+		if end, err = leap(ctx, log, extent, o.Node.Worked(d.Log())); err != nil {
+			return d, err
+		}
+	}
+	if err = log.EndRestore(ctx); err == nil {
+		err = log.Flush(ctx)
+	}
+	if err == nil {
+		err = o.Node.Settle(next.Log(), end)
+	}
+	return next, err
+}
+
+// copyEntries writes them at their offsets.
+func copyEntries(ctx context.Context, from logs.Stored, to logs.Stored, extent geo.Extent) error {
+	appender, err := to.Append(ctx, max(extent.First, 1)-1, func(geo.Offset) {})
+	if err != nil {
+		return err
+	}
+	defer appender.Close()
+	next := max(extent.First, 1)
+	for e, err := range logs.Entries(ctx, from, extent.Range()) {
+		if err == nil && e.Offset > next {
+			err = appender.Skip(ctx, e.Offset-1)
+		}
+		if err == nil {
+			err = appender.Append(ctx, []entry.Entry{*e}, true)
+		}
+		if err != nil {
+			return err
+		}
+		next = e.Offset + 1
+	}
+	return appender.Skip(ctx, extent.Last) // returns when all of it is stored
+}
+
+// leap begins an epoch far behind all that a lost home may have given a revision to.
+func leap(ctx context.Context, log logs.Stored, extent geo.Extent, of *logs.Log) (geo.Offset, error) {
+	last := extent.Last
+	if of.Link != nil {
+		status := of.Link.Status()
+		if heard := status.LastWord(); heard != nil {
+			last = max(last, heard.Last)
+		}
+	}
+	end := last + ends.Margin
+	epoch := geo.Epoch{Number: extent.Epochs.Latest().Number + 1, PrevEnd: extent.Last, First: end + 1}
+	if err := log.SetEpochs(ctx, append(slices.Clone(extent.Epochs), epoch)); err != nil {
+		return 0, err
+	}
+	return end, log.SkipTo(ctx, extent.Last, end)
+}

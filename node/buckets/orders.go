@@ -1,0 +1,161 @@
+package buckets
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"geomq/admin"
+	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/node/logs"
+	"geomq/node/steps"
+)
+
+// Orders are what persons order about buckets. It implements admin.BucketKeeper.
+type Orders struct{ *Keeper }
+
+var _ admin.BucketKeeper = Orders{}
+
+// CreateBucket implements admin.BucketKeeper.
+func (o Orders) CreateBucket(ctx context.Context, order admin.CreateBucketOrder, report admin.Report) (admin.Outcome, error) {
+	if err := o.Lead.Elsewhere(); err != nil {
+		return admin.Outcome{}, err
+	}
+	s := steps.New(report, order.DryRun)
+	known, is := o.Of(order.Bucket)
+	d := Definition{Bucket: order.Bucket, Number: known.Number + 1, Home: order.Home, History: order.History}
+	switch {
+	case is && !known.Deleted && (known.Home != order.Home || known.History != order.History):
+		return admin.Outcome{}, fmt.Errorf("%w: there is a bucket %s already, with its home in %s and a history of %d", admin.ErrRefused, known.Bucket, known.Home, known.History)
+	case is && !known.Deleted:
+		d = known // an order that was broken off goes on
+	default:
+		if err := o.possible(ctx, d); err != nil {
+			return admin.Outcome{}, err
+		}
+	}
+	text := fmt.Sprintf("bucket %s is in every region, written by way of %s", d.Bucket, d.Home)
+	err := o.record(ctx, s, d, text)
+	if err == nil {
+		err = o.spread(ctx, s, d)
+	}
+	if order.DryRun {
+		text = fmt.Sprintf("bucket %s would be in every region, written by way of %s", d.Bucket, d.Home)
+	}
+	return admin.Outcome{Text: text + ". NATS clients use it by its name wherever they are"}, err
+}
+
+// possible refuses a bucket that could not be made.
+func (o Orders) possible(ctx context.Context, d Definition) error {
+	if o.Config.Broker.Elects() {
+		return fmt.Errorf("%w: %s can't be the home of a bucket, since its brokers elect their master: choose a region with one broker, or with a cluster", admin.ErrRefused, d.Home)
+	}
+	if why := o.Full(1); why != "" {
+		return fmt.Errorf("%w: %s", admin.ErrRefused, why)
+	}
+	var there []string
+	for _, own := range o.Own() {
+		if slices.Contains(own.Streams, d.Bucket.Stream()) {
+			there = append(there, string(own.Region))
+		}
+	}
+	if _, err := o.Broker.Bucket(ctx, d.Bucket); logs.IsConflict(err) && !slices.Contains(there, string(d.Home)) {
+		there = append(there, string(d.Home)) // it was made just now
+	}
+	if len(there) > 0 {
+		return fmt.Errorf("%w: clients have made a bucket %s for themselves in %s: copy what is needed, and delete it there (nats kv del %s), or take another name", admin.ErrRefused, d.Bucket, strings.Join(there, ", "), d.Bucket)
+	}
+	return nil
+}
+
+// record writes a definition into the control log, for all regions to read.
+func (o Orders) record(ctx context.Context, s steps.Steps, d Definition, text string) error {
+	return s.Do(ctx, "record the bucket", 1, "for every region to read", func(ctx context.Context, _ func(uint64)) error {
+		payload, _ := json.Marshal(d) // names and numbers: can't fail
+		r := control.Record{Kind: control.BucketDefined, Key: string(control.BucketDefined) + "/" + string(d.Bucket), Text: text, Payload: control.Payload(payload)}
+		select {
+		case <-o.Record(r):
+			o.define(d)
+			return nil
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	})
+}
+
+// spread waits until clients find the bucket in every region that answers, at home first.
+func (o Orders) spread(ctx context.Context, s steps.Steps, d Definition) error {
+	err := s.Do(ctx, "open it in "+string(d.Home), 0, "", func(ctx context.Context, _ func(uint64)) error {
+		return steps.Until(ctx, func() bool {
+			log := o.Node.Worked(d.Log())
+			return log != nil && log.Opened() && o.copy(ctx, d).State == admin.BucketOpen
+		})
+	})
+	for _, region := range o.Config.Regions {
+		if region == o.Config.Region || err != nil {
+			continue
+		}
+		note := ""
+		if slices.Contains(o.Silent(), region) {
+			note = "it does not answer, and gets the bucket when it is back"
+		}
+		err = s.Do(ctx, "have it in "+string(region), 0, note, func(ctx context.Context, _ func(uint64)) error {
+			problem, began := "", time.Now()
+			err := steps.Until(ctx, func() bool {
+				there, why := o.shown(ctx, region, d)
+				if problem = why; why == "" {
+					began = time.Now()
+				}
+				return there || slices.Contains(o.Silent(), region) || time.Since(began) > problemPatience
+			})
+			if err == nil && problem != "" {
+				err = fmt.Errorf("%w: %s has yet to get the bucket, and does when this is mended: %s", admin.ErrNotReady, region, problem)
+			}
+			return err
+		})
+	}
+	return err
+}
+
+// problemPatience is how long something may be wrong in another region before an order ends without it.
+const problemPatience = 10 * time.Second
+
+// shown tells whether clients of another region find the bucket there, or what is wrong.
+func (o Orders) shown(ctx context.Context, region geo.Region, d Definition) (there bool, problem string) {
+	status, err := o.Status(ctx, region)
+	if err != nil {
+		return false, ""
+	}
+	for _, b := range status.Buckets {
+		for _, c := range b.Copies {
+			if b.Name == d.Bucket && b.Log == d.Log().Stream() && c.Region == region {
+				if c.State == admin.BucketWaiting {
+					return false, c.Problem
+				}
+				return true, ""
+			}
+		}
+	}
+	return false, ""
+}
+
+// DeleteBucket implements admin.BucketKeeper.
+func (o Orders) DeleteBucket(ctx context.Context, order admin.DeleteBucketOrder, report admin.Report) (admin.Outcome, error) {
+	if err := o.Lead.Elsewhere(); err != nil {
+		return admin.Outcome{}, err
+	}
+	d, err := o.named(order.Bucket)
+	if err != nil {
+		return admin.Outcome{}, err
+	}
+	d.Number, d.Deleted = d.Number+1, true
+	text := fmt.Sprintf("bucket %s is gone in every region, with all that was in it", d.Bucket)
+	if order.DryRun {
+		text = fmt.Sprintf("bucket %s would be gone in every region, with all that is in it", d.Bucket)
+	}
+	return admin.Outcome{Text: text}, o.record(ctx, steps.New(report, order.DryRun), d, fmt.Sprintf("bucket %s is deleted%s", d.Bucket, steps.Because(order.Reason)))
+}

@@ -1,0 +1,38 @@
+package buckets
+
+import (
+	"context"
+
+	"geomq/admin"
+	"geomq/geo"
+)
+
+// Show is what a status says of buckets: how they are in this region.
+func (k *Keeper) Show(ctx context.Context) (all []admin.Bucket) {
+	for _, d := range k.All() {
+		if !d.Deleted {
+			all = append(all, admin.Bucket{Name: d.Bucket, Home: d.Home, History: d.History, Log: d.Log().Stream(), Copies: []admin.BucketCopy{k.copy(ctx, d)}})
+		}
+	}
+	return all
+}
+
+func (k *Keeper) copy(ctx context.Context, d Definition) admin.BucketCopy {
+	c := admin.BucketCopy{Region: k.Config.Region, State: admin.BucketWaiting, Problem: k.problem(d.Bucket)}
+	state, err := k.Broker.Bucket(ctx, d.Bucket)
+	if err != nil || state.Log != d.Log().Stream() || !state.Whole {
+		return c
+	}
+	c.State, c.Revision, c.Revisions, c.Bytes = admin.BucketOpen, state.Revision, state.Revisions, state.Bytes
+	log := k.Node.Worked(d.Log())
+	if k.lost(d.Home) || d.Home == k.Config.Region && log != nil && (!log.Opened() || log.Now().Fenced != "") {
+		c.State = admin.BucketReadOnly
+	}
+	return c
+}
+
+func (k *Keeper) problem(b geo.Bucket) string {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.problems[b]
+}

@@ -1,0 +1,234 @@
+package node_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/admin"
+	"geomq/geo"
+	"geomq/geotest"
+)
+
+// bucket makes one by order and returns it as clients in these regions have it.
+func (w *world) bucket(name geo.Bucket, home geo.Region, regions ...geo.Region) map[geo.Region]jetstream.KeyValue {
+	w.t.Helper()
+	order := admin.CreateBucketOrder{Bucket: name, Home: home, History: 2}
+	if _, err := w.nodes[home].Orders().CreateBucket(w.t.Context(), order, func(admin.Step) {}); err != nil {
+		w.t.Fatal(err)
+	}
+	all := map[geo.Region]jetstream.KeyValue{}
+	for _, region := range regions {
+		kv, err := w.client(region).KeyValue(w.t.Context(), string(name))
+		if err != nil {
+			w.t.Fatalf("%s: %v", region, err)
+		}
+		all[region] = kv
+	}
+	return all
+}
+
+// sees waits until a client finds a value under that revision.
+func (w *world) sees(kv jetstream.KeyValue, key, value string, revision uint64) {
+	w.t.Helper()
+	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
+		e, err := kv.Get(ctx, key)
+		if err == nil && (string(e.Value()) != value || e.Revision() != revision) {
+			err = fmt.Errorf("%s is %q with revision %d, not %q with %d", key, e.Value(), e.Revision(), value, revision)
+		}
+		return err
+	})
+}
+
+// TestABucketIsOneInAllRegions: written and watched anywhere by plain clients, decided at home, through restarts,
+// until it is deleted everywhere.
+func TestABucketIsOneInAllRegions(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, nil, "us-east", "eu-west")
+	kv := w.bucket("conf", "us-east", "us-east", "eu-west")
+	near, far := kv["us-east"], kv["eu-west"]
+	ctx, cancel := context.WithTimeout(t.Context(), startPatience)
+	defer cancel()
+	watch, err := far.Watch(ctx, "color")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if revision, err := far.Create(ctx, "color", []byte("red")); err != nil || revision != 1 {
+		t.Fatalf("create elsewhere: %d, %v", revision, err)
+	}
+	if _, err := near.Create(ctx, "color", nil); !errors.Is(err, jetstream.ErrKeyExists) {
+		t.Errorf("create at home what is there: %v", err)
+	}
+	w.sees(near, "color", "red", 1)
+	if revision, err := near.Update(ctx, "color", []byte("blue"), 1); err != nil || revision != 2 {
+		t.Fatalf("update at home: %d, %v", revision, err)
+	}
+	var refused *jetstream.APIError
+	if _, err := far.Update(ctx, "color", []byte("green"), 1); !errors.As(err, &refused) || refused.ErrorCode != jetstream.JSErrCodeStreamWrongLastSequence {
+		t.Errorf("update elsewhere from an old revision: %v", err)
+	}
+	if _, err := far.Create(ctx, "short", nil, jetstream.KeyTTL(time.Minute)); err == nil || !strings.Contains(err.Error(), "TTL") {
+		t.Errorf("a time to live that nobody keeps: %v", err)
+	}
+	w.sees(far, "color", "blue", 2)
+	if err := far.Delete(ctx, "color"); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"", "red 1 KeyValuePutOp", "blue 2 KeyValuePutOp", " 3 KeyValueDeleteOp"} {
+		select {
+		case e := <-watch.Updates():
+			if got := ""; e != nil {
+				if got = fmt.Sprintf("%s %d %s", e.Value(), e.Revision(), e.Operation()); got != want {
+					t.Errorf("watched %q, not %q", got, want)
+				}
+			}
+		case <-ctx.Done():
+			t.Fatalf("the watcher does not hear of %q", want)
+		}
+	}
+
+	w.stops["eu-west"]()
+	for i := range 5 { // more than the history keeps
+		if _, err := near.Put(ctx, "count", fmt.Append(nil, i)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	w.start("eu-west")
+	w.await("eu-west")
+	w.sees(far, "count", "4", 8)
+	w.stops["us-east"]()
+	w.start("us-east")
+	w.await("us-east")
+	geotest.Await(t, startPatience, func(ctx context.Context) error {
+		_, err := far.Update(ctx, "count", []byte("5"), 8)
+		return err
+	})
+	w.sees(near, "count", "5", 9)
+
+	if _, err := w.nodes["eu-west"].Orders().DeleteBucket(ctx, admin.DeleteBucketOrder{Bucket: "conf"}, func(admin.Step) {}); err != nil {
+		t.Fatal(err)
+	}
+	for region := range kv { // clients may have the name for themselves now
+		geotest.Await(t, startPatience, func(ctx context.Context) error {
+			own, err := w.client(region).CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "conf", TTL: time.Hour})
+			if err == nil {
+				_, err = own.Put(ctx, "mine", nil)
+			}
+			return err
+		})
+	}
+}
+
+// TestABucketWithoutItsHome can be read, and refuses at once what is put.
+func TestABucketWithoutItsHome(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, nil, "us-east", "eu-west")
+	kv := w.bucket("conf", "us-east", "eu-west")["eu-west"]
+	if _, err := kv.Put(t.Context(), "color", []byte("red")); err != nil {
+		t.Fatal(err)
+	}
+	w.sees(kv, "color", "red", 1)
+	w.stops["us-east"]()
+	began := time.Now()
+	if _, err := kv.Put(t.Context(), "color", []byte("blue")); err == nil || !strings.Contains(err.Error(), "us-east") || time.Since(began) > 5*time.Second {
+		t.Errorf("put without its home, after %v: %v", time.Since(began), err)
+	}
+	w.sees(kv, "color", "red", 1)
+	w.start("us-east")
+	geotest.Await(t, startPatience, func(ctx context.Context) error {
+		_, err := kv.Put(ctx, "color", []byte("green"))
+		return err
+	})
+}
+
+// move gives a bucket another home by order.
+func (w *world) move(name geo.Bucket, home geo.Region, lost bool) (admin.Outcome, error) {
+	order := admin.MoveBucketOrder{Bucket: name, Home: home, Lost: lost}
+	return w.nodes[home].Orders().MoveBucket(w.t.Context(), order, func(admin.Step) {})
+}
+
+// TestABucketGetsAnotherHome: keys keep their values and revisions, and it may come back.
+func TestABucketGetsAnotherHome(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, nil, "us-east", "eu-west")
+	kv := w.bucket("conf", "us-east", "us-east", "eu-west")
+	for i := range 5 {
+		if _, err := kv["us-east"].Put(t.Context(), "count", fmt.Append(nil, i)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := kv["us-east"].Put(t.Context(), "color", []byte("red")); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := w.move("conf", "eu-west", true); err == nil || !strings.Contains(err.Error(), "without --lost") {
+		t.Errorf("its home lives, and is taken for lost: %v", err)
+	}
+	revision := uint64(6)
+	for _, home := range []geo.Region{"eu-west", "us-east"} {
+		if _, err := w.move("conf", home, false); err != nil {
+			t.Fatalf("to %s: %v", home, err)
+		}
+		for _, region := range []geo.Region{"us-east", "eu-west"} {
+			w.sees(kv[region], "count", "4", 5)
+			next, err := kv[region].Update(t.Context(), "color", []byte(region), revision)
+			if err != nil || next != revision+1 {
+				t.Fatalf("update in %s with the home in %s: %d, %v", region, home, next, err)
+			}
+			revision = next
+		}
+	}
+}
+
+// TestABucketLosesItsHome: it goes on elsewhere with what is there, and what the old home alone had
+// acknowledged is in its ledger when that is back.
+func TestABucketLosesItsHome(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, nil, "eu-west", "us-east", "ap-south") // the first one is where the others find each other
+	kv := w.bucket("conf", "us-east", "us-east", "eu-west", "ap-south")
+	if _, err := kv["us-east"].Put(t.Context(), "color", []byte("red")); err != nil {
+		t.Fatal(err)
+	}
+	for region := range kv {
+		w.sees(kv[region], "color", "red", 1)
+	}
+	for _, region := range []geo.Region{"eu-west", "ap-south"} {
+		w.stops[region]()
+	}
+	if _, err := kv["us-east"].Put(t.Context(), "color", []byte("blue")); err != nil {
+		t.Fatal(err)
+	}
+	w.stops["us-east"]()
+	w.start("eu-west", "ap-south")
+	w.await("eu-west")
+	geotest.Await(t, startPatience, func(context.Context) error {
+		_, err := w.move("conf", "eu-west", true)
+		return err // it is noticed after a while that the home is silent
+	})
+	w.sees(kv["ap-south"], "color", "red", 1)
+	geotest.Await(t, startPatience, func(ctx context.Context) error { // clients that come now find it, too
+		_, err := w.client("eu-west").KeyValue(ctx, "conf")
+		return err
+	})
+	revision := uint64(0)
+	geotest.Await(t, startPatience, func(ctx context.Context) (err error) { // the third region may have begun a moment ago
+		revision, err = kv["ap-south"].Update(ctx, "color", []byte("green"), 1)
+		return err
+	})
+	if revision < 50_000 {
+		t.Errorf("revisions go on at %d, which the old home may have given", revision)
+	}
+	w.start("us-east")
+	w.sees(kv["us-east"], "color", "green", revision)
+	geotest.Await(t, startPatience, func(ctx context.Context) error {
+		page, err := w.nodes["us-east"].Orders().LedgerEntries(ctx, admin.LedgerQuery{Limit: 10})
+		if err == nil && (len(page.Records) != 1 || page.Records[0].Subject != "$KV.conf.color" || page.Records[0].Offset != 2) {
+			err = fmt.Errorf("the ledger has %+v", page.Records)
+		}
+		return err
+	})
+}

@@ -1,0 +1,139 @@
+package doctor
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"geomq/admin"
+	"geomq/broker/disk"
+	"geomq/configs"
+	"geomq/geo"
+)
+
+// TestWhoIsBlocked: rights are judged for somebody else, and the topmost folder that is closed is named.
+func TestWhoIsBlocked(t *testing.T) {
+	owner := Person{ID: os.Getuid()}
+	root := t.TempDir()
+	if err := os.Chmod(filepath.Dir(root), 0o755); err != nil { // it is the test's own, and closed to others
+		t.Fatal(err)
+	}
+	if at, err := stranger.Blocked(root, toEnter); err != nil || at != "" {
+		t.Skipf("folders of tests lie where others can't look: %s, %v", at, err)
+	}
+	closed := filepath.Join(root, "closed")
+	inner := filepath.Join(closed, "inner", "node.key")
+	if err := os.MkdirAll(filepath.Dir(inner), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	for file, mode := range map[string]os.FileMode{inner: 0o644, filepath.Join(root, "open"): 0o644, filepath.Join(root, "secret"): 0o640} {
+		if err := os.WriteFile(file, nil, mode); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := os.Chmod(closed, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	group := Person{ID: -1, Groups: []int{os.Getgid()}}
+	for _, c := range []struct {
+		who  Person
+		file string
+		at   string
+	}{
+		{owner, inner, ""}, {stranger, inner, closed}, {stranger, filepath.Join(root, "open"), ""},
+		{stranger, filepath.Join(root, "secret"), filepath.Join(root, "secret")}, {group, filepath.Join(root, "secret"), ""},
+	} {
+		if at, err := c.who.Blocked(c.file, toRead); err != nil || at != c.at {
+			t.Errorf("%+v and %s: blocked at %q, not %q (%v)", c.who, c.file, at, c.at, err)
+		}
+	}
+	if _, err := owner.Blocked(filepath.Join(root, "none"), toRead); !os.IsNotExist(err) {
+		t.Errorf("a file that isn't there: %v", err)
+	}
+}
+
+func node() *configs.Config {
+	c := configs.Defaults()
+	c.Region, c.Regions = "us-east", []geo.Region{"us-east", "eu-west"}
+	c.Logs = []configs.Log{{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}, Retention: configs.Retention{MaxBytes: 40 << 30}}}
+	c.FillDefaults()
+	return &c
+}
+
+// told has states and texts in one line.
+func told(found ...Finding) string {
+	var all []string
+	for _, f := range found {
+		all = append(all, string(f.State)+" "+f.Text)
+	}
+	return strings.Join(all, "; ")
+}
+
+func TestJudgements(t *testing.T) {
+	const gib = 1 << 30
+	small := node()
+	small.Broker.MaxStore = 95 * gib
+	flushing := node()
+	flushing.Logs[0].Flush = configs.FlushSync
+	for _, c := range []struct {
+		got  string
+		want string
+	}{
+		{told(judgeRoom(node(), disk.Usage{Free: 50 * gib, Total: 100 * gib})...), "ok 50.0 GiB of 100.0 GiB are free"},
+		{told(judgeRoom(node(), disk.Usage{Free: 3 * gib, Total: 100 * gib})...), "problem us-east/us-east-1 has 3.0 % of its disk free, below 5 %"},
+		{told(judgeRoom(node(), disk.Usage{Free: 50 * gib, Total: 80 * gib})...), "notice logs may hold 80.0 GiB by their retention.max_bytes, and the disk has 72.0 GiB"},
+		{told(judgeRoom(small, disk.Usage{Free: 50 * gib, Total: 100 * gib})...), "notice broker.max_store is 95.0 GiB, and the disk has 90.0 GiB"},
+		{told(judgeFlush(node(), time.Millisecond)), "ok a flush takes 1ms"},
+		{told(judgeFlush(flushing, 30*time.Millisecond)), "notice a flush takes 30ms, and producers of logs with flush: sync wait"},
+		{told(judgeFiles(node(), 1024, "the node")), "notice the node may open 1024 files, and the node wants 4112"},
+		{told(judgeFiles(node(), 0, "the node")), "untried "},
+		{told(judgeMemory(node(), 256<<20)), "notice the node may use 256.0 MiB of memory, and with 2 logs may want 318.0 MiB"},
+		{told(judgeClock(false, true, time.Minute)), "notice the clock is not synchronised yet; the machine started 1m0s ago"},
+		{told(judgeClock(false, true, time.Hour)), "notice nothing synchronises the clock"},
+		{told(judgeClock(true, true, time.Hour)), "ok "},
+		{told(judgeApart("eu-west/eu-west-1", 900*time.Millisecond, 0)...), ""},
+		{told(judgeApart("eu-west/eu-west-1", -3*time.Second, 2500*time.Millisecond)...), ""},
+		{told(judgeApart("eu-west/eu-west-1", -3*time.Second, time.Second)...), "notice this machine's clock is 3s ahead of that of eu-west/eu-west-1"},
+		{told(judgeApart("eu-west/eu-west-1", time.Minute, time.Second)...), "problem this machine's clock is 1m0s behind that of eu-west/eu-west-1"},
+		{told(judgeAttempts("from here eu-west/eu-west-1", []admin.Attempt{{Port: "NATS", Address: "b:4222"}, {Port: "admin", Address: "https://b:8300", Problem: "no answer"}})...),
+			"problem from here eu-west/eu-west-1 can't be reached: admin at https://b:8300 (no answer); open"},
+	} {
+		if !strings.HasPrefix(c.got, c.want) || c.want == "" && c.got != "" {
+			t.Errorf("%s\n  instead of %s", c.got, c.want)
+		}
+	}
+}
+
+// TestANodeIsJudged: each cause is told once, and what is no fault of this machine is no problem.
+func TestANodeIsJudged(t *testing.T) {
+	failed := []admin.Attempt{{Port: "admin", Address: "https://b:8300", Problem: "no"}}
+	there := admin.Node{Region: "eu-west", Name: "b", Version: "0.1.0", Answering: true}
+	away := there
+	away.Answering = false
+	for want, o := range map[string]other{
+		"ok eu-west/b and this node reach each other at all ports":    {Node: there},
+		"problem eu-west/b takes this node for a stranger: ":          {Node: there, err: admin.ErrForbidden, tried: failed},
+		"notice eu-west/b answers nobody: ":                           {Node: away, err: admin.ErrNoAnswer, tried: failed},
+		"problem from here eu-west/b can't be reached: admin at":      {Node: there, err: admin.ErrNoAnswer, tried: failed},
+		"problem from eu-west/b this node can't be reached: admin at": {Node: there, back: failed},
+		"untried eu-west/b runs geomq 0.1.0, which can't say":         {Node: there, err: admin.ErrNotFound},
+	} {
+		if found := o.judge(""); len(found) != 1 || !strings.HasPrefix(told(found...), want) {
+			t.Errorf("%s\n  instead of %s", told(found...), want)
+		}
+	}
+}
+
+// TestTheAdminPortIsGuessed as far from gossip as the node's own is.
+func TestTheAdminPortIsGuessed(t *testing.T) {
+	e := exam{Config: Config{Node: node()}}
+	for member, want := range map[string]string{
+		"b.example.com:7946": "http://b.example.com:8300", "[2001:db8::1]:8046": "http://[2001:db8::1]:8400", "127.0.0.1:7946": "", "b:1x": "", "b:65500": "",
+	} {
+		if got := e.adminBeside(member); got != want {
+			t.Errorf("%s: %q, not %q", member, got, want)
+		}
+	}
+}

@@ -1,0 +1,121 @@
+package doctor
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/user"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"syscall"
+)
+
+// Person is a user of this machine, by the numbers that rights go by.
+type Person struct {
+	Name   string
+	ID     int
+	Groups []int
+}
+
+// stranger is somebody who has no part in any file.
+var stranger = Person{Name: "anybody", ID: -1}
+
+// What somebody wants to do with a file.
+const (
+	toRead  fs.FileMode = 4
+	toWrite fs.FileMode = 2
+	toEnter fs.FileMode = 1
+)
+
+// personOf is who runs a node with that data folder, if nobody is named.
+func personOf(name, data string) (Person, error) {
+	if name != "" {
+		u, err := user.Lookup(name)
+		if err != nil {
+			return Person{}, fmt.Errorf("--user: this machine knows no user %q; make one, or name who runs the node", name)
+		}
+		return read(u), nil
+	}
+	id := os.Getuid()
+	if info, err := os.Stat(data); err == nil {
+		if owner, _, ok := ownersOf(info); ok {
+			id = owner
+		}
+	}
+	u, err := user.LookupId(strconv.Itoa(id))
+	if err != nil { // as in containers
+		return Person{Name: fmt.Sprintf("user %d", id), ID: id, Groups: []int{os.Getgid()}}, nil
+	}
+	return read(u), nil
+}
+
+func read(u *user.User) Person {
+	p := Person{Name: u.Username}
+	p.ID, _ = strconv.Atoi(u.Uid)
+	all, _ := u.GroupIds()
+	for _, text := range append(all, u.Gid) {
+		if group, err := strconv.Atoi(text); err == nil {
+			p.Groups = append(p.Groups, group)
+		}
+	}
+	return p
+}
+
+// may tells whether p can do all of that with a file, as far as its mode says.
+func (p Person) may(info fs.FileInfo, want fs.FileMode) bool {
+	owner, group, ok := ownersOf(info)
+	if !ok || p.ID == 0 {
+		return true
+	}
+	mode := info.Mode().Perm()
+	switch {
+	case p.ID == owner:
+		mode >>= 6
+	case slices.Contains(p.Groups, group):
+		mode >>= 3
+	}
+	return mode&want == want
+}
+
+// Blocked names what keeps p from doing that with a file: the file itself, or a folder above
+// it. It is empty where nothing does. The error is that of a file that isn't there, or that we
+// ourselves can't look at.
+func (p Person) Blocked(file string, want fs.FileMode) (at string, err error) {
+	path, err := filepath.Abs(file)
+	if err != nil {
+		return "", err
+	}
+	if real, err := filepath.EvalSymlinks(path); err == nil {
+		path = real
+	}
+	for folder := filepath.Dir(path); ; folder = filepath.Dir(folder) {
+		info, err := os.Stat(folder)
+		if err != nil && !errors.Is(err, fs.ErrPermission) {
+			return "", err
+		}
+		if err == nil && !p.may(info, toEnter) {
+			at = folder // the topmost one is named: those below can't be looked at without it
+		}
+		if folder == filepath.Dir(folder) {
+			break
+		}
+	}
+	if at != "" {
+		return at, nil
+	}
+	info, err := os.Stat(path)
+	if err != nil || p.may(info, want) {
+		return "", err
+	}
+	return file, nil
+}
+
+func ownersOf(info fs.FileInfo) (owner, group int, ok bool) {
+	stat, ok := info.Sys().(*syscall.Stat_t)
+	if !ok {
+		return 0, 0, false
+	}
+	return int(stat.Uid), int(stat.Gid), true
+}

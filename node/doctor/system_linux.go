@@ -1,0 +1,132 @@
+package doctor
+
+import (
+	"bufio"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// fileSystems are kinds that are no disk, by their magic numbers.
+var fileSystems = map[int64]string{
+	0x01021994: "tmpfs", 0x858458f6: "tmpfs", 0x794c7630: "overlay", 0x6969: "nfs", 0xff534d42: "smb", 0xfe534d42: "smb", 0x517b: "smb", 0x65735546: "fuse",
+}
+
+// fileSystem is the kind of that at path, where it is one of those.
+func fileSystem(path string) string {
+	var s syscall.Statfs_t
+	if syscall.Statfs(path, &s) != nil {
+		return ""
+	}
+	return fileSystems[int64(uint32(s.Type))]
+}
+
+// holderOf is the process that has locked a file, 0 if that isn't known.
+func holderOf(path string) int {
+	var s syscall.Stat_t
+	locks, err := os.Open("/proc/locks")
+	if err != nil || syscall.Stat(path, &s) != nil {
+		return 0
+	}
+	defer locks.Close()
+	// 1: FLOCK  ADVISORY  WRITE 712 08:01:1835030 0 EOF
+	for lines := bufio.NewScanner(locks); lines.Scan(); {
+		fields := strings.Fields(lines.Text())
+		if len(fields) < 6 || fields[1] != "FLOCK" || !strings.HasSuffix(fields[5], fmt.Sprintf(":%d", s.Ino)) {
+			continue
+		}
+		if pid, err := strconv.Atoi(fields[4]); err == nil && pid > 0 {
+			return pid
+		}
+	}
+	return 0
+}
+
+// process is the folder of what the system tells of one; 0 is this very one.
+func process(pid int) string {
+	if pid == 0 {
+		return "/proc/self"
+	}
+	return fmt.Sprintf("/proc/%d", pid)
+}
+
+// openFiles is how many a process may have open; 0 if that isn't known.
+func openFiles(pid int) uint64 {
+	text, err := os.ReadFile(process(pid) + "/limits")
+	if err != nil {
+		return 0
+	}
+	for line := range strings.Lines(string(text)) {
+		// Max open files            1024                 524288               files
+		if rest, ok := strings.CutPrefix(line, "Max open files"); ok {
+			fields := strings.Fields(rest)
+			if len(fields) < 2 {
+				return 0
+			}
+			most, _ := strconv.ParseUint(fields[1], 10, 64) // Go's processes raise theirs to what they may
+			return most
+		}
+	}
+	return 0
+}
+
+// memory is how much a process may use: the machine's, or less where its control group has a limit.
+func memory(pid int) uint64 {
+	least := total()
+	text, err := os.ReadFile(process(pid) + "/cgroup")
+	if err != nil {
+		return least
+	}
+	for line := range strings.Lines(string(text)) {
+		parts := strings.SplitN(strings.TrimSpace(line), ":", 3)
+		if len(parts) < 3 {
+			continue
+		}
+		root, file := "/sys/fs/cgroup", "memory.max"
+		if parts[1] != "" { // the first version
+			if parts[1] != "memory" {
+				continue
+			}
+			root, file = "/sys/fs/cgroup/memory", "memory.limit_in_bytes"
+		}
+		for group := filepath.Clean("/" + parts[2]); ; group = filepath.Dir(group) {
+			text, err := os.ReadFile(filepath.Join(root, group, file))
+			if most, failed := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64); err == nil && failed == nil && most > 0 {
+				least = min(least, most)
+			}
+			if group == "/" {
+				break
+			}
+		}
+	}
+	return least
+}
+
+func total() uint64 {
+	var info syscall.Sysinfo_t
+	if syscall.Sysinfo(&info) != nil {
+		return 0
+	}
+	return uint64(info.Totalram) * uint64(info.Unit)
+}
+
+// synchronised tells whether something keeps the machine's clock right.
+func synchronised() (is, known bool) {
+	const unsynchronised, failed = 0x40, 5
+	var clock syscall.Timex
+	state, err := syscall.Adjtimex(&clock)
+	return state != failed && clock.Status&unsynchronised == 0, err == nil
+}
+
+// up is for how long the machine has run; 0 if that isn't known.
+func up() time.Duration {
+	var info syscall.Sysinfo_t
+	if syscall.Sysinfo(&info) != nil {
+		return 0
+	}
+	return time.Duration(info.Uptime) * time.Second
+}

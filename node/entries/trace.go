@@ -1,0 +1,78 @@
+package entries
+
+import (
+	"context"
+	"time"
+
+	"geomq/admin"
+	"geomq/geo"
+	"geomq/geo/entry"
+	"geomq/node/logs"
+)
+
+// traceAtOnce is for how long a log is read before who asked gets an answer; beyond it he asks again.
+const traceAtOnce = 3 * time.Second
+
+// Trace looks for a message in what this region has of a log. Nothing is kept of messages by their
+// ids, so it reads. It doesn't know what groups have done with them.
+func (k *Keeper) Trace(ctx context.Context, q admin.TraceQuery) (admin.TracePage, error) {
+	log, err := k.Find(ctx, q.Stream)
+	if err != nil {
+		return admin.TracePage{}, err
+	}
+	r, err := traced(ctx, log, q)
+	if err != nil {
+		return admin.TracePage{}, err
+	}
+	page, late := admin.TracePage{}, time.Now().Add(traceAtOnce)
+	for e, err := range logs.Entries(ctx, log, r) {
+		if err != nil {
+			return page, err
+		}
+		page.Read++
+		if named(e, q.ID) {
+			page.Entries = append(page.Entries, admin.TracedEntry{
+				Log: log.ID().Stream(), Offset: e.Offset, Time: e.When().UTC(), Subject: string(e.Subject),
+				Size: uint64(len(e.Subject) + len(e.Header) + len(e.Body)),
+			})
+		}
+		if page.Read%1024 == 0 && e.Offset < r.Last && time.Now().After(late) {
+			page.Rest = &geo.Range{First: e.Offset + 1, Last: r.Last}
+			break
+		}
+	}
+	return page, nil
+}
+
+// traced is where a query wants to look, as far as the log goes now.
+func traced(ctx context.Context, log logs.Stored, q admin.TraceQuery) (geo.Range, error) {
+	extent, err := log.Extent(ctx)
+	if err != nil {
+		return geo.Range{}, err
+	}
+	r := extent.Range()
+	r.First = max(r.First, q.Range.First)
+	if q.Range.Last > 0 {
+		r.Last = min(r.Last, q.Range.Last)
+	}
+	if !q.Since.IsZero() {
+		older, err := logs.Before(ctx, log, extent, q.Since)
+		if err != nil {
+			return r, err
+		}
+		r.First = max(r.First, older+1)
+	}
+	if !q.Until.IsZero() {
+		older, err := logs.Before(ctx, log, extent, q.Until)
+		if err != nil {
+			return r, err
+		}
+		r.Last = min(r.Last, older)
+	}
+	return r, nil
+}
+
+// named tells whether a producer gave an entry that id, also where it is a dead letter by now.
+func named(e *entry.Entry, id string) bool {
+	return string(entry.Value(e.Header, entry.MessageID)) == id || string(entry.Value(e.Header, entry.ProducersID)) == id
+}

@@ -1,0 +1,107 @@
+package groups
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"geomq/admin"
+	"geomq/broker"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/group"
+	"geomq/node/groups/positions"
+	"geomq/node/logs"
+)
+
+// checkOrder refuses a group of strict order where entries of one key are in several queues.
+func checkOrder(g *group.Definition, on []*logs.Log) error {
+	for _, d := range on {
+		if g.Ordered && d.ID.Queue != geo.SoleQueue && d.Config.Key == (configs.Key{}) {
+			return fmt.Errorf("%w: log %s has several queues and no key, so that there is no order to keep; give it one, such as key: {token: 3}, or one queue",
+				admin.ErrRefused, d.ID.Log)
+		}
+	}
+	return nil
+}
+
+// strict is a group's work on a log, for the sake of its order.
+type strict struct {
+	*work
+	group *group.Definition
+}
+
+// waits tells whether the group has to finish another log before it goes on with this one.
+func (w strict) waits(ctx context.Context) (bool, error) {
+	lines, err := w.lines(ctx)
+	first, stream := w.ID, ""
+	if first.Origin = lines.First(w.ID.Origin); first.Origin != "" {
+		stream = first.Stream()
+	}
+	w.showWaits(w.group.Name, stream)
+	return stream != "", err
+}
+
+// lines are the logs of all origins for the same queue; none where nobody waits, whatever they hold.
+func (w strict) lines(ctx context.Context) (lines group.Lines, err error) {
+	g := w.group
+	if !g.Ordered || g.Scope != group.Once {
+		return nil, nil
+	}
+	table, _ := w.keeper.Regions.Standings()
+	var on []*logs.Log
+	for _, d := range w.keeper.logsOf(g) {
+		if d.ID.Log != w.ID.Log || d.ID.Queue != w.ID.Queue {
+			continue
+		}
+		part := g.PartOf(d.ID, w.keeper.Config.Region)
+		share := w.keeper.Positions.Share(positions.Key{Group: g.Name, Part: part}, g.Start(part), d.ID.Origin)
+		on = append(on, d)
+		lines = append(lines, group.Line{Origin: d.ID.Origin, StandIn: table.Of(d.ID.Origin).StandIn, Progress: share.Progress})
+	}
+	if lines.AtHome() {
+		return nil, nil
+	}
+	for i, d := range on {
+		if lines[i].Last, lines[i].End, err = newest(ctx, d, g.Topic); err != nil {
+			return nil, err
+		}
+	}
+	return lines, nil
+}
+
+// newest is the last entry of a topic that this region has of a log, and where its copy ends.
+func newest(ctx context.Context, d *logs.Log, topic geo.Topic) (last, end geo.Offset, err error) {
+	held, err := d.Lookup(ctx)
+	if errors.Is(err, broker.ErrNoLog) {
+		return 0, 0, nil
+	}
+	var extent geo.Extent
+	if err == nil {
+		extent, err = held.Extent(ctx)
+	}
+	if err == nil {
+		last, err = held.Newest(ctx, topic)
+	}
+	return last, extent.Last, err
+}
+
+// ahead is what the group does before it goes on with a log that another region gets from this one. A log
+// that goes home is behind what this region's own one has by now, but for its entries from before.
+func (w strict) ahead(ctx context.Context, state *consumer, next geo.Region) (*group.Ahead, error) {
+	if !w.group.Ordered || next != w.ID.Origin {
+		return w.share(w.group).Ahead, nil
+	}
+	from, err := state.home, error(nil)
+	if from == 0 { // its consumer rested already
+		from, err = w.held.Newest(ctx, w.group.Topic)
+	}
+	for _, d := range w.keeper.logsOf(w.group) {
+		if err == nil && d.IsOwn() && d.ID.Log == w.ID.Log && d.ID.Queue == w.ID.Queue {
+			var last geo.Offset
+			last, _, err = newest(ctx, d, w.group.Topic)
+			return &group.Ahead{Origin: d.ID.Origin, Through: last, From: from}, err
+		}
+	}
+	return nil, err
+}

@@ -1,0 +1,42 @@
+package groups
+
+import (
+	"geomq/admin"
+	"geomq/geo"
+	"geomq/geo/group"
+	"geomq/node/groups/positions"
+)
+
+// Traces says what groups have done with single entries, as this region knows.
+type Traces struct{ *Keeper }
+
+// Of tells how far each group is that has to work on an entry.
+func (k Traces) Of(e *admin.TracedEntry) (all []admin.TracedGroup) {
+	log, err := geo.ParseCommitLog(e.Log)
+	if err != nil {
+		return nil
+	}
+	definitions, _ := k.Positions.Definitions()
+	for _, g := range definitions {
+		if g.Deleted || !g.Topic.Matches(e.Subject) {
+			continue
+		}
+		regions := []geo.Region{log.Origin}
+		if g.Scope == group.Everywhere {
+			regions = k.Config.Regions
+		}
+		for _, region := range regions {
+			part := g.PartOf(log, region)
+			start := g.Start(part)
+			share := k.Positions.Share(positions.Key{Group: g.Name, Part: part}, start, region)
+			state := admin.TracedOpen
+			if e.Offset <= start.Floor {
+				state = admin.TracedPassed
+			} else if share.Done.Contains(e.Offset) {
+				state = admin.TracedDone
+			}
+			all = append(all, admin.TracedGroup{Name: g.Name, Region: share.Turn.Region, State: state})
+		}
+	}
+	return all
+}

@@ -1,0 +1,125 @@
+package node_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/admin"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/group"
+	decided "geomq/geo/states"
+	"geomq/geotest"
+)
+
+// clerk works on numbered messages, and writes down in which order.
+type clerk struct {
+	mu     sync.Mutex
+	worked []int
+	rests  int // the message that is not done before it goes on
+	goesOn chan struct{}
+}
+
+// employs has a member in a region work on a log until the test ends.
+func (c *clerk) employs(w *world, region geo.Region, stream string) {
+	w.t.Helper()
+	var consumer jetstream.Consumer
+	geotest.Await(w.t, startPatience, func(ctx context.Context) (err error) {
+		consumer, err = w.client(region).Consumer(ctx, stream, "LEDGER")
+		return err
+	})
+	ctx, cancel := context.WithCancel(w.t.Context())
+	var working sync.WaitGroup
+	w.t.Cleanup(func() { cancel(); working.Wait() })
+	working.Go(func() {
+		worksOn(ctx, consumer, func(m jetstream.Msg) {
+			n, _ := strconv.Atoi(string(m.Data())) // the test's own
+			if n == c.rests {
+				select {
+				case <-c.goesOn:
+				case <-ctx.Done():
+				}
+			}
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			if m.DoubleAck(ctx) == nil {
+				c.worked = append(c.worked, n)
+			}
+		})
+	})
+}
+
+// through waits until so many messages are done, in their order.
+func (c *clerk) through(t *testing.T, last int) {
+	t.Helper()
+	geotest.Await(t, startPatience, func(context.Context) error {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if len(c.worked) < last {
+			return fmt.Errorf("done are %v", c.worked)
+		}
+		return nil
+	})
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.worked) != last || !slices.IsSorted(c.worked) {
+		t.Fatalf("%d were to be worked on in their order, and were so in this: %v", last, c.worked)
+	}
+}
+
+func numbers(first, last int) (all []string) {
+	for n := first; n <= last; n++ {
+		all = append(all, strconv.Itoa(n))
+	}
+	return all
+}
+
+// TestStrictOrderThroughALossAndBack: a producer goes on in eu-west when us-east is lost, and at home when it is
+// back. Each time there is something left of before.
+func TestStrictOrderThroughALossAndBack(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, nil, "us-east", "eu-west")
+	if err := w.create("us-east", admin.CreateGroupOrder{Name: "LEDGER", Topic: "orders.created.*", Scope: group.Once, Ordered: true}); err != nil {
+		t.Fatal(err)
+	}
+	w.send("us-east", numbers(1, 20))
+	w.holds("eu-west", "ORDERS@us-east", 20)
+	w.knowsOf("eu-west", "ORDERS@us-east", func(admin.GroupPart) bool { return true })
+	w.stops["us-east"]()
+	w.nodes["eu-west"].Decide(decided.Standing{Region: "us-east", State: decided.Down, Term: 1, StandIn: "eu-west"})
+	w.send("eu-west", numbers(21, 40))
+	c := &clerk{rests: 41, goesOn: make(chan struct{})}
+	c.employs(w, "eu-west", "ORDERS@eu-west")
+	w.knowsOf("eu-west", "ORDERS@eu-west", func(p admin.GroupPart) bool { return p.WaitsFor == "ORDERS@us-east" })
+	c.employs(w, "eu-west", "ORDERS@us-east")
+	c.through(t, 40)
+
+	w.send("eu-west", numbers(41, 60))
+	w.start("us-east")
+	w.await("us-east")
+	c.employs(w, "us-east", "ORDERS@us-east")
+	for _, region := range []geo.Region{"eu-west", "us-east"} {
+		w.nodes[region].Decide(decided.Standing{Region: "us-east", State: decided.Up, Term: 2, StandIn: "us-east"})
+	}
+	w.knowsOf("us-east", "ORDERS@us-east", func(p admin.GroupPart) bool { return p.WaitsFor == "ORDERS@eu-west" })
+	w.send("us-east", numbers(61, 80))
+	close(c.goesOn)
+	c.through(t, 80)
+}
+
+// TestStrictOrderNeedsAKey: entries of one customer would be in several queues.
+func TestStrictOrderNeedsAKey(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, func(c *configs.Config) { c.Logs[0].Queues = 2 }, "us-east")
+	order := admin.CreateGroupOrder{Name: "LEDGER", Topic: "orders.>", Scope: group.Once, Ordered: true}
+	if err := w.create("us-east", order); !errors.Is(err, admin.ErrRefused) {
+		t.Errorf("there is no key: %v", err)
+	}
+}

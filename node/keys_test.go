@@ -1,0 +1,94 @@
+package node_test
+
+import (
+	"crypto/rand"
+	"encoding/base64"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"geomq/admin"
+	"geomq/broker"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/group"
+	"geomq/node"
+)
+
+func newKey() configs.GossipKey {
+	key := make([]byte, 32)
+	rand.Read(key)
+	return configs.GossipKey(base64.StdEncoding.EncodeToString(key))
+}
+
+// standstill measures the longest time in which a number stayed the same, until the result is called.
+func standstill(progress func() int) (longest func() time.Duration) {
+	ended, most := make(chan struct{}), time.Duration(0)
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		look := time.NewTicker(10 * time.Millisecond)
+		defer look.Stop()
+		for at, since := -1, time.Now(); ; {
+			select {
+			case <-ended:
+				return
+			case <-look.C:
+			}
+			if now := progress(); now != at {
+				at, since = now, time.Now()
+			}
+			most = max(most, time.Since(since))
+		}
+	})
+	return func() time.Duration { close(ended); watching.Wait(); return most }
+}
+
+// TestTheGossipKeyIsChanged while everything works: in three rounds of reloads, one region after the other. Links and
+// a group go on through all of them, and who has the old key gets nowhere.
+func TestTheGossipKeyIsChanged(t *testing.T) {
+	t.Parallel()
+	old, next := newKey(), newKey()
+	w := newWorld(t, func(c *configs.Config) { c.Gossip.Key = old }, "us-east", "eu-west", "ap-south")
+	if err := w.create("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+		t.Fatal(err)
+	}
+	did := &work{done: map[string][]geo.Region{}}
+	for region := range w.nodes {
+		w.join(region, "BILLING", did)
+	}
+	producer, replica := w.write("orders", "us-east"), w.follow("ap-south", "ORDERS")
+	producer.more(100)
+	linked := standstill(func() int { replica.mu.Lock(); defer replica.mu.Unlock(); return len(replica.seen) })
+	grouped := standstill(did.count)
+	for _, keys := range [][]configs.GossipKey{{old, next}, {next, old}, {next}} {
+		for region := range w.nodes {
+			w.reloads(func(c *configs.Config) { c.Gossip.Key, c.Gossip.OtherKeys = keys[0], keys[1:] }, region)
+			producer.more(30)
+			w.configured(region, "")
+		}
+	}
+	producer.more(100)
+	t.Logf("a link stood still for %s at most, a group for %s, a producer for %s", linked(), grouped(), producer.waited())
+	replica.await(producer.stop())
+
+	for key, passes := range map[configs.GossipKey]bool{old: false, next: true} {
+		nc, err := nats.Connect("nats://"+w.cfgs["us-east"].Listen.NATS, nats.UserInfo(broker.LinkUser, node.LinkPasswordOf(key)))
+		if (err == nil) != passes {
+			t.Errorf("a link with the old key is let in: %v; with the new one: %v, %v", !passes, passes, err)
+		}
+		if nc != nil {
+			nc.Close()
+		}
+	}
+	w.restarts(func(*configs.Config) {}, "us-east")
+	producer = w.write("orders", "us-east")
+	producer.more(100)
+	replica.await(producer.stop())
+	if err := w.publishes("eu-west"); err != nil {
+		t.Error(err)
+	}
+	w.holds("us-east", "ORDERS@eu-west", 1)
+	w.configured("us-east", "")
+}

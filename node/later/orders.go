@@ -1,0 +1,153 @@
+package later
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"geomq/admin"
+	"geomq/geo"
+	"geomq/geo/entry"
+	"geomq/geo/later"
+	"geomq/node/logs"
+)
+
+// Orders are a Keeper's for the admin API. It implements admin.LaterKeeper.
+type Orders struct{ *Keeper }
+
+// lateAfter is how long something may be due before a person is told.
+const lateAfter = 30 * time.Second
+
+// Show tells how much waits in a log; nil where this node doesn't know. Who sends it knows whether any is late.
+func (k *Keeper) Show(log *logs.Log) *admin.Waiting {
+	w := k.of(log.ID.Log)
+	if w == nil {
+		return nil
+	}
+	table, _ := k.Regions.Standings()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	shown := &admin.Waiting{Messages: w.machine.Count(log.ID.Origin)}
+	if w.worker(table, log.ID.Origin) != k.Region {
+		return shown
+	}
+	if at, any := w.machine.Next(log.ID.Origin); any {
+		shown.LateSeconds = max(0, time.Since(at).Seconds())
+	}
+	why, lasts := w.trouble.now(time.Now())
+	shown.LateSeconds, shown.Problem = max(shown.LateSeconds, lasts.Seconds()), why
+	return shown
+}
+
+// Undone says to a person what should have come from a log and has not, or nothing.
+func (k *Keeper) Undone(log *logs.Log) string {
+	if now := k.Show(log); now != nil && now.LateSeconds > lateAfter.Seconds() {
+		return fmt.Sprintf("messages that waited are up to %s late: %s", time.Duration(now.LateSeconds*float64(time.Second)).Round(time.Second), cmp.Or(now.Problem, "it is not known yet what other regions have sent"))
+	}
+	return ""
+}
+
+// Later implements admin.LaterKeeper.
+func (o Orders) Later(ctx context.Context, name string, limit int) (list admin.LaterList, err error) {
+	found := false
+	for _, w := range o.all() {
+		for _, region := range w.Config.Regions {
+			if !means(name, w.name, w.of(region)) {
+				continue
+			}
+			found = true
+			some, count := w.soonest(region, limit)
+			list.Waiting += count
+			for _, m := range some {
+				shown, err := w.show(ctx, m)
+				if errors.Is(err, errGone) {
+					continue
+				}
+				if err != nil {
+					return list, err
+				}
+				list.Messages = append(list.Messages, shown)
+			}
+		}
+	}
+	if !found {
+		return list, o.nowhere(name)
+	}
+	slices.SortStableFunc(list.Messages, func(a, b admin.LaterMessage) int { return a.Due.Compare(b.Due) })
+	list.Messages = list.Messages[:min(limit, len(list.Messages))]
+	return list, nil
+}
+
+// means tells whether what a person names is a region's log of messages that wait for another one; all are where it is empty.
+func means(name string, awaits geo.LogName, id geo.CommitLog) bool {
+	return name == "" || name == string(awaits) || name == string(id.Log) || name == id.Stream()
+}
+
+func (k *Keeper) nowhere(name string) error {
+	for _, log := range k.Logs() {
+		if awaits, is := log.Config.Awaited(); is && means(name, awaits, log.ID) {
+			return fmt.Errorf("%w: it doesn't lead the log in which messages wait", admin.ErrElsewhere)
+		}
+	}
+	return fmt.Errorf("%w: no messages wait for %s in %s: give the log the option later, or see geomq log ls", admin.ErrNotFound, cmp.Or(name, "any log"), k.Region)
+}
+
+// soonest are those messages of a region that are due first, and how many there are.
+func (w *work) soonest(region geo.Region, most int) (some []later.Waiting, count int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	byDue := func(a, b later.Waiting) int { return a.Due.Compare(b.Due) }
+	for m := range w.machine.All(region) {
+		if some = append(some, m); len(some) >= 2*most+1000 {
+			slices.SortFunc(some, byDue)
+			some = some[:most]
+		}
+	}
+	slices.SortFunc(some, byDue)
+	return some[:min(most, len(some))], w.machine.Count(region)
+}
+
+func (w *work) show(ctx context.Context, m later.Waiting) (admin.LaterMessage, error) {
+	shown := admin.LaterMessage{Log: w.of(m.Origin).Stream(), Offset: m.Offset, Due: m.Due, Asked: m.Asked}
+	e, err := w.published(ctx, m.Place)
+	if err != nil {
+		return shown, fmt.Errorf("show %s: %w", w.called(m.Place), err)
+	}
+	shown.Subject, shown.ID = string(e.Subject), string(entry.Value(e.Header, entry.MessageID))
+	if m.Half {
+		shown.Producer = string(entry.Value(e.Header, later.Producer))
+	}
+	return shown, nil
+}
+
+// DropLater implements admin.LaterKeeper.
+func (o Orders) DropLater(ctx context.Context, order admin.DropLaterOrder, report admin.Report) (admin.Outcome, error) {
+	id, err := geo.ParseCommitLog(order.Log)
+	if err != nil {
+		return admin.Outcome{}, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
+	}
+	w := o.of(id.Log)
+	if w == nil {
+		return admin.Outcome{}, o.nowhere(order.Log)
+	}
+	place := later.Place{Origin: id.Origin, Offset: order.Offset}
+	if order.DryRun {
+		if !w.waits(place) {
+			return admin.Outcome{}, fmt.Errorf("%w: no message waits at %s: see geomq later ls", admin.ErrNotFound, w.called(place))
+		}
+		return admin.Outcome{Entries: 1, Text: w.called(place) + " would never come"}, nil
+	}
+	answer := w.say(ctx, later.Drop, place, "")
+	switch {
+	case answer.Error != nil && answer.Error.ErrCode == later.CodeUnknown:
+		return admin.Outcome{}, fmt.Errorf("%w: %s: %s", admin.ErrNotFound, w.called(place), answer.Error.Description)
+	case answer.Error != nil:
+		return admin.Outcome{}, fmt.Errorf("%w: %s", admin.ErrRefused, answer.Error.Description)
+	case answer.Outcome == later.Sent:
+		return admin.Outcome{}, fmt.Errorf("%w: %s was sent before", admin.ErrRefused, w.called(place))
+	}
+	return admin.Outcome{Entries: 1, Text: w.called(place) + " was dropped, and never comes"}, nil
+}

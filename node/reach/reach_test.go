@@ -1,0 +1,127 @@
+package reach
+
+import (
+	"bytes"
+	"errors"
+	"net"
+	"strings"
+	"syscall"
+	"testing"
+
+	"geomq/admin"
+	"geomq/geo"
+	"geomq/geo/certs"
+)
+
+// site is a node that doesn't run: somebody answers at its ports.
+func site(t *testing.T, name string, key []byte, id *certs.Identity) *Prober {
+	t.Helper()
+	p := &Prober{Own: admin.Ports{Region: "us-east", Node: name, Boot: "boot-of-" + name}, Key: key, Secret: []byte("secret")}
+	if id != nil {
+		p.TLS = id.Client()
+	}
+	s, err := p.Stand(Place{NATS: "127.0.0.1:0", Gossip: "127.0.0.1:0", Admin: "127.0.0.1:0"}, id)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := s.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	p.Own.NATS, p.Own.Gossip, p.Own.Admin = s.nats.Addr().String(), s.gossip.Addr(), s.api.String()
+	return p
+}
+
+func identity(t *testing.T, folder, name, host string) *certs.Identity {
+	t.Helper()
+	files, err := certs.Create(folder, name, []string{host})
+	if err != nil {
+		t.Fatal(err)
+	}
+	id, err := certs.Load(files)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return id
+}
+
+// problems are those of an attempt, by port.
+func problems(tried []admin.Attempt) string {
+	var all []string
+	for _, a := range tried {
+		if a.Problem != "" {
+			all = append(all, a.Port+": "+a.Problem)
+		}
+	}
+	return strings.Join(all, "; ")
+}
+
+func TestNodesReachEachOther(t *testing.T) {
+	key, folder := bytes.Repeat([]byte{1}, 32), t.TempDir()
+	for name, ids := range map[string][2]*certs.Identity{
+		"in clear": {}, "with certificates": {identity(t, folder, "a", "127.0.0.1"), identity(t, folder, "b", "127.0.0.1")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a, b := site(t, "a", key, ids[0]), site(t, "b", key, ids[1])
+			if tried := a.Try(t.Context(), b.Own); len(tried) != 4 || problems(tried) != "" {
+				t.Errorf("%+v", tried)
+			}
+			if told := b.Reach(t.Context(), a.Own); len(told.Tried) != 4 || problems(told.Tried) != "" || told.Ports != b.Own {
+				t.Errorf("%+v", told)
+			}
+		})
+	}
+}
+
+// Whoever advertises an address of somebody else, such as 127.0.0.1, is not reached there.
+func TestAnotherNodeAnswers(t *testing.T) {
+	a, b := site(t, "a", nil, nil), site(t, "b", nil, nil)
+	wrong := a.Own
+	wrong.Node, wrong.Boot = "c", "boot-of-c"
+	if got := problems(b.Try(t.Context(), wrong)); got != `NATS: "a" answers there; admin: "a" of "us-east" answers there; gossip (TCP): no answer; gossip (UDP): no answer` {
+		t.Error(got)
+	}
+}
+
+// TestAPortIsTaken: nothing of a stand-in is left where one of its ports isn't free.
+func TestAPortIsTaken(t *testing.T) {
+	taken := site(t, "taken", nil, nil)
+	for _, at := range []Place{{taken.Own.NATS, "127.0.0.1:0", "127.0.0.1:0"}, {"127.0.0.1:0", taken.Own.Gossip, "127.0.0.1:0"}, {"127.0.0.1:0", "127.0.0.1:0", taken.Own.Admin}} {
+		if s, err := taken.Stand(at, nil); !errors.Is(err, syscall.EADDRINUSE) || s != nil {
+			t.Errorf("%+v: %v", at, err)
+		}
+	}
+}
+
+func TestWhatKeepsNodesApart(t *testing.T) {
+	key := bytes.Repeat([]byte{1}, 32)
+	ours, theirs := t.TempDir(), t.TempDir()
+	there := site(t, "there", key, identity(t, theirs, "there", "127.0.0.1"))
+	elsewhere := site(t, "elsewhere", key, identity(t, ours, "elsewhere", "node.example.com"))
+	here := site(t, "here", bytes.Repeat([]byte{2}, 32), identity(t, ours, "here", "127.0.0.1"))
+	closed, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	closed.Close()
+	for name, c := range map[string]struct {
+		to   admin.Ports
+		says []string
+	}{
+		"authority and key": {there.Own, []string{"NATS: ", "admin: ", "unknown authority", "gossip (TCP): gossip there is encrypted with another key"}},
+		"host":              {elsewhere.Own, []string{"NATS: ", "admin: ", "cannot validate certificate for 127.0.0.1"}},
+		"nobody":            {admin.Ports{NATS: closed.Addr().String()}, []string{"NATS: refused"}},
+	} {
+		got := problems(here.Try(t.Context(), c.to))
+		for _, part := range c.says {
+			if !strings.Contains(got, part) {
+				t.Errorf("%s: %q is missing from %s", name, part, got)
+			}
+		}
+	}
+	here.Via = map[geo.Region]string{"us-east": here.Own.NATS}
+	if tried := here.Try(t.Context(), admin.Ports{Region: "us-east", Node: "there", NATS: closed.Addr().String()}); problems(tried) != "" || tried[0].Address != here.Own.NATS {
+		t.Errorf("by a tunnel: %+v", tried)
+	}
+}

@@ -1,0 +1,127 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"geomq/broker"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/node/logs"
+)
+
+// changes are those of a node's configuration while it runs.
+type changes struct{ *Node }
+
+// follow tells those jobs that don't ask of changes of the configuration, until ctx ends.
+func (n changes) follow(ctx context.Context) {
+	for was := n.cfg; ; {
+		now, changed := n.settings.Now()
+		err := n.goBy(ctx, was, now)
+		if ctx.Err() != nil {
+			return
+		}
+		n.settings.Applied(err)
+		var again <-chan time.Time
+		if was = now; err != nil {
+			was, again = n.cfg, time.After(time.Second) // all of it: what is done already stays as it is
+		}
+		select {
+		case <-changed:
+		case <-again:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// goBy may be called again with the same changes.
+func (n changes) goBy(ctx context.Context, was, now *configs.Config) error {
+	if was == now {
+		return nil
+	}
+	keys, err := now.Gossip.Keys()
+	if err != nil {
+		return err
+	}
+	if err := n.members.UseKeys(keys); err != nil {
+		return err
+	}
+	n.broker.SetKeys(n.secrets())
+	n.members.Join(now.Gossip.Join)
+	n.replicas.Retune()
+	if n.gateway != nil {
+		n.gateway.Follow(n.newDirectory(), gatewayTerms(now))
+	}
+	var errs []error
+	before := append(was.LaterLogs(), was.Logs...)
+	for _, log := range append(now.LaterLogs(), now.Logs...) {
+		at := slices.IndexFunc(before, func(l configs.Log) bool { return l.Name == log.Name })
+		switch {
+		case at < 0:
+			errs = append(errs, n.beginLog(ctx, log))
+		case before[at].Retention != log.Retention, before[at].DedupeWindow != log.DedupeWindow:
+			errs = append(errs, n.changeLog(ctx, log.Name))
+		}
+	}
+	known, _ := n.positions.Definitions()
+	for _, dead := range n.dead.Provide(known) {
+		n.beginDead(dead)
+	}
+	return errors.Join(errs...)
+}
+
+// beginLog has the node work on a log that its file did not name when it was started. A region's queues may be there
+// before the others': whoever learns how they are spread begins them, too.
+func (n changes) beginLog(ctx context.Context, log configs.Log) error {
+	missing := slices.DeleteFunc(slices.Clone(log.Origins()), func(origin geo.Region) bool {
+		return slices.ContainsFunc(n.duties.all(), func(d *duty) bool { return d.ID.Log == log.Name && d.ID.Origin == origin })
+	})
+	if !slices.Contains(log.Regions, n.cfg.Region) || len(missing) == 0 {
+		return nil
+	}
+	if why := n.lead.Full(1); why != "" {
+		return fmt.Errorf("log %s is not taken up: %s", log.Name, why)
+	}
+	if slices.Contains(missing, n.cfg.Region) {
+		if err := n.broker.Shut(log.Topics); err != nil { // until it is open
+			return fmt.Errorf("keep producers out of log %s until it is open: %w", log.Name, err)
+		}
+	}
+	held, err := n.queues.Start(ctx)
+	if err != nil {
+		return fmt.Errorf("learn how log %s is spread: %w", log.Name, err)
+	}
+	for _, id := range n.queuesOf(&log, held) {
+		generation, known := n.queues.Known(log.Name, id.Origin)
+		if !known {
+			generation = logs.Generation{Log: log.Name, Spread: log.Spread()}
+		}
+		n.queues.Begin(id.Origin, generation)
+	}
+	return nil
+}
+
+// changeLog gives the streams of the region's own queues of a log the limits that it has now. Copies of
+// other regions' logs follow their origins.
+func (n changes) changeLog(ctx context.Context, log geo.LogName) error {
+	for _, d := range n.duties.all() {
+		if d.ID.Log != log || !d.IsOwn() {
+			continue
+		}
+		_, err := n.broker.Lookup(ctx, d.ID)
+		if errors.Is(err, broker.ErrNoLog) {
+			continue // it is made with them
+		}
+		if err == nil {
+			_, err = n.broker.OpenOrigin(ctx, d.originConfig())
+		}
+		if err != nil {
+			return fmt.Errorf("change the limits of %s: %w", d.ID, err)
+		}
+	}
+	return nil
+}

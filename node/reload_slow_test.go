@@ -1,0 +1,49 @@
+//go:build slow
+
+package node_test
+
+import (
+	"testing"
+	"time"
+
+	"geomq/configs"
+)
+
+// TestSlowALogIsMadeWhileBrokersRun: by those of a cluster that read of it one after the other, and by a master and
+// its slave, which takes it over.
+func TestSlowALogIsMadeWhileBrokersRun(t *testing.T) {
+	more := func(c *configs.Config) {
+		log := payments
+		log.SlaveReads = c.Broker.Elects()
+		c.Logs = append(c.Logs, log)
+	}
+	t.Run("cluster", func(t *testing.T) {
+		w, brokers := newCluster(t)
+		for _, broker := range brokers {
+			w.reloads(more, broker)
+			time.Sleep(time.Second) // so that the first one has made the log before the last one reads of it
+		}
+		sends(t, w.client(brokers[0]), "payments.made.1")
+		sends(t, w.client(brokers[2]), "payments.made.1")
+		w.holds(brokers[1], "PAYMENTS@us-east", 2)
+		w.reloads(more, "eu-west")
+		w.holds("eu-west", "PAYMENTS@us-east", 2)
+		for _, broker := range brokers {
+			w.configured(broker, "")
+		}
+	})
+	t.Run("master", func(t *testing.T) {
+		w := newPairedWorld(t)
+		master, slave := w.master()
+		w.reloads(more, slave, master)
+		sends(t, w.client(master), "payments.made.1")
+		w.holds(slave, "PAYMENTS@us-east", 1)
+		w.stops[master]()
+		sends(t, w.client(slave), "payments.made.1")
+		w.start(master)
+		w.await(master)
+		w.holds(master, "PAYMENTS@us-east", 2)
+		w.reloads(more, "eu-west-1")
+		w.holds("eu-west-1", "PAYMENTS@us-east", 2)
+	})
+}

@@ -1,0 +1,143 @@
+package node_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/admin"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geotest"
+)
+
+// reloads has nodes read their files again, in which something has changed.
+func (w *world) reloads(change func(*configs.Config), nodes ...geo.Region) {
+	w.t.Helper()
+	for _, name := range nodes {
+		next := *w.cfgs[name]
+		next.Logs = slices.Clone(next.Logs)
+		change(&next)
+		next.FillDefaults()
+		if problems := next.Validate(); len(problems) > 0 {
+			w.t.Fatal(problems)
+		}
+		w.cfgs[name] = &next
+		w.nodes[name].Reload(&next, nil)
+	}
+}
+
+// configured waits until what a node says of its configuration is text, or nothing.
+func (w *world) configured(at geo.Region, text string) {
+	w.t.Helper()
+	geotest.Await(w.t, startPatience, func(context.Context) error {
+		var all []string
+		for _, f := range w.nodes[at].Orders().Local().Findings {
+			if f.Kind == admin.TroubleConfiguration {
+				all = append(all, f.Text)
+			}
+		}
+		if got := strings.Join(all, "\n"); text == "" && got != "" || !strings.Contains(got, text) {
+			return fmt.Errorf("%s says %q, not %q", at, got, text)
+		}
+		return nil
+	})
+}
+
+// sends publishes until the log takes it, since it may be opening.
+func sends(t *testing.T, js jetstream.JetStream, subject string) {
+	t.Helper()
+	geotest.Await(t, startPatience, func(ctx context.Context) error {
+		_, err := js.Publish(ctx, subject, []byte("x"))
+		return err
+	})
+}
+
+var payments = configs.Log{Name: "PAYMENTS", Topics: []geo.Topic{"payments.>"}}
+
+// TestANodeGoesByItsFileWhileItRuns: a log is there in each region whose nodes have read of it, and has other limits
+// as soon as the file says so; producers of others notice nothing. What needs a restart is named, and a file with a
+// mistake changes nothing.
+func TestANodeGoesByItsFileWhileItRuns(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, nil, "us-east", "eu-west")
+	js := w.client("us-east")
+	for range 9 {
+		if _, err := js.Publish(t.Context(), "orders.created.1", []byte("x")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	w.reloads(func(c *configs.Config) {
+		several := payments
+		several.Queues, several.View = 2, true
+		c.Logs = append(c.Logs, several)
+		c.Logs[0].Retention.MaxEntries = 3
+	}, "us-east")
+	if _, err := js.Publish(t.Context(), "orders.created.1", []byte("x")); err != nil {
+		t.Errorf("a log that was there before refuses producers: %v", err)
+	}
+	for i := range 8 {
+		sends(t, js, fmt.Sprintf("payments.made.%d", i))
+	}
+	geotest.Await(t, startPatience, func(ctx context.Context) error {
+		s, err := js.Stream(ctx, "ORDERS@us-east")
+		if err == nil && s.CachedInfo().State.Msgs != 3 {
+			err = fmt.Errorf("%+v", s.CachedInfo().State)
+		}
+		return err
+	})
+	w.awaitEvent("us-east", "us-east", "has read its configuration again, and goes by it in logs[ORDERS].retention.max_entries, logs[PAYMENTS]")
+
+	w.reloads(func(c *configs.Config) {
+		several := payments
+		several.Queues, several.View = 2, true
+		c.Logs = append(c.Logs, several)
+	}, "eu-west")
+	for queue := range 2 {
+		stream := geo.CommitLog{Log: "PAYMENTS", Queue: geo.Queue(queue), Origin: "us-east"}.Stream()
+		held, err := js.Stream(t.Context(), stream)
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.holds("eu-west", stream, held.CachedInfo().State.LastSeq)
+	}
+	sends(t, w.client("eu-west"), "payments.made.1")
+	w.holds("us-east", "PAYMENTS@all", 9)
+	w.holds("eu-west", "PAYMENTS@all", 9)
+	w.configured("us-east", "")
+
+	w.nodes["us-east"].Reload(nil, errors.New("geomq.yaml is no valid configuration:\nline 7: a tab"))
+	w.configured("us-east", "goes on with the one of before: geomq.yaml is no valid configuration: line 7: a tab")
+	w.reloads(func(c *configs.Config) { c.Logs, c.Own.Allow = c.Logs[:1], false }, "us-east")
+	w.configured("us-east", "us-east-1 has to be restarted for what its file says now of own.allow, logs[PAYMENTS]")
+	sends(t, js, "payments.made.1")
+	w.reloads(func(c *configs.Config) {
+		c.Own.Allow = true
+		c.Logs = append(c.Logs, payments)
+		c.Logs[1].Queues, c.Logs[1].View = 2, true
+	}, "us-east")
+	w.configured("us-east", "")
+
+	w.restarts(func(*configs.Config) {}, "us-east")
+	sends(t, w.client("us-east"), "payments.made.1")
+	w.holds("eu-west", "PAYMENTS@all", 11)
+}
+
+// TestALogWithAnotherBesideItComesByAReload: what waits for it has a log of its own, which is taken up first.
+func TestALogWithAnotherBesideItComesByAReload(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, nil, "us-east", "eu-west")
+	w.reloads(func(c *configs.Config) {
+		log := payments
+		log.Later = time.Hour
+		c.Logs = append(c.Logs, log)
+	}, "us-east", "eu-west")
+	sends(t, w.client("us-east"), "payments.made.1")
+	w.holds("eu-west", "PAYMENTS@us-east", 1)
+}

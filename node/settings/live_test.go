@@ -1,0 +1,141 @@
+package settings
+
+import (
+	"os"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+	"unicode"
+
+	"geomq/configs"
+	"geomq/geo"
+)
+
+// TestTheReferenceTellsWhatAReloadTakes: each option stands in one row of its table, and does what that says.
+func TestTheReferenceTellsWhatAReloadTakes(t *testing.T) {
+	text, err := os.ReadFile("../../docs/reference.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	rows := map[string][]string{}
+	for _, counts := range []string{"the reload on", "the next start on"} {
+		row := regexp.MustCompile(`(?m)^\| ` + counts + ` \|.*$`).FindString(string(text))
+		for _, name := range regexp.MustCompile("`[^`]+`").FindAllString(row, -1) {
+			rows[counts] = append(rows[counts], strings.Trim(name, "`"))
+		}
+	}
+	covers := func(row, path string) bool {
+		return slices.ContainsFunc(rows[row], func(name string) bool { return path == name || strings.HasPrefix(path, name+".") })
+	}
+	for _, field := range configs.Reference() {
+		atOnce, later := covers("the reload on", field.Path), covers("the next start on", field.Path)
+		if atOnce == later {
+			t.Errorf("docs/reference.md has to say in one row whether %s counts from a reload or from a restart on", field.Path)
+			continue
+		}
+		if field.Path == "gossip.key_file" { // whose text is the key by then
+			continue
+		}
+		running, file := example(), example()
+		other(t, reflect.ValueOf(file).Elem(), field.Path)
+		changed := running.Changes(file)
+		if len(changed) == 0 {
+			t.Fatalf("%s has not changed", field.Path)
+		}
+		if taken := len(taken(running, file).Changes(file)) == 0; taken != atOnce {
+			t.Errorf("%s counts at once: %v; docs/reference.md says %v", field.Path, taken, atOnce)
+		}
+	}
+}
+
+func example() *configs.Config {
+	c := configs.Defaults()
+	c.Region, c.Regions, c.Data = "us-east", []geo.Region{"us-east", "eu-west"}, "data"
+	c.Gossip.Key = "MDEyMzQ1Njc4OWFiY2RlZg=="
+	c.Logs = []configs.Log{{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}}}
+	c.FillDefaults()
+	return &c
+}
+
+// other gives a field another value. Some have to be good ones: what names regions is judged.
+func other(t *testing.T, in reflect.Value, path string) {
+	t.Helper()
+	name, rest, _ := strings.Cut(path, ".")
+	list := strings.HasSuffix(name, "[]")
+	for _, f := range reflect.VisibleFields(in.Type()) {
+		if snake(f.Name) != strings.TrimSuffix(name, "[]") {
+			continue
+		}
+		at := in.FieldByIndex(f.Index)
+		if list {
+			at = at.Index(0)
+		}
+		if rest != "" {
+			other(t, at, rest)
+			return
+		}
+		switch v := at.Interface().(type) {
+		case []geo.Region:
+			at.Set(reflect.ValueOf([]geo.Region{"eu-west"}))
+		case map[geo.Region]string:
+			at.Set(reflect.ValueOf(map[geo.Region]string{"eu-west": "127.0.0.1:4333"}))
+		case []string:
+			at.Set(reflect.ValueOf(append(v, "127.0.0.1:7999")))
+		case []configs.GossipKey:
+			at.Set(reflect.ValueOf([]configs.GossipKey{"ZmVkY2JhOTg3NjU0MzIxMA=="}))
+		case []geo.Topic:
+			at.Set(reflect.ValueOf([]geo.Topic{"others.>"}))
+		case bool:
+			at.SetBool(!v)
+		case time.Duration:
+			at.SetInt(int64(v + time.Minute))
+		default:
+			if at.Kind() == reflect.String {
+				at.SetString(at.String() + "x")
+			} else {
+				at.SetInt(at.Int() + 1)
+			}
+		}
+		return
+	}
+	t.Fatalf("there is no field %s", path)
+}
+
+func snake(name string) string {
+	var b strings.Builder
+	for i, r := range name {
+		if i > 0 && unicode.IsUpper(r) && unicode.IsLower(rune(name[i-1])) {
+			b.WriteByte('_')
+		}
+		b.WriteRune(unicode.ToLower(r))
+	}
+	return b.String()
+}
+
+// TestANewLogThatNeedsMore than a running node has waits for the next start, and keeps no other from being taken.
+func TestANewLogThatNeedsMore(t *testing.T) {
+	for name, c := range map[string]struct {
+		log    configs.Log
+		change func(*configs.Config)
+	}{
+		"a broker that waits for the disk": {configs.Log{Flush: configs.FlushSync, Topics: []geo.Topic{"more.>"}}, func(*configs.Config) {}},
+		"a region that is new, too":        {configs.Log{Topics: []geo.Topic{"more.>"}, Regions: []geo.Region{"tokyo"}}, func(c *configs.Config) { c.Regions = append(c.Regions, "tokyo") }},
+		"topics that another log gives up": {configs.Log{Topics: []geo.Topic{"orders.>"}}, func(c *configs.Config) { c.Logs[0].Topics = []geo.Topic{"old.>"} }},
+	} {
+		running, file := example(), example()
+		c.change(file)
+		c.log.Name = "MORE"
+		file.Logs = append(file.Logs, c.log, configs.Log{Name: "LAST", Topics: []geo.Topic{"last.>"}, Regions: []geo.Region{"us-east"}})
+		file.FillDefaults()
+		if problems := file.Validate(); len(problems) > 0 {
+			t.Fatal(name, problems)
+		}
+		next := taken(running, file)
+		if pending := next.Changes(file); !slices.Contains(pending, "logs[MORE]") || slices.Contains(pending, "logs[LAST]") {
+			t.Errorf("%s: a restart is needed for %v", name, pending)
+		}
+	}
+}

@@ -1,0 +1,47 @@
+package taking
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// call asks a JetStream for what its client knows no way to say.
+func call(ctx context.Context, nc *nats.Conn, endpoint string, request, answer any) error {
+	var body []byte
+	if request != nil {
+		var err error
+		if body, err = json.Marshal(request); err != nil {
+			return err
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, askPatience)
+	defer cancel()
+	reply, err := nc.RequestWithContext(ctx, "$JS.API."+endpoint, body)
+	if err != nil {
+		return fmt.Errorf("%s: %w", endpoint, err)
+	}
+	var failed struct {
+		Error *jetstream.APIError `json:"error"`
+	}
+	if err = json.Unmarshal(reply.Data, &failed); err == nil && failed.Error != nil {
+		err = failed.Error
+	}
+	if err == nil && answer != nil {
+		err = json.Unmarshal(reply.Data, answer)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", endpoint, err)
+	}
+	return nil
+}
+
+// refused tells whether a JetStream has answered with that code.
+func refused(err error, code jetstream.ErrorCode) bool {
+	var refusal *jetstream.APIError
+	return errors.As(err, &refusal) && refusal.ErrorCode == code
+}

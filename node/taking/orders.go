@@ -1,0 +1,365 @@
+package taking
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/admin"
+	"geomq/geo"
+	"geomq/geo/sleep"
+	"geomq/node/steps"
+)
+
+// look is how often an order looks how far the log is.
+const look = 50 * time.Millisecond
+
+// Orders are what persons order about streams to be taken over. It implements admin.Taker.
+type Orders struct{ *Keeper }
+
+// TakeLog implements admin.Taker. What counts is what it records: the log goes on with that, whatever
+// becomes of the order.
+func (o Orders) TakeLog(ctx context.Context, order admin.TakeOrder, report admin.Report) (admin.Outcome, error) {
+	t, s, err := o.find(ctx, order)
+	if err != nil {
+		return admin.Outcome{}, err
+	}
+	if order.Access != nil && !order.DryRun {
+		t.mu.Lock()
+		t.access = order.Access
+		t.mu.Unlock()
+	}
+	p := steps.New(report, order.DryRun)
+	switch {
+	case order.Abort:
+		return t.abort(ctx, p, s)
+	case order.Lost:
+		return t.giveUpSource(ctx, p, s)
+	}
+	if order.From == "" && s.Phase == "" {
+		return admin.Outcome{}, fmt.Errorf("%w: %s takes over no stream: name one with --from and --stream", admin.ErrRefused, t.log.ID)
+	}
+	if s.Phase == over {
+		return t.carryAgain(ctx, p, s, order)
+	}
+	return t.begin(ctx, p, s, order)
+}
+
+// find is the log of an order, and what is recorded of it.
+func (o Orders) find(ctx context.Context, order admin.TakeOrder) (*take, state, error) {
+	if err := o.Lead.Elsewhere(); err != nil {
+		return nil, state{}, err
+	}
+	written := o.Node.Written(order.Log)
+	if len(written) == 0 {
+		return nil, state{}, o.unnamed(ctx, order)
+	}
+	log := written[0]
+	switch {
+	case !log.Leads.Load():
+		return nil, state{}, fmt.Errorf("%w: this node does not lead %s", admin.ErrElsewhere, log.ID)
+	case !log.Opened():
+		return nil, state{}, fmt.Errorf("%w: %s is being opened: give the order again when it is open", admin.ErrRefused, log.ID)
+	}
+	t := o.of(log)
+	s, err := t.state(ctx)
+	return t, s, err
+}
+
+// unnamed says what to write into the configuration for a log that isn't there.
+func (o Orders) unnamed(ctx context.Context, order admin.TakeOrder) error {
+	topics := "the stream's subjects"
+	if from, err := dial(order.From, streamOf(order), order.Access); err == nil {
+		defer from.close()
+		if info, err := from.info(ctx); err == nil {
+			topics = strings.Join(info.Config.Subjects, ", ")
+		}
+	}
+	return fmt.Errorf("%w: the configuration of %s names no log %s. Write it there, under logs: {name: %s, topics: [%s]}, in all regions that are to have it, start their nodes again, and give the order again before anybody publishes to it",
+		admin.ErrNotFound, order.Region, order.Log, order.Log, topics)
+}
+
+func streamOf(order admin.TakeOrder) string {
+	if order.Stream != "" {
+		return order.Stream
+	}
+	return string(order.Log)
+}
+
+// begin has the log follow the stream, and opens it where the order says so.
+func (t *take) begin(ctx context.Context, p steps.Steps, s state, order admin.TakeOrder) (admin.Outcome, error) {
+	next := s
+	if order.From != "" {
+		next.From, next.Stream = order.From, streamOf(order)
+	}
+	access := order.Access
+	if access == nil {
+		access = t.accessNow()
+	}
+	from, err := dial(next.From, next.Stream, access)
+	if err != nil {
+		return admin.Outcome{}, fmt.Errorf("%w: %w", admin.ErrRefused, err)
+	}
+	defer from.close()
+	info, err := from.info(ctx)
+	if err != nil {
+		return admin.Outcome{}, fmt.Errorf("%w: %w", admin.ErrRefused, err)
+	}
+	f, err := t.facts(ctx, s, info, from.nc.MaxPayload())
+	if err != nil {
+		return admin.Outcome{}, err
+	}
+	against := obstacles(f)
+	if f.begun && !info.Created.Equal(s.Created) {
+		against = append(against, errOther.Error())
+	}
+	if len(against) > 0 {
+		return admin.Outcome{}, fmt.Errorf("%w: %s can't take over %s: %s", admin.ErrRefused, t.log.ID, next.of(), strings.Join(against, "; "))
+	}
+	next.Created = info.Created
+	return t.carryOut(ctx, p, next, order, from, info, remarks(f))
+}
+
+func (t *take) facts(ctx context.Context, s state, info *jetstream.StreamInfo, largest int64) (facts, error) {
+	k, own := t.keeper, t.log
+	held, err := own.Lookup(ctx)
+	if err != nil {
+		return facts{}, err
+	}
+	extent, err := held.Extent(ctx)
+	f := facts{
+		stream: info.Config, state: info.State, largest: largest, log: own.Config, region: own.Region, elects: k.Config.Broker.Elects(),
+		queues: len(k.Node.Written(own.ID.Log)), last: extent.Last, begun: s.Phase != "", most: k.MaxEntry,
+	}
+	if s.Phase == cutting { // its subjects are gone by now
+		f.stream.Subjects = s.Subjects
+	}
+	if disk := k.Disk.Now(); disk.Total > 0 {
+		kept := disk.Total / 100 * uint64(disk.StopReplicas)
+		f.free = max(disk.Free, kept+1) - kept
+		f.state.Bytes -= min(f.state.Bytes, extent.Bytes)
+	}
+	return f, err
+}
+
+// carryOut has the log follow what next says, from where it is.
+func (t *take) carryOut(ctx context.Context, p steps.Steps, next state, order admin.TakeOrder, from *source, info *jetstream.StreamInfo, remarks []string) (admin.Outcome, error) {
+	total, id := info.State.Msgs, t.log.ID
+	note := fmt.Sprintf("offsets %d to %d, %s", info.State.FirstSeq, info.State.LastSeq, megabytes(info.State.Bytes))
+	err := p.Do(ctx, "close "+id.Stream()+" to producers", 0, strings.Join(remarks, "; "), func(ctx context.Context, _ func(uint64)) error { return t.record(ctx, next) })
+	if err == nil {
+		err = p.Do(ctx, "take over what is there", total, note, func(ctx context.Context, done func(uint64)) error {
+			return t.await(ctx, func(s state, now *admin.Taking) bool {
+				if now != nil {
+					done(total - min(now.Behind, total))
+				}
+				return s.Phase == over || s.Phase == cutting || t.isLevel()
+			})
+		})
+	}
+	if err == nil && order.CutOver {
+		return t.cutOver(ctx, p, next, info)
+	}
+	if err == nil && p.Dry {
+		err = t.plan(ctx, p, from, info)
+	}
+	out := admin.Outcome{Entries: total, Text: fmt.Sprintf("%s has what %s has, and follows it. Its clients go on there until you cut over: geomq log take %s --cut-over", id, next.of(), id.Log)}
+	if p.Dry {
+		out.Text = fmt.Sprintf("%s would follow %s, closed to producers, until you cut over", id, next.of())
+	}
+	return out, err
+}
+
+// plan shows where consumers would go on if the log were opened now.
+func (t *take) plan(ctx context.Context, p steps.Steps, from *source, info *jetstream.StreamInfo) error {
+	durables, err := from.durables(ctx)
+	for _, d := range durables {
+		p.Plan(fmt.Sprintf("have %s go on at offset %d", d.Name, nextOf(d, geo.Offset(info.State.LastSeq))), 0, "with the cut-over, where it is then")
+	}
+	return err
+}
+
+// record has the log follow the stream from now on.
+func (t *take) record(ctx context.Context, next state) error {
+	err := t.change(ctx, func(s *state) error {
+		if s.Phase == over || s.Phase == cutting { // by another order
+			return nil
+		}
+		next.Phase = follows
+		if s.Phase == "" {
+			next.Phase = begun
+		}
+		*s = next
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	t.mu.Lock()
+	t.level = false
+	t.mu.Unlock()
+	t.wake()
+	return t.await(ctx, func(s state, _ *admin.Taking) bool { return s.Phase != begun })
+}
+
+// await returns when the log is as far as an order wants it.
+func (t *take) await(ctx context.Context, far func(state, *admin.Taking) bool) error {
+	for {
+		s, err := t.state(ctx)
+		switch {
+		case err != nil:
+			return err
+		case s.Phase == "":
+			return fmt.Errorf("%w: somebody has published to %s at the same moment, so its offsets are taken: take the stream over into a log of another name", admin.ErrRefused, t.log.ID)
+		case s.Phase == gaveUp || s.Phase == returning:
+			return errors.New("another order has given it up meanwhile")
+		case far(s, t.log.Now().Taking):
+			return nil
+		}
+		if !sleep.For(ctx, look) {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+func (t *take) isLevel() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.level
+}
+
+// cutOver takes the subjects from the stream, and opens the log when it has all of it.
+func (t *take) cutOver(ctx context.Context, p steps.Steps, next state, info *jetstream.StreamInfo) (admin.Outcome, error) {
+	id := t.log.ID
+	err := p.Do(ctx, "take the subjects from the stream, and open "+id.Stream(), 0, strings.Join(info.Config.Subjects, ", "), func(ctx context.Context, _ func(uint64)) error {
+		err := t.change(ctx, func(s *state) error {
+			if s.Phase == follows {
+				s.Phase, s.Subjects = cutting, info.Config.Subjects
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		t.wake()
+		return t.awaitOpen(ctx)
+	})
+	if err != nil || p.Dry {
+		return admin.Outcome{Text: fmt.Sprintf("%s would take the place of %s", id, next.of())}, err
+	}
+	return t.opened(p, next, info.Config.Subjects)
+}
+
+// awaitOpen returns when producers can write the log.
+func (t *take) awaitOpen(ctx context.Context) error {
+	err := t.await(ctx, func(s state, _ *admin.Taking) bool { return s.Phase == over })
+	for err == nil && t.log.Now().Fenced != "" {
+		if !sleep.For(ctx, look) {
+			return context.Cause(ctx)
+		}
+	}
+	return err
+}
+
+// opened says what became of the order, and how the stream gets its clients back.
+func (t *take) opened(p steps.Steps, s state, subjects []string) (admin.Outcome, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, m := range t.moved {
+		p.Report(admin.Step{Name: m.String(), State: admin.StepDone})
+	}
+	out := admin.Outcome{Text: fmt.Sprintf("%s has taken the place of %s: point its clients here", t.log.ID, s.of())}
+	if len(subjects) > 0 {
+		out.Undo = []string{fmt.Sprintf("nats --server %s stream edit %s --subjects %q --force, which does not bring back what is published here", s.From, s.Stream, strings.Join(subjects, ","))}
+	}
+	return out, nil
+}
+
+// carryAgain is for who gives the order again after the log was opened: consumers of the stream may
+// have gone on there.
+func (t *take) carryAgain(ctx context.Context, p steps.Steps, s state, order admin.TakeOrder) (admin.Outcome, error) {
+	if !order.CutOver {
+		return admin.Outcome{}, fmt.Errorf("%w: %s has taken over %s already, up to offset %d", admin.ErrRefused, t.log.ID, s.of(), s.Last)
+	}
+	out := admin.Outcome{Text: fmt.Sprintf("%s has taken the place of %s; its consumers go on where they are there now, but for those that are used here", t.log.ID, s.of())}
+	err := p.Do(ctx, "have consumers go on where they are now", 0, "", func(ctx context.Context, _ func(uint64)) error {
+		from, err := dial(s.From, s.Stream, t.accessNow())
+		if err != nil {
+			return err
+		}
+		defer from.close()
+		moved, err := t.carry(ctx, from, s.Last)
+		for _, m := range moved {
+			p.Report(admin.Step{Name: m.String(), State: admin.StepDone})
+		}
+		return err
+	})
+	return out, err
+}
+
+// giveUpSource opens the log with what it has, since the other server is lost.
+func (t *take) giveUpSource(ctx context.Context, p steps.Steps, s state) (admin.Outcome, error) {
+	if !s.works() && s.Phase != gaveUp {
+		return admin.Outcome{}, fmt.Errorf("%w: %s takes over no stream", admin.ErrRefused, t.log.ID)
+	}
+	err := p.Do(ctx, "open "+t.log.ID.Stream()+" with what it has", 0, "what the other server had more is lost", func(ctx context.Context, _ func(uint64)) error {
+		err := t.change(ctx, func(s *state) error {
+			if s.Phase != over {
+				s.Phase, s.Lost = cutting, true
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		t.wake()
+		return t.awaitOpen(ctx)
+	})
+	return admin.Outcome{Text: fmt.Sprintf("%s takes the place of %s with what it has got; make the consumers by hand", t.log.ID, s.of())}, err
+}
+
+// abort leaves the stream to its clients. The log stays closed, since it has the stream's offsets.
+func (t *take) abort(ctx context.Context, p steps.Steps, s state) (admin.Outcome, error) {
+	switch s.Phase {
+	case "":
+		return admin.Outcome{}, fmt.Errorf("%w: %s takes over no stream", admin.ErrRefused, t.log.ID)
+	case over:
+		return admin.Outcome{}, fmt.Errorf("%w: %s is open since it has taken over %s, and may have messages that are nowhere else: see the guide, \"the way back\"", admin.ErrRefused, t.log.ID, s.of())
+	}
+	err := p.Do(ctx, "leave "+s.of()+" as it was", 0, "", func(ctx context.Context, _ func(uint64)) error {
+		err := t.change(ctx, func(s *state) error {
+			if s.Phase == over {
+				return fmt.Errorf("%w: it was opened at the same moment", admin.ErrRefused)
+			}
+			s.Phase = returning
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		t.wake()
+		return t.awaitReturn(ctx)
+	})
+	out := admin.Outcome{Text: fmt.Sprintf("%s stays closed with what it has got; the same order as before goes on with it", t.log.ID)}
+	if s, failed := t.state(ctx); failed == nil && s.Phase == "" && !p.Dry {
+		out.Text = fmt.Sprintf("%s has got nothing, and takes messages from producers again", t.log.ID)
+	}
+	return out, err
+}
+
+// awaitReturn returns when the stream is its clients' again.
+func (t *take) awaitReturn(ctx context.Context) error {
+	for {
+		s, err := t.state(ctx)
+		if err != nil || s.Phase != returning {
+			return err
+		}
+		if !sleep.For(ctx, look) {
+			return context.Cause(ctx)
+		}
+	}
+}

@@ -1,0 +1,163 @@
+package taking
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/geo"
+	"geomq/geo/entry"
+)
+
+// window is how many bytes may be read and not yet written.
+const window = 8 << 20
+
+// reader reads a source in order. Nothing is asked for twice: after any fault another one begins
+// behind what the log has.
+type reader struct {
+	messages jetstream.MessagesContext
+	arrived  chan struct{} // holds a token when there is something new
+	reading  sync.WaitGroup
+
+	mu      sync.Mutex // guards what follows
+	room    *sync.Cond
+	entries []entry.Entry
+	bytes   int
+	pending uint64 // behind entries
+	err     error
+}
+
+// read begins with what the stream has at an offset or behind it.
+func (s *source) read(ctx context.Context, from geo.Offset) (*reader, error) {
+	consumer, err := s.js.CreateConsumer(ctx, s.stream, jetstream.ConsumerConfig{
+		DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: uint64(from), AckPolicy: jetstream.AckNonePolicy,
+		MemoryStorage: true, Replicas: 1, InactiveThreshold: time.Minute,
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read stream %s: %w", s.stream, err)
+	}
+	messages, err := consumer.Messages(jetstream.PullMaxMessagesWithBytesLimit(5000, window), jetstream.PullHeartbeat(askPatience/2))
+	if err != nil {
+		return nil, fmt.Errorf("read stream %s: %w", s.stream, err)
+	}
+	r := &reader{messages: messages, arrived: make(chan struct{}, 1), pending: consumer.CachedInfo().NumPending}
+	r.room = sync.NewCond(&r.mu)
+	r.reading.Go(r.receive)
+	return r, nil
+}
+
+func (r *reader) close() {
+	r.messages.Stop()
+	r.fail(context.Canceled)
+	r.reading.Wait()
+}
+
+// receive ends with the first fault: a message that comes out of turn tells of one that was lost.
+func (r *reader) receive() {
+	for next := uint64(1); ; next++ {
+		m, err := r.messages.Next()
+		if err != nil {
+			r.fail(err)
+			return
+		}
+		about, err := m.Metadata()
+		if err == nil && about.Sequence.Consumer != next {
+			err = fmt.Errorf("message %d of a consumer came where %d was due", about.Sequence.Consumer, next)
+		}
+		if err != nil {
+			r.fail(err)
+			return
+		}
+		if !r.put(entryOf(m, about), about.NumPending) {
+			return
+		}
+	}
+}
+
+func (r *reader) put(e entry.Entry, pending uint64) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for r.bytes >= window && r.err == nil {
+		r.room.Wait()
+	}
+	r.entries, r.bytes, r.pending = append(r.entries, e), r.bytes+e.Size(), pending
+	r.ring()
+	return r.err == nil
+}
+
+func (r *reader) fail(err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.err == nil {
+		r.err = err
+	}
+	r.room.Broadcast()
+	r.ring()
+}
+
+func (r *reader) ring() {
+	select {
+	case r.arrived <- struct{}{}:
+	default:
+	}
+}
+
+// take returns what has come, and how much the stream has behind it. It waits for something for
+// as long as patience says.
+func (r *reader) take(ctx context.Context, patience time.Duration) (entries []entry.Entry, pending uint64, err error) {
+	timer := time.NewTimer(patience)
+	defer timer.Stop()
+	for {
+		r.mu.Lock()
+		entries, pending, err = r.entries, r.pending, r.err
+		r.entries, r.bytes = nil, 0
+		r.room.Broadcast()
+		r.mu.Unlock()
+		if len(entries) > 0 {
+			return entries, pending, nil // the fault shows next time
+		}
+		if err != nil {
+			return nil, pending, err
+		}
+		select {
+		case <-r.arrived:
+		case <-timer.C:
+			return nil, pending, nil
+		case <-ctx.Done():
+			return nil, pending, context.Cause(ctx)
+		}
+	}
+}
+
+// entryOf is the same each time for the same message: other regions may have it already.
+func entryOf(m jetstream.Msg, about *jetstream.MsgMetadata) entry.Entry {
+	at := about.Timestamp.UnixNano()
+	return entry.Entry{
+		Offset: geo.Offset(about.Sequence.Stream), Time: at, Kept: at,
+		Subject: []byte(m.Subject()), Header: headerBlock(m.Headers()), Body: m.Data(),
+	}
+}
+
+// headerBlock has headers in the order of their names, since the client doesn't tell in which they
+// came.
+func headerBlock(h nats.Header) []byte {
+	if len(h) == 0 {
+		return nil
+	}
+	var b bytes.Buffer
+	b.WriteString(entry.HeaderStart)
+	for _, name := range slices.Sorted(maps.Keys(h)) {
+		for _, value := range h[name] {
+			fmt.Fprintf(&b, "%s: %s\r\n", name, value)
+		}
+	}
+	b.WriteString("\r\n")
+	return b.Bytes()
+}

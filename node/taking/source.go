@@ -1,0 +1,186 @@
+package taking
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/admin"
+	"geomq/geo"
+	"geomq/geo/entry"
+	"geomq/geo/sleep"
+	"geomq/node/logs"
+)
+
+const (
+	// askPatience is how long the other server may take for an answer.
+	askPatience = 5 * time.Second
+	// probePause parts two looks at where its stream ends.
+	probePause = 5 * time.Millisecond
+	// impossible is an expected sequence that no stream reaches.
+	impossible = 1 << 62
+)
+
+// errOther says that the stream isn't the one that the log has begun with.
+var errOther = errors.New("that stream was made anew since the log began to take it over: what is in the log comes from the one before. Take the new one over into another log")
+
+// source is a stream of another server, over a connection that ends with the first fault.
+type source struct {
+	nc     *nats.Conn
+	js     jetstream.JetStream
+	stream string
+}
+
+// dial connects to one of the servers that from names.
+func dial(from, stream string, access *admin.Access) (*source, error) {
+	options := []nats.Option{nats.Name("geomq log take"), nats.Timeout(askPatience), nats.NoReconnect(), nats.IgnoreDiscoveredServers()}
+	more, err := optionsOf(access)
+	if err != nil {
+		return nil, err
+	}
+	nc, err := nats.Connect(from, append(options, more...)...)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", from, err)
+	}
+	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(askPatience))
+	if err != nil {
+		nc.Close()
+		return nil, err
+	}
+	return &source{nc: nc, js: js, stream: stream}, nil
+}
+
+func (s *source) close() { s.nc.Close() }
+
+func (s *source) info(ctx context.Context) (*jetstream.StreamInfo, error) {
+	stream, err := s.js.Stream(ctx, s.stream)
+	if err != nil {
+		return nil, fmt.Errorf("stream %s: %w", s.stream, err)
+	}
+	return stream.CachedInfo(), nil
+}
+
+// parked is the subject of a stream whose own ones were taken.
+func (s *source) parked() string { return "TAKEN_OVER." + s.stream }
+
+// setSubjects leaves all else in the stream's configuration as it is, also what this program
+// doesn't know.
+func (s *source) setSubjects(ctx context.Context, subjects []string) error {
+	var info struct {
+		Config map[string]json.RawMessage `json:"config"`
+	}
+	if err := s.call(ctx, "STREAM.INFO."+s.stream, nil, &info); err != nil {
+		return err
+	}
+	now, err := json.Marshal(subjects)
+	if err != nil || string(info.Config["subjects"]) == string(now) {
+		return err
+	}
+	info.Config["subjects"] = now
+	return s.call(ctx, "STREAM.UPDATE."+s.stream, info.Config, nil)
+}
+
+func (s *source) call(ctx context.Context, endpoint string, request, answer any) error {
+	return call(ctx, s.nc, endpoint, request, answer)
+}
+
+// release takes the subjects from the stream, so that nobody writes it any more, and returns
+// where it ends: behind everything that its server had let in.
+func (s *source) release(ctx context.Context) (end geo.Offset, err error) {
+	if err := s.setSubjects(ctx, []string{s.parked()}); err != nil {
+		return 0, fmt.Errorf("take the subjects from stream %s: %w", s.stream, err)
+	}
+	for before, probed := geo.Offset(0), false; ; probed = true {
+		if end, err = s.probe(ctx); err != nil {
+			return 0, fmt.Errorf("find the end of stream %s: %w", s.stream, err)
+		}
+		info, err := s.info(ctx)
+		if err != nil {
+			return 0, err
+		}
+		if probed && end == before && uint64(end) == info.State.LastSeq {
+			return end, nil
+		}
+		if before = end; !sleep.For(ctx, probePause) {
+			return 0, context.Cause(ctx)
+		}
+	}
+}
+
+// probe publishes what can't enter: the refusal stands behind all that is on its way into the
+// stream, and names its end.
+func (s *source) probe(ctx context.Context) (geo.Offset, error) {
+	_, err := s.js.Publish(ctx, s.parked(), nil, jetstream.WithExpectLastSequence(impossible), jetstream.WithRetryAttempts(0))
+	var refusal *jetstream.APIError
+	if err == nil || !errors.As(err, &refusal) || refusal.ErrorCode != jetstream.JSErrCodeStreamWrongLastSequence {
+		return 0, fmt.Errorf("a message that can't enter was answered: %v", err)
+	}
+	_, number, _ := strings.Cut(refusal.Description, ": ")
+	end, err := strconv.ParseUint(number, 10, 64)
+	return geo.Offset(end), err
+}
+
+// agrees tells whether the log's last entry is the stream's message of that number, if that is still
+// there.
+func (s *source) agrees(ctx context.Context, held logs.Stored, last geo.Offset) error {
+	stream, err := s.js.Stream(ctx, s.stream)
+	if err != nil {
+		return err
+	}
+	if state := stream.CachedInfo().State; state.LastSeq < uint64(last) {
+		return fmt.Errorf("%w: it ends at %d, the log at %d", errAhead, state.LastSeq, last)
+	}
+	ours, err := held.Entry(ctx, last)
+	if err != nil { // there is a hole
+		return nil
+	}
+	m, err := stream.GetMsg(ctx, uint64(last))
+	if errors.Is(err, jetstream.ErrMsgNotFound) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	theirs := entry.Entry{Offset: last, Time: m.Time.UnixNano(), Subject: []byte(m.Subject), Header: headerBlock(m.Header), Body: m.Data}
+	var hasher entry.Hasher
+	if hasher.Entry(&ours) != hasher.Entry(&theirs) {
+		return fmt.Errorf("%w: offset %d", errMixed, last)
+	}
+	return nil
+}
+
+// holds tells whether the stream has a message at an offset or behind it, by the word of who
+// leads it. Who delivers messages may be a moment behind.
+func (s *source) holds(ctx context.Context, from geo.Offset) (bool, error) {
+	request := map[string]any{"seq": from, "next_by_subj": ">"}
+	err := s.call(ctx, "STREAM.MSG.GET."+s.stream, request, nil)
+	if refused(err, jetstream.JSErrCodeMessageNotFound) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// durables are the stream's consumers that outlive their clients.
+func (s *source) durables(ctx context.Context) (all []*jetstream.ConsumerInfo, err error) {
+	stream, err := s.js.Stream(ctx, s.stream)
+	if err != nil {
+		return nil, err
+	}
+	list := stream.ListConsumers(ctx)
+	for info := range list.Info() {
+		if info.Config.Durable != "" {
+			all = append(all, info)
+		}
+	}
+	if err := list.Err(); err != nil {
+		return nil, fmt.Errorf("list the consumers of stream %s: %w", s.stream, err)
+	}
+	return all, nil
+}

@@ -1,0 +1,111 @@
+package taking
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/entry"
+)
+
+// TestWhatStandsInTheWay: each reason is told, and a stream without one may be taken over.
+func TestWhatStandsInTheWay(t *testing.T) {
+	for want, change := range map[string]func(*facts){
+		"":                      func(*facts) {},
+		"master and slaves":     func(f *facts) { f.elects = true },
+		"has 4 queues":          func(f *facts) { f.queues = 4 },
+		"used offsets up to 7":  func(f *facts) { f.last = 7 },
+		"retention: WorkQueue":  func(f *facts) { f.stream.Retention = jetstream.WorkQueuePolicy },
+		"retention: Interest":   func(f *facts) { f.stream.Retention = jetstream.InterestPolicy },
+		"is a mirror":           func(f *facts) { f.stream.Mirror = &jetstream.StreamSource{Name: "A"} },
+		"from other streams":    func(f *facts) { f.stream.Sources = []*jetstream.StreamSource{{Name: "A"}} },
+		"no topic for returns":  func(f *facts) { f.stream.Subjects = []string{"sales.eu", "returns"} },
+		"no topic for >":        func(f *facts) { f.stream.Subjects = []string{">"} },
+		"disk has room for 1.0": func(f *facts) { f.state.Bytes, f.free = 2e6, 1e6 },
+	} {
+		f := facts{stream: jetstream.StreamConfig{Subjects: []string{"sales.*.eu"}}, log: configs.Log{Name: "SALES", Topics: []geo.Topic{"sales.>"}}, region: "us-east", queues: 1, most: 1 << 20}
+		change(&f)
+		if got := strings.Join(obstacles(f), "; "); !strings.Contains(got, want) || (got == "") != (want == "") {
+			t.Errorf("%q, not %q", got, want)
+		}
+	}
+	f := facts{last: 7, begun: true, largest: 8 << 20, most: 1 << 20, state: jetstream.StreamState{Msgs: 1, FirstTime: time.Now().Add(-2 * time.Hour)}}
+	f.log.Retention.MaxAge = time.Hour
+	if got := obstacles(f); len(got) > 0 {
+		t.Errorf("a log that has begun can't go on: %q", got)
+	}
+	if got := remarks(f); len(got) != 2 {
+		t.Errorf("a person should know of large messages and of old ones, and hears %q", got)
+	}
+}
+
+// TestGapsStayGaps: what a stream has nothing at is found among what it has, and behind what the log has.
+func TestGapsStayGaps(t *testing.T) {
+	some := func(offsets ...geo.Offset) (all []entry.Entry) {
+		for _, o := range offsets {
+			all = append(all, entry.Entry{Offset: o})
+		}
+		return all
+	}
+	for want, got := range map[string]geo.Ranges{
+		"":            gaps(3, some(4, 5, 6)),
+		"1…9":         gaps(0, some(10)),
+		"4, 6…7, 9":   gaps(3, some(5, 8, 10)),
+		"2000…999999": gaps(1999, some(1_000_000, 1_000_001)),
+	} {
+		if got.List() != want {
+			t.Errorf("gaps are %s, not %s", got.List(), want)
+		}
+	}
+	c := copier{epochs: geo.FirstEpochs()}
+	if c.wide(geo.Range{First: 1, Last: geo.BlockSize}) || !c.wide(geo.Range{First: 1, Last: geo.BlockSize + 1}) {
+		t.Error("a gap of more than a block begins the second epoch")
+	}
+	if c.epochs = make(geo.Epochs, 100); c.wide(geo.Range{First: 1, Last: 100 * geo.BlockSize}) {
+		t.Error("the table of epochs grows with each small gap")
+	}
+}
+
+// TestAConsumerGoesOnWhereItWas: with the first message that it has not finished, and never beyond the log.
+func TestAConsumerGoesOnWhereItWas(t *testing.T) {
+	c := &jetstream.ConsumerInfo{AckFloor: jetstream.SequenceInfo{Stream: 10}, Delivered: jetstream.SequenceInfo{Stream: 20}, Config: jetstream.ConsumerConfig{AckPolicy: jetstream.AckExplicitPolicy}}
+	if got := nextOf(c, 100); got != 11 {
+		t.Errorf("it goes on at %d", got)
+	}
+	if c.Config.AckPolicy = jetstream.AckNonePolicy; nextOf(c, 100) != 21 || nextOf(c, 15) != 16 {
+		t.Errorf("one that acknowledges nothing goes on at %d", nextOf(c, 100))
+	}
+}
+
+// TestTheSameMessageIsTheSameEntry each time that it is read: another region may have it already.
+func TestTheSameMessageIsTheSameEntry(t *testing.T) {
+	h := nats.Header{"b": {"2", "1"}, "A": {"x"}, "c": {""}}
+	for range 20 {
+		if got := string(headerBlock(h)); got != "NATS/1.0\r\nA: x\r\nb: 2\r\nb: 1\r\nc: \r\n\r\n" {
+			t.Fatalf("%q", got)
+		}
+	}
+	if headerBlock(nil) != nil {
+		t.Error("a message without headers has some")
+	}
+}
+
+// TestStatesAreReadAsTheyWereWritten, and a log that takes over nothing has none.
+func TestStatesAreReadAsTheyWereWritten(t *testing.T) {
+	s := state{Phase: cutting, From: "nats://old:4222", Stream: "SALES", Created: time.Unix(1, 2).UTC(), Subjects: []string{"sales.>"}}
+	got, err := parse(s.String())
+	if err != nil || got.String() != s.String() || !got.works() || got.why("SALES") == "" {
+		t.Errorf("%v, %v", got, err)
+	}
+	if none, err := parse(""); err != nil || none.works() || none.String() != "" || none.why("SALES") != "" {
+		t.Errorf("%v, %v", none, err)
+	}
+	if s.Phase = over; s.works() || s.why("SALES") != "" {
+		t.Error("a log that has taken over its stream stays closed")
+	}
+}

@@ -1,0 +1,316 @@
+package node_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/admin"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geotest"
+)
+
+// oldServer is a plain NATS server of somebody's.
+func oldServer(t *testing.T, change ...func(*server.Options)) *server.Server {
+	t.Helper()
+	opts := &server.Options{ServerName: "old", Host: "127.0.0.1", Port: -1, JetStream: true, StoreDir: t.TempDir(), NoLog: true, NoSigs: true}
+	for _, c := range change {
+		c(opts)
+	}
+	s, err := server.NewServer(opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Start()
+	t.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
+	if !s.ReadyForConnections(startPatience) {
+		t.Fatal("the old server does not start")
+	}
+	return s
+}
+
+// sales publishes n numbered messages, and deletes some.
+func sales(t *testing.T, js jetstream.JetStream, n int, gone ...uint64) jetstream.Stream {
+	t.Helper()
+	s, err := js.CreateOrUpdateStream(t.Context(), jetstream.StreamConfig{Name: "SALES", Subjects: []string{"sales.>"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	before := int(s.CachedInfo().State.LastSeq)
+	for i := before; i < before+n; i++ {
+		m := nats.NewMsg(fmt.Sprintf("sales.%d.eu", i%7))
+		m.Header.Set("Zebra", "z")
+		m.Header.Set("Nats-Msg-Id", fmt.Sprint("id", i))
+		m.Header.Set("apple", "a")
+		m.Data = []byte(fmt.Sprint("sale ", i))
+		if _, err := js.PublishMsgAsync(m); err != nil {
+			t.Fatal(err)
+		}
+	}
+	<-js.PublishAsyncComplete()
+	for _, seq := range gone {
+		if err := s.DeleteMsg(t.Context(), seq); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return s
+}
+
+func newSales(t *testing.T, regions ...geo.Region) *world {
+	return newWorld(t, func(c *configs.Config) {
+		c.Logs = []configs.Log{{Name: "SALES", Topics: []geo.Topic{"sales.>"}}, {Name: "ORDERS", Topics: []geo.Topic{"orders.>"}}}
+	}, regions...)
+}
+
+func (w *world) take(region geo.Region, order admin.TakeOrder) (admin.Outcome, error) {
+	order.Log, order.Region = "SALES", region
+	return w.nodes[region].Orders().TakeLog(w.t.Context(), order, silent)
+}
+
+// TestALogTakesOverAStream with its offsets, subjects, headers, times and consumers; its copy elsewhere
+// follows. Publishers of the stream find the log in its place.
+func TestALogTakesOverAStream(t *testing.T) {
+	t.Parallel()
+	w := newSales(t, "us-east", "eu-west")
+	old := oldServer(t)
+	there := dial(t, old.ClientURL())
+	stream := sales(t, there, 3000, 1, 2, 500, 501, 2999, 3000)
+	half, err := there.CreateConsumer(t.Context(), "SALES", jetstream.ConsumerConfig{Durable: "billing", AckPolicy: jetstream.AckExplicitPolicy, FilterSubject: "sales.*.eu"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	some, err := half.Fetch(1000)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for m := range some.Messages() {
+		if err := m.DoubleAck(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	order := admin.TakeOrder{From: old.ClientURL()}
+	dry := order
+	dry.DryRun = true
+	if out, err := w.take("us-east", dry); err != nil {
+		t.Fatal(out, err)
+	}
+	if out, err := w.take("us-east", order); err != nil || out.Entries != 2994 {
+		t.Fatal(out, err)
+	}
+	w.refusedSale("us-east")
+	if _, err := there.Publish(t.Context(), "sales.late", []byte("late")); err != nil {
+		t.Fatal(err)
+	}
+	w.holds("eu-west", "SALES@us-east", 3001)
+	out, err := w.take("us-east", admin.TakeOrder{CutOver: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Log(out.Text, out.Undo)
+	here := w.client("us-east")
+	ack, err := here.Publish(t.Context(), "sales.new", nil)
+	if err != nil || ack.Stream != "SALES@us-east" || ack.Sequence != 3002 {
+		t.Errorf("the first message behind the cut-over: %+v, %v", ack, err)
+	}
+	w.holds("eu-west", "SALES@us-east", 3002)
+	for _, region := range []geo.Region{"us-east", "eu-west"} {
+		w.sameMessages(region, stream, 3, 499, 502, 1024, 1025, 2998, 3001)
+		w.noMessages(region, 1, 2, 500, 501, 2999, 3000)
+	}
+	next, err := here.Consumer(t.Context(), "SALES@us-east", "billing")
+	if err != nil {
+		t.Fatal(err)
+	}
+	m, err := next.Next(jetstream.FetchMaxWait(5 * time.Second))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if about, _ := m.Metadata(); about.Sequence.Stream != 1005 { // 1,000 behind four gaps
+		t.Errorf("billing goes on at %d", about.Sequence.Stream)
+	}
+	repeated := nats.NewMsg("sales.late")
+	repeated.Header.Set("Nats-Msg-Id", "id2997")
+	if ack, err := here.PublishMsg(t.Context(), repeated); err != nil || !ack.Duplicate {
+		t.Errorf("a retry across the cut-over: %+v, %v", ack, err)
+	}
+
+	// eu-west takes over another stream, whose server is lost before the log is opened.
+	if _, err := there.CreateStream(t.Context(), jetstream.StreamConfig{Name: "RETURNS", Subjects: []string{"sales.returns"}}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := there.Publish(t.Context(), "sales.returns", nil); err != nil {
+		t.Fatal(err)
+	}
+	order.Stream = "RETURNS"
+	if out, err := w.take("eu-west", order); err != nil {
+		t.Fatal(out, err)
+	}
+	old.Shutdown()
+	if out, err := w.take("eu-west", admin.TakeOrder{CutOver: true}); !errors.Is(err, admin.ErrRefused) {
+		t.Errorf("a log cuts over from a server that is away: %+v, %v", out, err)
+	}
+	if out, err := w.take("eu-west", admin.TakeOrder{CutOver: true, Lost: true}); err != nil {
+		t.Fatal(out, err)
+	}
+	if ack, err := w.client("eu-west").Publish(t.Context(), "sales.new", nil); err != nil || ack.Sequence != 2 {
+		t.Errorf("the first message without the old server: %+v, %v", ack, err)
+	}
+}
+
+// refusedSale publishes to a log that takes nothing.
+func (w *world) refusedSale(region geo.Region) {
+	w.t.Helper()
+	if ack, err := w.client(region).Publish(w.t.Context(), "sales.x", nil, jetstream.WithRetryAttempts(0)); !errors.Is(err, jetstream.ErrNoStreamResponse) {
+		w.t.Errorf("a log that takes over a stream has taken a message: %+v, %v", ack, err)
+	}
+}
+
+// sameMessages compares a region's log with the stream.
+func (w *world) sameMessages(region geo.Region, stream jetstream.Stream, at ...uint64) {
+	w.t.Helper()
+	copied, err := w.client(region).Stream(w.t.Context(), "SALES@us-east")
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	for _, seq := range at {
+		want, err := stream.GetMsg(w.t.Context(), seq)
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		got, err := copied.GetMsg(w.t.Context(), seq)
+		if err != nil {
+			w.t.Errorf("%s has no message %d: %v", region, seq, err)
+			continue
+		}
+		if got.Subject != want.Subject || string(got.Data) != string(want.Data) || got.Header.Get("Zebra") != want.Header.Get("Zebra") ||
+			got.Header.Get("apple") != want.Header.Get("apple") || got.Header.Get("Gq-Nats-Msg-Id") != want.Header.Get("Nats-Msg-Id") ||
+			got.Header.Get("Geomq-Time") != fmt.Sprint(want.Time.UnixNano()) || got.Time.Sub(want.Time).Abs() > time.Second {
+			w.t.Errorf("message %d in %s is %+v, and was %+v", seq, region, got, want)
+		}
+	}
+}
+
+func (w *world) noMessages(region geo.Region, at ...uint64) {
+	w.t.Helper()
+	copied, err := w.client(region).Stream(w.t.Context(), "SALES@us-east")
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	for _, seq := range at {
+		if m, err := copied.GetMsg(w.t.Context(), seq); !errors.Is(err, jetstream.ErrMsgNotFound) {
+			w.t.Errorf("%s has a message at %d, where the stream had none: %+v, %v", region, seq, m, err)
+		}
+	}
+}
+
+// TestALogGivesUpAStreamAndGoesOnWithIt: the stream loses messages meanwhile, its server is away, and
+// the node is started again.
+func TestALogGivesUpAStreamAndGoesOnWithIt(t *testing.T) {
+	t.Parallel()
+	w := newSales(t, "us-east")
+	folder := t.TempDir()
+	port := -1
+	start := func() (*server.Server, jetstream.JetStream) {
+		s := oldServer(t, func(o *server.Options) { o.StoreDir, o.Port = folder, port })
+		port = s.Addr().(*net.TCPAddr).Port
+		return s, dial(t, s.ClientURL())
+	}
+	old, there := start()
+	order := admin.TakeOrder{From: old.ClientURL()}
+
+	if _, err := there.CreateStream(t.Context(), jetstream.StreamConfig{Name: "SALES", Subjects: []string{"sales.>"}}); err != nil {
+		t.Fatal(err)
+	}
+	for _, o := range []admin.TakeOrder{order, {Abort: true}} { // it has got nothing
+		if out, err := w.take("us-east", o); err != nil {
+			t.Fatal(out, err)
+		}
+	}
+	w.takesSales("us-east", true)
+	if err := there.DeleteStream(t.Context(), "SALES"); err != nil {
+		t.Fatal(err)
+	}
+
+	stream := sales(t, there, 2000)
+	if err := stream.Purge(t.Context(), jetstream.WithPurgeSequence(1501)); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := w.take("us-east", order); err != nil || out.Entries != 500 {
+		t.Fatal(out, err)
+	}
+	if err := stream.Purge(t.Context()); err != nil { // what the log has stays there
+		t.Fatal(err)
+	}
+	sales(t, there, 10)
+	old.Shutdown()
+	old.WaitForShutdown()
+	w.stops["us-east"]()
+	w.start("us-east")
+	w.await("us-east")
+	w.takesSales("us-east", false)
+	geotest.Await(t, startPatience, func(context.Context) error {
+		if l := w.salesLog("us-east"); l.State != admin.LogTaking || l.Taking == nil || l.Taking.Problem == "" {
+			return fmt.Errorf("nobody is told that the old server is away: %+v", l)
+		}
+		return nil
+	})
+	_, there = start()
+	stream = sales(t, there, 10)
+	w.holds("us-east", "SALES@us-east", 2020)
+
+	if out, err := w.take("us-east", admin.TakeOrder{Abort: true}); err != nil {
+		t.Fatal(out, err)
+	}
+	w.takesSales("us-east", false)
+	if _, err := there.Publish(t.Context(), "sales.after", nil); err != nil {
+		t.Errorf("the stream isn't as it was: %v", err)
+	}
+	order.CutOver = true
+	if out, err := w.take("us-east", order); err != nil {
+		t.Fatal(out, err)
+	}
+	w.takesSales("us-east", true)
+	w.sameMessages("us-east", stream, 2001, 2020, 2021)
+	if l := w.salesLog("us-east"); l.First != 1501 || l.Entries != 500+21 {
+		t.Errorf("the log has %d entries from %d on", l.Entries, l.First)
+	}
+	if _, err := there.Publish(t.Context(), "sales.after", nil, jetstream.WithRetryAttempts(0)); err == nil {
+		t.Error("the old stream still takes messages")
+	}
+	if out, err := w.take("us-east", admin.TakeOrder{Abort: true}); !errors.Is(err, admin.ErrRefused) {
+		t.Errorf("a log that is open gives up: %+v, %v", out, err)
+	}
+	if out, err := w.take("us-east", admin.TakeOrder{CutOver: true}); err != nil {
+		t.Errorf("consumers can't be moved again: %+v, %v", out, err)
+	}
+}
+
+func (w *world) salesLog(region geo.Region) admin.Log {
+	for _, l := range w.nodes[region].Orders().Local().Logs {
+		if l.Log == "SALES" && l.Origin == l.Region {
+			return l
+		}
+	}
+	return admin.Log{}
+}
+
+// takesSales waits until producers are let in, or sees that they are not. It leaves nothing in the log.
+func (w *world) takesSales(region geo.Region, does bool) {
+	w.t.Helper()
+	js := w.client(region)
+	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
+		_, err := js.Publish(ctx, "sales.x", nil, jetstream.WithExpectLastSequence(1<<62), jetstream.WithRetryAttempts(0))
+		if closed := errors.Is(err, jetstream.ErrNoStreamResponse); closed == does {
+			return fmt.Errorf("the log is closed: %v (%w)", closed, err)
+		}
+		return nil
+	})
+}

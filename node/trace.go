@@ -1,0 +1,20 @@
+package node
+
+import (
+	"context"
+
+	"geomq/admin"
+	"geomq/node/groups"
+)
+
+// tracer finds messages, and what groups have done with them.
+type tracer struct{ node *Node }
+
+// Trace implements admin.Tracer.
+func (t tracer) Trace(ctx context.Context, q admin.TraceQuery) (admin.TracePage, error) {
+	page, err := t.node.ledger.Keeper.Trace(ctx, q)
+	for i := range page.Entries {
+		page.Entries[i].Groups = groups.Traces{Keeper: t.node.groups}.Of(&page.Entries[i])
+	}
+	return page, err
+}

@@ -1,0 +1,37 @@
+package node_test
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"geomq/admin"
+	"geomq/geo"
+)
+
+// traces wants a message at these places, with what groups have done, and nowhere else.
+func (w *world) traces(at geo.Region, id string, want ...string) {
+	w.t.Helper()
+	var found []string
+	for _, stream := range []string{"ORDERS@us-east", "ORDERS@eu-west", "ORDERS-DLQ@us-east"} {
+		q := admin.TraceQuery{Stream: stream, ID: id, Since: time.Now().Add(-time.Hour), Until: time.Now().Add(time.Hour)}
+		page, err := w.nodes[at].Orders().Trace(w.t.Context(), q)
+		if err != nil || page.Rest != nil {
+			w.t.Fatalf("%s in %s: %+v, %v", id, stream, page, err)
+		}
+		for _, e := range page.Entries {
+			text := fmt.Sprintf("%s/%d", e.Log, e.Offset)
+			for _, g := range e.Groups {
+				text += fmt.Sprintf(" %s %s in %s", g.Name, g.State, g.Region)
+			}
+			found = append(found, text)
+		}
+		q.Until = time.Now().Add(-time.Minute)
+		if page, err := w.nodes[at].Orders().Trace(w.t.Context(), q); err != nil || page.Read > 0 {
+			w.t.Errorf("%s was read beyond a minute ago: %+v, %v", stream, page, err)
+		}
+	}
+	if got := strings.Join(found, "; "); got != strings.Join(want, "; ") {
+		w.t.Errorf("%s traces %s to %q", at, id, got)
+	}
+}

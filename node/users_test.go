@@ -1,0 +1,108 @@
+package node_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+	"golang.org/x/crypto/bcrypt"
+
+	"geomq/admin"
+	"geomq/client"
+	"geomq/configs"
+	"geomq/geotest"
+)
+
+// TestAUsersFileWhileNodesRun: in two regions that let in nobody but users, one writes through a gateway and by
+// package client, and links go on. Then the file is broken, which changes nothing, and mended without the user, who is
+// cut off.
+func TestAUsersFileWhileNodesRun(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "users.yaml")
+	hash, err := bcrypt.GenerateFromPassword([]byte("pay me"), bcrypt.MinCost)
+	if err != nil {
+		t.Fatal(err)
+	}
+	write := func(text string) {
+		t.Helper()
+		if err := os.WriteFile(file, []byte("unlisted: refuse\nusers:\n"+text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const ann = "  - {name: ann, certificate: CN=ann}\n"
+	billing := fmt.Sprintf("  - {name: billing, password: %s}\n", hash)
+	write(ann + billing)
+	w := newWorld(t, func(c *configs.Config) {
+		c.UsersFile, c.Gossip.Key = file, "MDEyMzQ1Njc4OWFiY2RlZg=="
+		if c.Region == "us-east" {
+			c.Listen.Gateway = geotest.FreePort(t)
+		}
+	}, "us-east", "eu-west")
+	east, gateway := w.nodes["us-east"], "nats://"+w.cfgs["us-east"].Listen.Gateway
+	login := client.Login("billing", "pay me")
+	cut := make(chan struct{})
+	js := dial(t, gateway, append(login, nats.NoReconnect(), nats.ClosedHandler(func(*nats.Conn) { close(cut) }))...)
+	if _, err := js.Publish(t.Context(), "orders.created", nil); err != nil {
+		t.Fatal(err)
+	}
+	byURL := strings.Replace(east.NATS(), "nats://", "nats://billing:pay%20me@", 1)
+	publish := client.PublishConfig{URL: byURL, Subject: "orders.created", Count: 1}
+	if err := client.Publish(t.Context(), publish, func(client.Ack) error { return nil }); err != nil {
+		t.Fatal(err)
+	}
+	replica := dial(t, w.nodes["eu-west"].NATS(), login...)
+	geotest.Await(t, startPatience, func(ctx context.Context) error {
+		got, err := replica.Stream(ctx, "ORDERS@us-east")
+		if err == nil && got.CachedInfo().State.LastSeq != 2 {
+			err = fmt.Errorf("the replica ends at %d", got.CachedInfo().State.LastSeq)
+		}
+		return err
+	})
+	for _, url := range []string{east.NATS(), gateway} {
+		if _, err := nats.Connect(url); err == nil || !strings.Contains(err.Error(), "only users who are listed may connect") {
+			t.Errorf("without a login %s says %v", url, err)
+		}
+	}
+
+	write(ann + "  - {name: billing, password: pay me}\n")
+	says := func(text string) {
+		t.Helper()
+		geotest.Await(t, startPatience, func(context.Context) error {
+			st := east.Orders().Local()
+			for _, found := range st.Findings {
+				if text != "" && found.Kind == admin.TroubleConfiguration && strings.Contains(found.Text, text) {
+					return nil
+				}
+			}
+			if text == "" && len(st.Findings) == 0 {
+				return nil
+			}
+			return fmt.Errorf("%+v", st.Findings)
+		})
+	}
+	says("users[1].password (line 4): is no hash")
+	if _, err := js.Publish(t.Context(), "orders.created", nil); err != nil {
+		t.Errorf("a broken file has cut off a user: %v", err)
+	}
+	write(ann)
+	says("")
+	<-cut
+	if _, err := nats.Connect(byURL); err == nil || !strings.Contains(err.Error(), "no user has this name and password") {
+		t.Errorf("a user who is gone comes back: %v", err)
+	}
+	if err := client.Publish(t.Context(), publish, nil); !client.Refused(err) {
+		t.Errorf("package client takes a refusal for %v", err)
+	}
+	if _, err := js.Publish(t.Context(), "orders.created", nil); !errors.Is(err, nats.ErrConnectionClosed) && !errors.Is(err, jetstream.ErrNoStreamResponse) {
+		t.Errorf("publishing goes on: %v", err)
+	}
+	if st := east.Orders().Local(); len(st.Unlisted) != 1 || !st.Unlisted[0].Refuses || len(st.Unlisted[0].Came) > 0 || len(st.Unlisted[0].Refused) == 0 {
+		t.Errorf("status says of who isn't listed: %+v", st.Unlisted)
+	}
+}
