@@ -122,17 +122,19 @@ func useLog(t *testing.T, c *nats.Conn, js jetstream.JetStream) {
 		if got := consumer.CachedInfo().Name; what == "durable" && got != "reader" {
 			t.Errorf("the consumer is called %s", got)
 		}
-		batch, err := consumer.Fetch(10, jetstream.FetchMaxWait(10*time.Second))
-		must("fetch", err)
 		got := 0
-		for m := range batch.Messages() {
-			must("acknowledge", m.DoubleAck(ctx))
-			got++
+		for got < 10 && ctx.Err() == nil { // a request is lost while this broker has yet to hear of the one with the consumer
+			batch, err := consumer.Fetch(10-got, jetstream.FetchMaxWait(2*time.Second))
+			must("fetch", err)
+			for m := range batch.Messages() {
+				must("acknowledge", m.DoubleAck(ctx))
+				got++
+			}
 		}
 		info, err := consumer.Info(ctx)
 		must("look up the consumer", err)
-		if got != 10 || info.AckFloor.Stream != ack.Sequence+9 {
-			t.Errorf("%s: %d messages, acknowledged up to %d, want 10 up to %d", what, got, info.AckFloor.Stream, ack.Sequence+9)
+		if got != 10 || info.Delivered.Consumer != 10 || info.AckFloor.Stream != ack.Sequence+9 {
+			t.Errorf("%s: %d messages of %d deliveries, acknowledged up to %d, want 10 up to %d", what, got, info.Delivered.Consumer, info.AckFloor.Stream, ack.Sequence+9)
 		}
 	}
 	ordered, err := s.OrderedConsumer(ctx, jetstream.OrderedConsumerConfig{DeliverPolicy: from.DeliverPolicy, OptStartSeq: from.OptStartSeq})
