@@ -117,6 +117,8 @@ type DeadLetter struct {
 	Time       time.Time  `json:"time"`
 	Deliveries int        `json:"deliveries"`
 	Size       uint64     `json:"size"`
+	// Reason is why a member gave it up at once; empty where its deliveries ran out.
+	Reason string `json:"reason,omitempty"`
 }
 
 // RepublishDeadOrder publishes the dead letters of a group again that stand in Region's

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"fmt"
+	"sync"
 	"time"
 )
 
@@ -22,11 +23,44 @@ const underWay = 4000
 // done is called from one goroutine, for one message at a time, and must not wait for the Producer. It may be nil: Flush
 // returns the error then.
 func (p *Producer) ProduceAsync(ctx context.Context, m Message, done func(Ack, error)) error {
-	cfg, ack, err := p.ready(m)
-	if err != nil {
-		return err
+	x := &parcel{ctx: ctx, done: done, hook: p.cfg.Hooks.produce(ctx, &m)}
+	var err error
+	if x.cfg, x.ack, err = p.ready(m); err == nil {
+		err = p.flow.admit(ctx, x)
 	}
-	f := &p.flow
+	if err != nil && x.hook != nil {
+		x.hook(x.ack, err)
+	}
+	return err
+}
+
+// ProduceAll produces many messages as ProduceAsync does, and returns when each is acknowledged or has failed. The Acks are
+// in the order of the messages. It is no transaction: the error is that of the first message that failed, and those
+// that have an Offset are in a log. The others may be produced again, each with the MsgID of its Ack, if that has one.
+func (p *Producer) ProduceAll(ctx context.Context, messages []Message) ([]Ack, error) {
+	acks, errs := make([]Ack, len(messages)), make([]error, len(messages))
+	var all sync.WaitGroup
+	all.Add(len(messages))
+	for i, m := range messages {
+		done := func(ack Ack, err error) {
+			acks[i], errs[i] = ack, err
+			all.Done()
+		}
+		if err := p.ProduceAsync(ctx, m, done); err != nil {
+			done(Ack{}, err)
+		}
+	}
+	all.Wait()
+	for i, err := range errs {
+		if err != nil {
+			return acks, fmt.Errorf("message %d of %d: %w", i+1, len(messages), err)
+		}
+	}
+	return acks, nil
+}
+
+// admit takes a message when there is room for it.
+func (f *flow) admit(ctx context.Context, x *parcel) error {
 	select {
 	case f.room <- struct{}{}:
 	case <-f.ending.Done():
@@ -38,7 +72,7 @@ func (p *Producer) ProduceAsync(ctx context.Context, m Message, done func(Ack, e
 		f.leave()
 		return ErrClosed
 	}
-	f.taken <- &parcel{ctx: ctx, cfg: cfg, ack: ack, done: done}
+	f.taken <- x
 	return nil
 }
 

@@ -2,6 +2,7 @@ package client
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"sync"
 	"testing"
@@ -11,16 +12,24 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/bench/events"
 	"geomq/geo/entry"
 )
 
-// BenchmarkBesideNatsGo produces the same messages with a Producer and with nats.go, in turn, and says how fast each is
+// BenchmarkBesideNatsGo produces the same events (real ones: GEOMQ_EVENTS names a file) with a Producer and with nats.go, in turn, and says how fast each is
 // (the median of its rounds) and what part of nats.go's speed a Producer reaches:
 //
 //	go test ./client -run '^$' -bench BesideNatsGo -benchtime 5x
 //
 // An idempotency key is what a Producer gives each message; nats.go is measured with one, and without.
 func BenchmarkBesideNatsGo(b *testing.B) {
+	var bodies [][]byte
+	for e, err := range events.From(os.Getenv("GEOMQ_EVENTS"), 50_000) {
+		if err != nil {
+			b.Fatal(err)
+		}
+		bodies = append(bodies, e.Body)
+	}
 	for _, c := range []struct {
 		name       string
 		goroutines int
@@ -44,25 +53,26 @@ func BenchmarkBesideNatsGo(b *testing.B) {
 				b.Fatal(err)
 			}
 			defer p.Close()
-			body := make([]byte, 256)
-			own := func() error {
+			own := func(body []byte) error {
 				return p.ProduceAsync(b.Context(), Message{Subject: "orders.x", Body: body}, nil)
 			}
-			theirs := func() error {
+			theirs := func(body []byte) error {
 				_, err := r.js.PublishMsgAsync(ofNatsGo(c.key, body), jetstream.WithStallWait(time.Minute))
 				return err
 			}
 			if c.wait {
-				own = func() error { return second(p.Produce(b.Context(), Message{Subject: "orders.x", Body: body})) }
-				theirs = func() error { return second(r.js.PublishMsg(b.Context(), ofNatsGo(c.key, body))) }
+				own = func(body []byte) error {
+					return second(p.Produce(b.Context(), Message{Subject: "orders.x", Body: body}))
+				}
+				theirs = func(body []byte) error { return second(r.js.PublishMsg(b.Context(), ofNatsGo(c.key, body))) }
 			}
-			round := func(publish func() error, all func() error) float64 {
+			round := func(publish func([]byte) error, all func() error) float64 {
 				began := time.Now()
 				var group sync.WaitGroup
-				for range c.goroutines {
+				for part := range slices.Chunk(bodies[:c.messages], c.messages/c.goroutines) {
 					group.Go(func() {
-						for range c.messages / c.goroutines {
-							if err := publish(); err != nil {
+						for _, body := range part {
+							if err := publish(body); err != nil {
 								b.Error(err)
 								return
 							}

@@ -137,6 +137,17 @@ func lostFrom(nc *nats.Conn) error {
 	return err
 }
 
+// logging is a Logger that isn't nil, and options by which it hears what nats.go would write to the standard error.
+func logging(logger *slog.Logger, options []nats.Option) (*slog.Logger, []nats.Option) {
+	if logger == nil {
+		logger = slog.New(slog.DiscardHandler)
+	}
+	heard := nats.ErrorHandler(func(nc *nats.Conn, _ *nats.Subscription, err error) {
+		logger.Warn("a connection has trouble", "address", addressOf(nc), "error", err)
+	})
+	return logger, append([]nats.Option{heard}, options...)
+}
+
 // noteLoss logs why another connection is opened: once as a loss, and not each try.
 func noteLoss(logger *slog.Logger, err error, key, name string) {
 	level := slog.LevelDebug

@@ -53,6 +53,7 @@ type FollowConfig struct {
 	Rediscover time.Duration
 	// Logger is told when a region is lost and where reading goes on; nil is silent.
 	Logger *slog.Logger
+	Hooks  Hooks
 	// Options are added to the connection's.
 	Options []nats.Option
 
@@ -77,6 +78,7 @@ type follower struct {
 	// places says for each stream where to go on.
 	places map[string]place
 	began  bool // a region was reached and holds what is wanted
+	at     Broker
 	count  int
 	// horizon is nil where everything is wanted.
 	horizon *dedupe.Horizon
@@ -126,7 +128,12 @@ func Follow(ctx context.Context, cfg FollowConfig, each func(Received) error) er
 		return err
 	}
 	for {
-		final, err := f.session(ctx, each)
+		final, err := f.session(ctx, func(r Received) error {
+			done := cfg.Hooks.receive(ctx, &r)
+			err := each(r)
+			done(unlessLeft(err))
+			return err
+		})
 		why := withheld(err)
 		if !final && why != nil {
 			final, err = f.elsewhere(why)
@@ -155,9 +162,7 @@ func newFollower(cfg FollowConfig) (*follower, error) {
 	if cfg.Rediscover <= 0 {
 		cfg.Rediscover = rediscover
 	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
+	cfg.Logger, cfg.Options = logging(cfg.Logger, cfg.Options)
 	f := &follower{cfg: cfg, places: map[string]place{}, unread: map[geo.CommitLog]dedupe.Trail{}}
 	if cfg.Once {
 		f.horizon = dedupe.NewHorizon(dedupe.HorizonConfig{})

@@ -16,17 +16,19 @@
 //
 //	Producer.Produce       sends a message and returns when a log has it, in another region if need be
 //	Producer.ProduceAsync  the same without waiting for each message; Flush waits for all of them
+//	Producer.ProduceAll    the same for a batch, with an Ack for each message
 //	Publish                sends to one region, and tries once: for tools such as geomq pub
 //
 //	Consume                reads what all regions have written, each key once; who reads keeps a Cursor
 //	Entries, Batches       the same for a loop: for order, err := range client.Entries(ctx, cfg)
 //	Follow                 the same with every copy that a producer sent again: for tools such as geomq sub
 //	Work                   shares the entries with other members of a consumer group, which geomq remembers
+//	WorkBatches            the same with many entries in one transaction, on all processors
 //
 //	Producer.Confirm       waits until other regions have a message; ConfirmAll until they have many
 //	Producer.Commit        lets a message come that waits for its producer's word (Terms); Drop has it never come
 //
-// Files are imported by package importer.
+// Hooks tell metrics and traces what happens. Files are imported by package importer.
 //
 // # Guarantees
 //
@@ -44,7 +46,7 @@
 //
 // Work makes a program a member of a consumer group: each entry of all origins is worked
 // on by one member, in whatever region, and again only if its acknowledgement was lost
-// with a region.
+// with a region. RetryAfter and DeadLetter say what becomes of one that fails.
 //
 // Follow delivers the entries of each CommitLog in the order of their offsets,
 // each once, whatever happens to the connection meanwhile. Between two
@@ -59,7 +61,7 @@
 //
 // Each call opens its own connection and closes it again, a Producer keeps one per
 // address; callbacks run on the goroutine that made the call, one at a time, but for
-// those of Work, of which each CommitLog has one of its own, and of ProduceAsync, of which a Producer has one. Every
+// those of Work, of which each CommitLog has its own, and of ProduceAsync, of which a Producer has one. Every
 // function may be called from any number of goroutines.
 //
 // # Failure
@@ -68,11 +70,10 @@
 // (ErrUnreachable); one that goes away later is waited for, until ctx ends. Who has
 // several addresses goes on at the next one, within 5 s also where a region stands
 // still: one that gives no sign of life for 3 s counts as lost (nats.PingInterval and
-// nats.MaxPingsOutstanding among the Options change that).
+// nats.MaxPingsOutstanding among the Options change that). A Producer comes back to an earlier address 2 to 4 s after
+// that one's region has its work again; readers and members stay where they are.
 //
 // # Testing against it
 //
-// The package needs nothing but a NATS server with JetStream and a stream named
-// like a CommitLog, e.g. "ORDERS@us-east" over "orders.>"; its own tests start
-// one in the process.
+// Package clienttest runs regions in the process of a test, and loses one of them.
 package client

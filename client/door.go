@@ -34,11 +34,12 @@ type door struct {
 // opened again by itself, so that whoever waits for an answer hears at once that none will
 // come.
 type line struct {
-	tried chan struct{} // closed once err, or nc and js, are set
-	err   error
-	nc    *nats.Conn
-	js    jetstream.JetStream
-	pulse pulse
+	tried  chan struct{} // closed once err, or nc and js, are set
+	err    error
+	nc     *nats.Conn
+	js     jetstream.JetStream
+	broker Broker
+	pulse  pulse
 	// gone ends when another line is due.
 	gone context.Context
 	lost context.CancelFunc
@@ -98,6 +99,7 @@ func (d *door) dial(l *line) {
 		d.passBy()
 		return
 	}
+	l.broker = brokerOf(l.nc)
 	stop := context.AfterFunc(d.closing, l.nc.Close)
 	context.AfterFunc(l.gone, func() { stop() })
 	if l.js, l.err = jetstream.New(l.nc); l.err != nil {
@@ -106,11 +108,11 @@ func (d *door) dial(l *line) {
 	}
 }
 
-// publish sends a message once. An address that takes its time to connect is passed by.
-func (d *door) publish(ctx context.Context, subject string, cfg *PublishConfig) (Ack, error) {
+// publish sends a message once, and tells by which line. An address that takes its time to connect is passed by.
+func (d *door) publish(ctx context.Context, subject string, cfg *PublishConfig) (Ack, *line, error) {
 	l, err := d.open(ctx, addressPatience)
 	if err != nil {
-		return Ack{}, err
+		return Ack{}, nil, err
 	}
 	if len(cfg.Body) > large {
 		l.pulse.allow(cfg.AckTimeout)
@@ -118,5 +120,6 @@ func (d *door) publish(ctx context.Context, subject string, cfg *PublishConfig) 
 	inner, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(l.gone, func() { cancel(errLost) })()
-	return publishOne(inner, l.js, subject, cfg, jetstream.WithRetryAttempts(0))
+	ack, err := publishOne(inner, l.js, subject, cfg, jetstream.WithRetryAttempts(0))
+	return ack, l, err
 }

@@ -9,6 +9,14 @@ import (
 // errLeft ends reading when the program has left its loop.
 var errLeft = errors.New("the loop was left")
 
+// unlessLeft is err, and nil where nothing went wrong but that the program has left its loop.
+func unlessLeft(err error) error {
+	if errors.Is(err, errLeft) {
+		return nil
+	}
+	return err
+}
+
 // Entries is Consume as an iterator. The error with which Consume would end comes last, without an entry.
 func Entries(ctx context.Context, cfg FollowConfig) iter.Seq2[Received, error] {
 	return func(yield func(Received, error) bool) {
@@ -18,7 +26,7 @@ func Entries(ctx context.Context, cfg FollowConfig) iter.Seq2[Received, error] {
 			}
 			return nil
 		})
-		if err != nil && !errors.Is(err, errLeft) {
+		if unlessLeft(err) != nil {
 			yield(Received{}, err)
 		}
 	}
@@ -29,9 +37,14 @@ func Entries(ctx context.Context, cfg FollowConfig) iter.Seq2[Received, error] {
 func Batches(ctx context.Context, cfg FollowConfig, most int) iter.Seq2[[]Received, error] {
 	return func(yield func([]Received, error) bool) {
 		var batch []Received
+		cfg, hooks := cfg, cfg.Hooks
+		cfg.Hooks.Receive = nil // it is for when the program has them
 		cfg.rest = func() error {
 			whole := batch
 			batch = nil
+			for i := range whole {
+				defer hooks.receive(ctx, &whole[i])(nil)
+			}
 			if len(whole) > 0 && !yield(whole, nil) {
 				return errLeft
 			}
@@ -46,7 +59,7 @@ func Batches(ctx context.Context, cfg FollowConfig, most int) iter.Seq2[[]Receiv
 		if err == nil {
 			err = cfg.rest()
 		}
-		if err != nil && !errors.Is(err, errLeft) {
+		if unlessLeft(err) != nil {
 			yield(nil, err)
 		}
 	}

@@ -10,18 +10,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
-
 	"geomq/client"
+	"geomq/client/clienttest"
+	"geomq/geo"
 )
 
 func Example() {
-	usEast, euWest, stop := twoRegions()
-	defer stop()
+	d := deploy()
+	defer d.Close()
 
-	urls := usEast + "," + euWest
+	urls := d.URL()
 	eat := func(order []byte) error { _, err := fmt.Println("received", string(order)); return err }
 	err := func(ctx context.Context) error {
 		producer, err := client.NewProducer(ctx, client.ProducerConfig{URL: urls})
@@ -57,12 +55,12 @@ func TestThePageBeginsWithWhatRuns(t *testing.T) {
 // An order is published with a key of its own. If the first region doesn't answer,
 // the same message goes to the second.
 func ExampleProducer() {
-	usEast, euWest, stop := twoRegions()
-	defer stop()
+	d := deploy()
+	defer d.Close()
 
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
-	producer, err := client.NewProducer(ctx, client.ProducerConfig{URL: usEast + "," + euWest})
+	producer, err := client.NewProducer(ctx, client.ProducerConfig{URL: d.URL()})
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -83,12 +81,12 @@ func ExampleProducer() {
 
 // Many orders are published without waiting for each; then all of them are known to be in a log, or why not.
 func ExampleProducer_ProduceAsync() {
-	usEast, euWest, stop := twoRegions()
-	defer stop()
+	d := deploy()
+	defer d.Close()
 
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
-	producer, err := client.NewProducer(ctx, client.ProducerConfig{URL: usEast + "," + euWest})
+	producer, err := client.NewProducer(ctx, client.ProducerConfig{URL: d.URL()})
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -119,9 +117,9 @@ func ExampleProducer_ProduceAsync() {
 // Each order is worked on once, though the program ends in between: the cursor is
 // saved together with the work.
 func ExampleConsume() {
-	usEast, euWest, stop := twoRegions()
-	defer stop()
-	publish(usEast, "one", "two", "three", "four")
+	d := deploy()
+	defer d.Close()
+	publish(d.URL(), "one", "two", "three", "four")
 
 	var database struct {
 		cursor []byte
@@ -134,7 +132,7 @@ func ExampleConsume() {
 				return err
 			}
 		}
-		cfg := client.FollowConfig{URL: usEast + "," + euWest, Log: "ORDERS", Cursor: cursor, Max: count}
+		cfg := client.FollowConfig{URL: d.URL(), Log: "ORDERS", Cursor: cursor, Max: count}
 		return client.Consume(context.Background(), cfg, func(order client.Received) error {
 			next, err := json.Marshal(order.Cursor())
 			if err != nil {
@@ -157,12 +155,12 @@ func ExampleConsume() {
 
 // Orders go into the database by the hundred: each transaction has them and the cursor behind the last one.
 func ExampleBatches() {
-	usEast, euWest, stop := twoRegions()
-	defer stop()
-	publish(usEast, "one", "two", "three", "four")
+	d := deploy()
+	defer d.Close()
+	publish(d.URL(), "one", "two", "three", "four")
 
 	var orders []string
-	cfg := client.FollowConfig{URL: usEast + "," + euWest, Log: "ORDERS", Max: 4}
+	cfg := client.FollowConfig{URL: d.URL(), Log: "ORDERS", Max: 4}
 	for batch, err := range client.Batches(context.Background(), cfg, 100) {
 		if err != nil {
 			fmt.Println(err)
@@ -180,13 +178,12 @@ func ExampleBatches() {
 // A member of the group BILLING works on orders until it is told to stop. Another one,
 // started elsewhere, goes on with what is left.
 func ExampleWork() {
-	usEast, euWest, stop := twoRegions()
-	defer stop()
-	publish(usEast, "one", "two", "three")
-	group(usEast, "BILLING") // geomq group create BILLING --topic 'orders.>'
+	d := deploy(clienttest.Group{Name: "BILLING", Topic: "orders.>"}) // geomq group create BILLING --topic 'orders.>'
+	defer d.Close()
+	publish(d.URL(), "one", "two", "three")
 
 	ctx, cancel := context.WithCancel(context.Background())
-	err := client.Work(ctx, client.WorkConfig{URL: usEast + "," + euWest, Group: "BILLING"},
+	err := client.Work(ctx, client.WorkConfig{URL: d.URL(), Group: "BILLING"},
 		func(_ context.Context, order client.Received) error {
 			fmt.Println(order.Origin, order.Offset, string(order.Body))
 			if order.Offset == 3 {
@@ -202,50 +199,52 @@ func ExampleWork() {
 	// context canceled
 }
 
-// twoRegions starts two brokers in place of two regions of geomq.
-func twoRegions() (usEast, euWest string, stop func()) {
-	var stops []func()
-	var urls []string
-	for _, log := range []string{"ORDERS@us-east", "ORDERS@eu-west"} {
-		folder, err := os.MkdirTemp("", "geomq-example")
-		must(err)
-		s, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: -1, JetStream: true, StoreDir: folder, NoLog: true, NoSigs: true})
-		must(err)
-		s.Start()
-		s.ReadyForConnections(30 * time.Second)
-		connected(s.ClientURL(), func(js jetstream.JetStream) {
-			_, err := js.CreateStream(context.Background(), jetstream.StreamConfig{Name: log, Subjects: []string{"orders.>"}})
-			must(err)
-		})
-		urls = append(urls, s.ClientURL())
-		stops = append(stops, func() { s.Shutdown(); s.WaitForShutdown(); os.RemoveAll(folder) })
-	}
-	return urls[0], urls[1], func() { stops[0](); stops[1]() }
+// Errors say what becomes of an order: it comes again after a while, or never.
+func ExampleRetryAfter() {
+	d := deploy(clienttest.Group{Name: "BILLING", Topic: "orders.>", MaxDeliver: 5})
+	defer d.Close()
+	publish(d.URL(), "garbled", "12 apples")
+
+	ctx, cancel := context.WithCancel(context.Background())
+	_ = client.Work(ctx, client.WorkConfig{URL: d.URL(), Group: "BILLING"}, func(_ context.Context, order client.Received) error {
+		fmt.Printf("%s, delivery %d\n", order.Body, order.Deliveries)
+		switch {
+		case string(order.Body) == "garbled":
+			return client.DeadLetter(errors.New("that is no order"))
+		case order.Deliveries < 3:
+			return client.RetryAfter(time.Duration(order.Deliveries)*100*time.Millisecond, errors.New("the bank is busy"))
+		}
+		cancel()
+		return nil
+	})
+	letters, err := d.Admin("us-east").DeadLetters(context.Background(), "BILLING", 10)
+	must(err)
+	fmt.Println("dead:", letters[0].From, letters[0].Reason)
+	// Output:
+	// garbled, delivery 1
+	// 12 apples, delivery 1
+	// 12 apples, delivery 2
+	// 12 apples, delivery 3
+	// dead: ORDERS@us-east/1 that is no order
+}
+
+// deploy starts two regions in this process.
+func deploy(groups ...clienttest.Group) *clienttest.Deployment {
+	d, err := clienttest.Open(clienttest.Config{Regions: []geo.Region{"us-east", "eu-west"}, Groups: groups})
+	must(err)
+	return d
 }
 
 func publish(url string, orders ...string) {
-	connected(url, func(js jetstream.JetStream) {
-		for _, order := range orders {
-			_, err := js.Publish(context.Background(), "orders.created", []byte(order))
-			must(err)
-		}
-	})
-}
-
-func group(url, name string) {
-	connected(url, func(js jetstream.JetStream) {
-		_, err := js.CreateConsumer(context.Background(), "ORDERS@us-east", jetstream.ConsumerConfig{Durable: name, AckPolicy: jetstream.AckExplicitPolicy})
-		must(err)
-	})
-}
-
-func connected(url string, do func(jetstream.JetStream)) {
-	nc, err := nats.Connect(url)
+	producer, err := client.NewProducer(context.Background(), client.ProducerConfig{URL: url})
 	must(err)
-	defer nc.Close()
-	js, err := jetstream.New(nc)
+	defer producer.Close()
+	var messages []client.Message
+	for _, order := range orders {
+		messages = append(messages, client.Message{Subject: "orders.created", Body: []byte(order)})
+	}
+	_, err = producer.ProduceAll(context.Background(), messages)
 	must(err)
-	do(js)
 }
 
 func must(err error) {

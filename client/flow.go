@@ -46,8 +46,9 @@ type parcel struct {
 	ctx    context.Context
 	cfg    PublishConfig
 	done   func(Ack, error)
-	number uint64 // in the order of ProduceAsync
-	way    *way   // by which it was sent last
+	hook   func(Ack, error) // of Hooks.Produce
+	number uint64           // in the order of ProduceAsync
+	way    *way             // by which it was sent last
 	sent   time.Time
 	alone  bool // others wait behind it
 	doubt  bool // it may be in a log
@@ -122,6 +123,9 @@ func (f *flow) flush(ctx context.Context) error {
 // tell calls back.
 func (f *flow) tell() {
 	for x := range f.finished {
+		if x.hook != nil {
+			x.hook(x.ack, x.err)
+		}
 		if x.done != nil {
 			x.done(x.ack, x.err)
 		} else if x.err != nil {

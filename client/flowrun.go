@@ -226,9 +226,7 @@ func (f *flow) answered(m *nats.Msg) {
 	}
 	x.ack.Stream, x.ack.Offset, x.ack.Duplicate = answer.Stream, geo.Offset(answer.Sequence), answer.Duplicate
 	x.ack.RTT = w.heard.Sub(x.sent)
-	if int(f.p.first.Load()) == w.at {
-		f.p.taken(w.at, x.ack)
-	}
+	f.p.taken(w.at, w.line, x.ack)
 	f.finish(x, nil)
 }
 

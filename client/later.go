@@ -125,7 +125,8 @@ func Answer(ctx context.Context, cfg ProducerConfig, name string, decide func(co
 	if err := later.CheckProducer(name); err != nil {
 		return fmt.Errorf("%w: %w", ErrHeader, err)
 	}
-	nc, err := reach(ctx, cfg.URL, "geomq answers for "+name, cfg.Options...)
+	logger, options := logging(cfg.Logger, cfg.Options)
+	nc, err := reach(ctx, cfg.URL, "geomq answers for "+name, options...)
 	if err != nil {
 		return err
 	}
@@ -144,6 +145,7 @@ func Answer(ctx context.Context, cfg ProducerConfig, name string, decide func(co
 				continue // of somebody else
 			}
 			if word := decide(ctx, q); word != "" {
+				logger.Info("a region has asked about a message that waits", "message", q.Message, "answer", word)
 				_ = m.Respond([]byte(word)) // else it is asked again
 			}
 		}

@@ -20,8 +20,11 @@ import (
 // ProducerConfig says where a Producer publishes.
 type ProducerConfig struct {
 	// URL is the address of a broker or gateway, or several parted by commas, of
-	// one region or of many. The first one that answers is used until it fails.
+	// one region or of many. The first one that answers is used until it fails, or one
+	// in front of it is well again.
 	URL string
+	// Stay keeps the Producer at an address for as long as that serves.
+	Stay bool
 	// AckTimeout is how long an address may take to acknowledge a message before
 	// that is sent again by the next one, 5 s if 0. One that gives no sign of life for
 	// 3 s is given up before.
@@ -30,6 +33,7 @@ type ProducerConfig struct {
 	UnderWay int
 	// Logger is told when an address is lost, and where producing goes on; nil is silent.
 	Logger *slog.Logger
+	Hooks  Hooks
 	// Options are added to the connections'.
 	Options []nats.Option
 }
@@ -53,8 +57,10 @@ type Message struct {
 type Producer struct {
 	cfg   ProducerConfig
 	doors []*door
-	// first is the door to begin with, and used the one that took a message last.
-	first, used atomic.Int64
+	// first is the door to begin with.
+	first atomic.Int64
+	// used is the line that took a message last.
+	used atomic.Pointer[line]
 	// flow is what ProduceAsync has under way.
 	flow flow
 }
@@ -65,9 +71,7 @@ func NewProducer(ctx context.Context, cfg ProducerConfig) (*Producer, error) {
 	if cfg.AckTimeout <= 0 {
 		cfg.AckTimeout = ackTimeout
 	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
+	cfg.Logger, cfg.Options = logging(cfg.Logger, cfg.Options)
 	p := &Producer{cfg: cfg}
 	for i, address := range addresses(cfg.URL) {
 		p.doors = append(p.doors, newDoor(address, &p.cfg, func() { p.passBy(i) }))
@@ -81,6 +85,9 @@ func NewProducer(ctx context.Context, cfg ProducerConfig) (*Producer, error) {
 		p.Close()
 		return nil, err
 	}
+	if len(p.doors) > 1 && !cfg.Stay {
+		go p.comeHome()
+	}
 	return p, nil
 }
 
@@ -88,10 +95,10 @@ func NewProducer(ctx context.Context, cfg ProducerConfig) (*Producer, error) {
 func (p *Producer) enter(ctx context.Context, patience time.Duration) error {
 	var failed []error
 	for i, d := range p.doors {
-		_, err := d.open(ctx, patience)
+		l, err := d.open(ctx, patience)
 		if err == nil {
 			p.first.Store(int64(i))
-			p.used.Store(int64(i))
+			p.used.Store(l)
 			return nil
 		}
 		failed = append(failed, err)
@@ -118,11 +125,15 @@ func (p *Producer) passBy(at int) {
 // calling Produce again with the Nats-Msg-Id of the Ack is safe; or are a log's refusal,
 // which would be the same again.
 func (p *Producer) Produce(ctx context.Context, m Message) (Ack, error) {
+	done := p.cfg.Hooks.produce(ctx, &m)
 	cfg, ack, err := p.ready(m)
-	if err != nil {
-		return ack, err
+	if err == nil {
+		ack, err = p.deliver(ctx, &cfg, ack, false)
 	}
-	return p.deliver(ctx, &cfg, ack, false)
+	if done != nil {
+		done(ack, err)
+	}
+	return ack, err
 }
 
 // ready is a message with its key, under which it may be sent any number of times. The Ack says what is known of it so far.
@@ -140,9 +151,13 @@ func (p *Producer) ready(m Message) (cfg PublishConfig, ack Ack, err error) {
 
 // deliver sends a message to one address after the other. doubt says that it may be in a log already.
 func (p *Producer) deliver(ctx context.Context, cfg *PublishConfig, ack Ack, doubt bool) (Ack, error) {
-	for at, tries := p.first.Load(), 1; ; at, tries = at+1, tries+1 {
-		got, err := p.publish(ctx, int(at)%len(p.doors), ack.Subject, cfg)
+	for at, tries := int(p.first.Load()), 1; ; at, tries = (at+1)%len(p.doors), tries+1 {
+		got, by, err := p.doors[at].publish(ctx, ack.Subject, cfg)
 		if err == nil {
+			if tries > 1 {
+				p.first.Store(int64(at))
+			}
+			p.taken(at, by, got)
 			return got, nil
 		}
 		doubt = doubt || errors.Is(err, ErrNoAck)
@@ -163,21 +178,12 @@ func doubtful(err error, ack Ack, doubt bool) error {
 	return err
 }
 
-// publish sends a message to one address, which is the first from now on if it has it.
-func (p *Producer) publish(ctx context.Context, at int, subject string, cfg *PublishConfig) (Ack, error) {
-	ack, err := p.doors[at].publish(ctx, subject, cfg)
-	if err != nil {
-		return ack, err
-	}
-	p.taken(at, ack)
-	return ack, nil
-}
-
-// taken notes which address took a message.
-func (p *Producer) taken(at int, ack Ack) {
-	p.first.Store(int64(at))
-	if p.used.Swap(int64(at)) != int64(at) {
-		p.cfg.Logger.Info("producing goes on at another address", "address", shown(p.doors[at].address), "log", ack.Stream)
+// taken notes where a message was taken. What an address still acknowledges that the Producer has left is no news.
+func (p *Producer) taken(at int, by *line, ack Ack) {
+	before := p.used.Load()
+	if before != by && int(p.first.Load()) == at && p.used.CompareAndSwap(before, by) && before.broker != by.broker {
+		p.cfg.Logger.Info("producing goes on at another address", "address", by.broker.Address, "log", ack.Stream)
+		p.cfg.Hooks.move(before.broker, by.broker)
 	}
 }
 

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -37,13 +38,20 @@ type Received struct {
 	// Damage is set where a replica holds something that geomq did not write
 	// there; the entry is shown as it is stored. It wraps entry.ErrStored.
 	Damage error
+	// Deliveries is how often this region has handed the entry to members of the group, this time
+	// included; 0 outside of Work. The region that takes the work over counts anew, and may begin with 2.
+	Deliveries int
 
+	ctx    context.Context
 	cursor func() Cursor
 	kept   time.Time // when the region that it was read from stored it
 }
 
 // Age is the time from the origin's storing to the arrival here.
 func (r Received) Age() time.Duration { return r.Arrived.Sub(r.Time) }
+
+// Context is the one to work on r in: that of the call that reads it, with what Hooks.Receive has added, such as a span.
+func (r Received) Context() context.Context { return cmp.Or(r.ctx, context.Background()) }
 
 // Cursor says how far everything was read when r was handed over, r included:
 // FollowConfig.Cursor goes on behind it. It has a few kilobytes per CommitLog

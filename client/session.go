@@ -52,6 +52,7 @@ func (f *follower) session(ctx context.Context, each func(Received) error) (fina
 	if f.began {
 		f.cfg.Logger.Info("reading goes on", "log", f.cfg.Log, "address", addressOf(nc))
 	}
+	f.at = f.cfg.Hooks.move(f.at, brokerOf(nc))
 	inner, cancel := context.WithCancel(ctx)
 	s := &session{
 		follower: f, js: js, received: make(chan Received, followBatch),

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"runtime"
 	"sync"
 	"time"
 
@@ -13,9 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/client/internal/form"
-	"geomq/client/internal/ordered"
 	"geomq/geo"
-	"geomq/geo/group"
 	"geomq/geo/sleep"
 )
 
@@ -39,8 +38,9 @@ type WorkConfig struct {
 	URL string
 	// Group is the name that `geomq group create` gave it.
 	Group string
-	// AtOnce is how many entries of each CommitLog are worked on at the same time, 1 if
-	// 0. Only with 1, and no other members, do they come in the order of their offsets.
+	// AtOnce is how many entries or batches of each CommitLog are worked on at the same time. If
+	// it is 0, that is 1 for Work, and one for each processor for WorkBatches. Only with 1, and no
+	// other members, do they come in the order of their offsets; in a group that is --ordered always.
 	AtOnce int
 	// Finish is how long what is under way may go on when Work is told to end: only then
 	// is its context cancelled. It is 25 s if 0; a negative one cancels at once.
@@ -49,6 +49,7 @@ type WorkConfig struct {
 	Rediscover time.Duration
 	// Logger is told when a region is lost and where work goes on; nil is silent.
 	Logger *slog.Logger
+	Hooks  Hooks
 	// Options are added to the connection's.
 	Options []nats.Option
 }
@@ -57,7 +58,8 @@ type WorkConfig struct {
 // entries of all its CommitLogs, from several goroutines. When do returns nil the entry is
 // done, for all regions. After an error it comes again, here or elsewhere, when the group's
 // back-off or --ack-wait is over; a group with --max-deliver gives it up in the end. While
-// do runs it may take its time: nobody else gets the entry.
+// do runs it may take its time: nobody else gets the entry. An error of RetryAfter or DeadLetter
+// says by itself what becomes of the entry.
 //
 // When the broker goes away Work goes on at the next address. An entry comes twice if its
 // acknowledgement was not known elsewhere when a region was lost, a second or less; one
@@ -71,11 +73,22 @@ type WorkConfig struct {
 // if it could not begin.
 func Work(ctx context.Context, cfg WorkConfig, do func(context.Context, Received) error) error {
 	cfg.AtOnce = max(cfg.AtOnce, 1)
+	return WorkBatches(ctx, cfg, 1, func(_ context.Context, one []Received) error { return do(one[0].Context(), one[0]) })
+}
+
+// WorkBatches is Work for who has one transaction for many entries, and works on as many batches at once as the machine has
+// processors. A batch is what waits in one CommitLog, most entries at most; nothing is waited for to fill it.
+//
+// When do returns nil, all of the batch is done. An error of RetryAfter counts for all of it, too. After any other error do
+// is called for each of its entries alone, so that one that is bad takes no others with it: so do must leave nothing
+// of a batch behind when it fails.
+func WorkBatches(ctx context.Context, cfg WorkConfig, most int, do func(context.Context, []Received) error) error {
+	if cfg.AtOnce <= 0 {
+		cfg.AtOnce = runtime.GOMAXPROCS(0)
+	}
 	cfg.Rediscover = cmp.Or(cfg.Rediscover, 10*time.Second)
 	cfg.Finish = cmp.Or(cfg.Finish, finish)
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
+	cfg.Logger, cfg.Options = logging(cfg.Logger, cfg.Options)
 	working, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	defer context.AfterFunc(ctx, func() {
@@ -83,7 +96,7 @@ func Work(ctx context.Context, cfg WorkConfig, do func(context.Context, Received
 			stop()
 		}
 	})()
-	w := &worker{cfg: cfg, do: do, working: working, start: time.Now(), deeds: map[spot]*deed{}}
+	w := &worker{cfg: cfg, do: do, most: most, working: working, start: time.Now(), deeds: map[spot]*deed{}}
 	defer w.members.Wait()
 	for {
 		err := w.session(ctx)
@@ -100,13 +113,15 @@ func Work(ctx context.Context, cfg WorkConfig, do func(context.Context, Received
 
 // worker is what one Work knows over all of its connections.
 type worker struct {
-	cfg WorkConfig
-	do  func(context.Context, Received) error
+	cfg  WorkConfig
+	do   func(context.Context, []Received) error
+	most int // entries in a batch
 	// working is what do runs under: it goes on when a connection is lost, and for a while
 	// when Work ends.
 	working context.Context
 	start   time.Time
 	began   bool // a region was reached and has the group
+	at      Broker
 	members sync.WaitGroup
 
 	mu sync.Mutex
@@ -153,6 +168,7 @@ func (w *worker) session(ctx context.Context) error {
 	if w.began {
 		w.cfg.Logger.Info("work goes on", "group", w.cfg.Group, "address", addressOf(nc))
 	}
+	w.at = w.cfg.Hooks.move(w.at, brokerOf(nc))
 	s := &shift{worker: w, js: js, joined: map[string]bool{}}
 	inner, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -205,125 +221,4 @@ func (s *shift) join(ctx context.Context) error {
 		}
 	}
 	return denied(s.js.Conn(), "$JS.API", lister.Err())
-}
-
-// member works on one entry of a CommitLog after the other.
-type member struct {
-	*shift
-	consumer jetstream.Consumer
-	from     source
-}
-
-func (m *member) run(ctx context.Context) {
-	for ctx.Err() == nil {
-		asking, cancel := context.WithTimeout(ctx, waitForWork)
-		msg, err := m.consumer.Next(jetstream.FetchContext(asking))
-		cancel()
-		if err == nil {
-			err = m.work(msg)
-		}
-		if err != nil && !errors.Is(err, nats.ErrTimeout) && !errors.Is(err, context.DeadlineExceeded) { // else there was none
-			m.cfg.Logger.Debug("an entry is not done", "group", m.cfg.Group, "log", m.from.stream, "error", err)
-			sleep.For(ctx, sessionPause)
-		}
-	}
-}
-
-func (m *member) work(msg jetstream.Msg) error {
-	meta, err := msg.Metadata()
-	if err != nil {
-		return err
-	}
-	at := spot{m.from.stream, geo.Offset(meta.Sequence.Stream)}
-	release := m.keep(msg)
-	d, mine := m.begin(at)
-	if mine {
-		d.err = m.once(ordered.Message{Msg: msg, Offset: at.offset, Stored: meta.Timestamp})
-		close(d.over)
-	}
-	<-d.over
-	release()
-	if d.err != nil {
-		m.forget(at, d)
-	}
-	if d.err != nil && m.working.Err() != nil {
-		m.breakOff(at)
-		return errors.Join(d.err, msg.Nak()) // somebody else may have it at once
-	}
-	if d.err != nil {
-		return d.err
-	}
-	// What is done is acknowledged even if Work has ended meanwhile.
-	acking, cancel := context.WithTimeout(context.WithoutCancel(m.working), ackPatience)
-	defer cancel()
-	if err := msg.DoubleAck(acking); err != nil {
-		return fmt.Errorf("done, but not acknowledged: %w", err)
-	}
-	m.forget(at, d)
-	return nil
-}
-
-// breakOff asks the region not to count a delivery for --max-deliver. Plain NATS does.
-func (m *member) breakOff(at spot) {
-	if m.consumer.CachedInfo().Config.MaxDeliver > 0 {
-		_, _ = m.js.Conn().Request(group.BrokenOff(at.stream, m.cfg.Group), fmt.Append(nil, at.offset), ackPatience)
-	}
-}
-
-func (m *member) once(msg ordered.Message) error {
-	r, err := receive(m.working, m.from, msg, time.Now())
-	if err != nil {
-		return err
-	}
-	return m.do(m.working, r)
-}
-
-// keep tells the broker that the entry is being worked on, until release is called.
-func (m *member) keep(msg jetstream.Msg) (release func()) {
-	stop := make(chan struct{})
-	var telling sync.WaitGroup
-	telling.Go(func() {
-		ticker := time.NewTicker(m.patience() / 3)
-		defer ticker.Stop()
-		for {
-			select {
-			case <-stop:
-				return
-			case <-ticker.C:
-				_ = msg.InProgress() // fails on a connection that is gone, and so does the acknowledgement
-			}
-		}
-	})
-	return func() { close(stop); telling.Wait() }
-}
-
-// patience is how long the broker waits for a word on an entry.
-func (m *member) patience() time.Duration {
-	cfg := m.consumer.CachedInfo().Config
-	wait := cfg.AckWait
-	for _, step := range cfg.BackOff {
-		wait = min(wait, step)
-	}
-	return max(wait, 30*time.Millisecond)
-}
-
-// begin returns the work on an entry, which is the caller's if nobody has begun it.
-func (w *worker) begin(at spot) (d *deed, mine bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if d = w.deeds[at]; d != nil {
-		return d, false
-	}
-	d = &deed{over: make(chan struct{})}
-	w.deeds[at] = d
-	return d, true
-}
-
-// forget has the entry worked on again if it comes again.
-func (w *worker) forget(at spot, d *deed) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.deeds[at] == d {
-		delete(w.deeds, at)
-	}
 }

@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -133,5 +136,89 @@ func TestAMemberOfNoGroup(t *testing.T) {
 	b.region().origin("ORDERS@us-east", "orders.>")
 	if err := Work(t.Context(), WorkConfig{URL: b.url(), Group: "BILLING"}, nil); !errors.Is(err, ErrNoGroup) {
 		t.Error(err)
+	}
+}
+
+// Of a batch with one bad entry, all others are done at once, and the bad one alone comes again.
+func TestABadEntryTakesNoBatchWithIt(t *testing.T) {
+	t.Parallel()
+	b := newBroker(t)
+	r := b.region()
+	r.origin("ORDERS@us-east", "orders.>")
+	r.hires("BILLING", "ORDERS@us-east")
+	for i := range 7 {
+		r.publish("orders.created", fmt.Sprint(i+1))
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), deadline)
+	defer cancel()
+	var calls []string
+	_ = WorkBatches(ctx, WorkConfig{URL: b.url(), Group: "BILLING", AtOnce: 1}, 4, func(_ context.Context, batch []Received) (err error) {
+		call := ""
+		for _, e := range batch {
+			call += string(e.Body)
+			if e.Offset == 2 && e.Deliveries == 1 {
+				err = errors.New("no such customer")
+			} else if e.Offset == 2 {
+				cancel()
+			}
+		}
+		calls = append(calls, call)
+		return err
+	})
+	if got, want := strings.Join(calls, " "), "1234 1 2 3 4 567 2"; got != want {
+		t.Errorf("the program was given %s, not %s", got, want)
+	}
+	if c, err := r.js.Consumer(t.Context(), "ORDERS@us-east", "BILLING"); err != nil || c.CachedInfo().AckFloor.Stream != 7 {
+		t.Errorf("not all is acknowledged: %+v, %v", c.CachedInfo(), err)
+	}
+}
+
+// Batches are worked on by all processors unless the program says otherwise. One that is put off comes again as late as it
+// says, though the group's back-off is an hour by then.
+func TestBatchesAtOnceAndPutOff(t *testing.T) {
+	t.Parallel()
+	b := newBroker(t)
+	r := b.region()
+	r.origin("ORDERS@us-east", "orders.>")
+	cfg := jetstream.ConsumerConfig{Durable: "BILLING", AckPolicy: jetstream.AckExplicitPolicy, BackOff: []time.Duration{time.Minute, time.Hour}}
+	if _, err := r.js.CreateConsumer(t.Context(), "ORDERS@us-east", cfg); err != nil {
+		t.Fatal(err)
+	}
+	processors := runtime.GOMAXPROCS(0)
+	for range processors {
+		r.publish("orders.created", "")
+	}
+	const delay = 300 * time.Millisecond
+	var together sync.WaitGroup
+	together.Add(processors)
+	var done atomic.Int64
+	var putOff sync.Map
+	ctx, cancel := context.WithTimeout(t.Context(), deadline)
+	defer cancel()
+	met := make(chan struct{})
+	go func() { together.Wait(); close(met) }()
+	_ = WorkBatches(ctx, WorkConfig{URL: b.url(), Group: "BILLING"}, 1, func(_ context.Context, one []Received) error {
+		e := one[0]
+		if last, again := putOff.Load(e.Offset); again && time.Since(last.(time.Time)) < delay {
+			t.Errorf("delivery %d came after %s", e.Deliveries, time.Since(last.(time.Time)))
+		}
+		switch e.Deliveries {
+		case 1:
+			together.Done()
+			select {
+			case <-met:
+			case <-ctx.Done():
+			}
+		case 4:
+			if int(done.Add(1)) == processors {
+				cancel()
+			}
+			return nil
+		}
+		putOff.Store(e.Offset, time.Now())
+		return fmt.Errorf("bill: %w", RetryAfter(delay, nil))
+	})
+	if int(done.Load()) != processors {
+		t.Errorf("%d of %d entries were worked on side by side, and came four times", done.Load(), processors)
 	}
 }

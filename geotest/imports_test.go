@@ -11,19 +11,20 @@ import (
 // what lies below it apart. A package that isn't listed here fails the test: it
 // has to find its place first.
 var allowed = map[string][]string{
-	"geo":     {},
-	"backup":  {"geo", "mirror", "broker", "configs", "admin", "node"},
-	"dedupe":  {"geo"},
-	"mirror":  {"geo", "dedupe"},
-	"broker":  {"geo"},
-	"configs": {"geo"},
-	"client":  {"geo", "dedupe"},
-	"admin":   {"geo", "mirror"},
-	"node":    {"geo", "dedupe", "mirror", "broker", "configs", "admin"},
-	"bench":   {"geo", "admin", "broker", "configs", "client", "node"},
-	"cmd":     {"geo", "mirror", "configs", "admin", "client", "node", "bench", "backup"},
-	"geotest": {"geo", "admin", "client", "bench", "configs"},
-	"deploy":  {},
+	"geo":        {},
+	"backup":     {"geo", "mirror", "broker", "configs", "admin", "node"},
+	"dedupe":     {"geo"},
+	"mirror":     {"geo", "dedupe"},
+	"broker":     {"geo"},
+	"configs":    {"geo"},
+	"client":     {"geo", "dedupe"},
+	"clienttest": {"geo", "admin", "configs", "node"},
+	"admin":      {"geo", "mirror"},
+	"node":       {"geo", "dedupe", "mirror", "broker", "configs", "admin"},
+	"bench":      {"geo", "admin", "broker", "configs", "client", "node"},
+	"cmd":        {"geo", "mirror", "configs", "admin", "client", "node", "bench", "backup"},
+	"geotest":    {"geo", "admin", "client", "bench", "configs"},
+	"deploy":     {},
 }
 
 // shared is what the jobs of a node are given. Each other folder under node holds one job: it knows
@@ -94,6 +95,9 @@ func TestDependenciesPointInward(t *testing.T) {
 }
 
 func top(path string) string {
+	if path == "geomq/client/clienttest" { // it has the server, which package client must not bring
+		return "clienttest"
+	}
 	first, _, _ := strings.Cut(strings.TrimPrefix(path, "geomq/"), "/")
 	return first
 }

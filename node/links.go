@@ -4,16 +4,21 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"strings"
+
+	"github.com/nats-io/nats.go"
 
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/certs"
 	"geomq/geo/entry"
+	"geomq/geo/states"
 	"geomq/mirror"
 	"geomq/node/confirms"
 	"geomq/node/fetches"
 	"geomq/node/natslink"
 	"geomq/node/regions"
+	"geomq/node/requests"
 )
 
 // newSlaveLink is the link by which a slave copies one of its own region's logs: from
@@ -187,6 +192,20 @@ func (n *Node) confirm(ctx context.Context) error {
 			return held.Entry(ctx, offset)
 		},
 	})
+}
+
+// tellWell answers producers who ask whether they may come home, until ctx ends.
+func (n *Node) tellWell(ctx context.Context) error {
+	const atOnce = 1000
+	return requests.Serve(ctx, n.broker.Conn(), states.WellSubject, atOnce, func(m *nats.Msg) {
+		region, answer := geo.Region(strings.TrimPrefix(m.Subject, states.WellSubject)), states.Well
+		if s := n.States().Of(region); s.State != states.Up {
+			answer = "the region is " + string(s.State)
+		} else if region == n.cfg.Region && n.status.Ready() != nil {
+			answer = "the node is not ready" // why is for those who may look
+		}
+		_ = m.Respond([]byte(answer)) // who hears nothing stays where it is
+	}, func(*nats.Msg) {})
 }
 
 // fetch brings members of groups entries that meet their conditions, until ctx ends.

@@ -215,7 +215,7 @@ func (n *Node) Run(ctx context.Context) error {
 	answers, stopAnswers := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopAnswers()
 	defer stopLinks()
-	failed := make(chan error, 6)
+	failed := make(chan error, 8) // for all who report
 	var serving sync.WaitGroup
 	if n.master == nil {
 		serving.Go(func() { report(failed, n.listener().Run(answers)) })
@@ -232,6 +232,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	n.group.Go(func() { report(failed, n.confirm(links)) })
 	n.group.Go(func() { report(failed, n.fetch(links)) })
+	n.group.Go(func() { report(failed, n.tellWell(links)) })
 	n.group.Go(func() { n.fulfil(links) })
 	n.group.Go(func() { n.regions.Run(links) })
 	n.group.Go(func() { n.announce(links) })

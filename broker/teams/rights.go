@@ -10,6 +10,7 @@ import (
 	"geomq/geo/confirm"
 	"geomq/geo/group"
 	"geomq/geo/later"
+	"geomq/geo/states"
 	"geomq/geo/users"
 )
 
@@ -108,9 +109,9 @@ func within(topic, other geo.Topic) bool {
 // imports are the subjects of the logs' account at which the team may publish: topics, and what package client
 // asks geomq.
 func (r rights) imports() []string {
-	all := append(r.publishes(), confirm.Subject("*"))
+	all := append(r.publishes(), confirm.Subject("*"), states.WellSubject+"*")
 	for _, name := range r.Groups {
-		all = append(all, group.BrokenOff("*", name))
+		all = append(all, group.BrokenOff("*", name), group.GiveUp("*", name))
 	}
 	return all
 }

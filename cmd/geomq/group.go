@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -79,11 +78,11 @@ Said again with other settings, create changes them; topic and scope stay.` + or
 	flags.StringVar(&topic, "topic", "", "work on what is published to `TOPIC` (required)")
 	flags.StringVar(&scope, "scope", string(group.Once), "`once`: one region works on an entry; everywhere: each does")
 	flags.StringVar(&from, "from", "beginning", "`beginning`: with all that is there; now: with what is published from now on")
-	flags.DurationVar(&order.AckWait, "ack-wait", 30*time.Second, "deliver an entry again that nobody acknowledged for `TIME`")
+	flags.DurationVar(&order.AckWait, "ack-wait", group.DefaultAckWait, "deliver an entry again that nobody acknowledged for `TIME`")
 	flags.DurationSliceVar(&order.Backoff, "backoff", nil, "wait these `TIMES` before the first, second, … repetition instead")
 	flags.IntVar(&order.MaxDeliver, "max-deliver", 0, "give an entry up after `N` deliveries; 0 is never")
 	flags.BoolVar(&order.Ordered, "ordered", false, "work on what has one key in its order")
-	flags.IntVar(&order.MaxAckPending, "max-ack-pending", 1000, "have at most `N` entries under way in a region")
+	flags.IntVar(&order.MaxAckPending, "max-ack-pending", group.DefaultAckPending, "have at most `N` entries under way in a region")
 	return cmd
 }
 

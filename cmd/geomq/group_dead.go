@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -62,10 +63,11 @@ stands, from where it comes, and in which region members gave it up.`, deadPage)
 
 func deadTable(letters []admin.DeadLetter) *table.Table {
 	t := table.New(table.Column{Title: "DEAD LETTER"}, table.Column{Title: "FROM"}, table.Column{Title: "SUBJECT", Spare: 1},
-		table.Column{Title: "GIVEN UP IN"}, table.Column{Title: "AT", Spare: 3}, table.Column{Title: "DELIVERED", Right: true, Spare: 2})
+		table.Column{Title: "GIVEN UP IN"}, table.Column{Title: "AT", Spare: 3}, table.Column{Title: "DELIVERED", Right: true, Spare: 2},
+		table.Column{Title: "REASON", Spare: 1})
 	for _, l := range letters {
 		t.Row(table.Text(fmt.Sprintf("%s/%d", l.Log, l.Offset)), table.Text(l.From), table.Text(l.Subject), table.Text(string(l.Region)),
-			table.Text(stampText(l.Time)), table.Text(fmt.Sprint(l.Deliveries)))
+			table.Text(stampText(l.Time)), table.Text(fmt.Sprint(l.Deliveries)), table.Text(fmt.Sprintf("%.40s", cmp.Or(l.Reason, "no deliveries left"))))
 	}
 	return t
 }

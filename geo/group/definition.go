@@ -27,6 +27,9 @@ const (
 	// MostAckPending bounds how many entries may be under way, and with that the
 	// length of a Position.
 	MostAckPending = 10_000
+	// What a group has unless its order says otherwise.
+	DefaultAckWait    = 30 * time.Second
+	DefaultAckPending = 1000
 )
 
 // Definition is a group as its last order left it.

@@ -17,17 +17,6 @@ import (
 // was done. For those it says so of, the group's consumer has as many more deliveries. A new
 // leader of the log doesn't know of them, and counts them.
 
-// hearBrokenOff hears what members of the log's groups break off.
-func (w *work) hearBrokenOff() (<-chan *nats.Msg, func()) {
-	told := make(chan *nats.Msg, 64)
-	sub, err := w.Store.Broker.Conn().ChanSubscribe(group.BrokenOff(w.ID.Stream(), "*"), told)
-	if err != nil {
-		w.Logger.Debug("what members break off is counted as a delivery", "error", err)
-		return nil, func() {}
-	}
-	return told, func() { _ = sub.Unsubscribe() } // fails only on a connection that is gone
-}
-
 // allow has the group's consumer deliver an entry once more.
 func (w *work) allow(ctx context.Context, definitions []*group.Definition, m *nats.Msg) {
 	name := m.Subject[strings.LastIndexByte(m.Subject, '.')+1:]

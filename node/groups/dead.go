@@ -37,6 +37,7 @@ const (
 	deadTopic      = "Dead-Letter-Subject"    // of the entry
 	deadDeliveries = "Dead-Letter-Deliveries" // at most so many
 	deadRegion     = "Dead-Letter-Region"     // whose members gave it up
+	deadReason     = "Dead-Letter-Reason"     // if one of them has said so
 )
 
 // producersID is the line with the id that an entry had from its producer, none where it had none.
@@ -222,7 +223,7 @@ func deadLetters(ctx context.Context, held logs.Stored, r geo.Range, name string
 		deliveries, _ := strconv.Atoi(value(deadDeliveries)) // ours, or nobody's
 		found = append(found, admin.DeadLetter{
 			Log: held.ID().Stream(), Offset: e.Offset, From: value(deadFrom), Subject: value(deadTopic), Time: e.When(),
-			Region: geo.Region(value(deadRegion)), Deliveries: deliveries, Size: uint64(len(e.Header) + len(e.Body)),
+			Region: geo.Region(value(deadRegion)), Deliveries: deliveries, Reason: value(deadReason), Size: uint64(len(e.Header) + len(e.Body)),
 		})
 	}
 	return found, nil

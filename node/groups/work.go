@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/group"
@@ -27,6 +29,8 @@ const (
 	// memberPatience is for how long a region without anybody who waits or works still
 	// counts as one with members.
 	memberPatience = 10 * time.Second
+	// mostTold is how many words of members may wait until they are looked at.
+	mostTold = 256
 )
 
 // work looks after the consumers of groups on one log, on the node that leads it.
@@ -50,8 +54,7 @@ func (k *Keeper) Work(ctx context.Context, log *logs.Log) {
 	}
 	w := &work{served: d, known: map[string]*consumer{}}
 	defer w.leave()
-	told, deaf := w.hearBrokenOff()
-	defer deaf()
+	brokenOff, givenUp := w.hear(ctx, group.BrokenOff), w.hear(ctx, group.GiveUp)
 	ticker := time.NewTicker(groupPause)
 	defer ticker.Stop()
 	for all := true; ctx.Err() == nil; {
@@ -67,13 +70,28 @@ func (k *Keeper) Work(ctx context.Context, log *logs.Log) {
 			sleep.For(ctx, newsTogether)
 		case <-decided:
 			w.listed, all = time.Time{}, true
-		case m := <-told:
+		case m := <-brokenOff:
 			w.allow(ctx, definitions, m)
+		case m := <-givenUp:
+			w.giveUp(ctx, m)
 		case <-tick:
 			all = true
 		case <-ctx.Done():
 		}
 	}
+}
+
+// hear hears what members of the log's groups say at a subject, until ctx ends. Who isn't answered leaves its entry to
+// JetStream.
+func (w *work) hear(ctx context.Context, subject func(stream, group string) string) <-chan *nats.Msg {
+	told := make(chan *nats.Msg, mostTold)
+	sub, err := w.Store.Broker.Conn().ChanSubscribe(subject(w.ID.Stream(), "*"), told)
+	if err != nil {
+		w.Logger.Debug("members of groups are not heard", "error", err)
+		return nil
+	}
+	context.AfterFunc(ctx, func() { _ = sub.Unsubscribe() }) // fails only on a connection that is gone
+	return told
 }
 
 // restPatience bounds how long consumers are told to rest.

@@ -1,0 +1,77 @@
+package clienttest_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	"geomq/client"
+	"geomq/client/clienttest"
+	"geomq/configs"
+	"geomq/geotest/sidebyside"
+)
+
+func TestMain(m *testing.M) { sidebyside.Run(m, 4) }
+
+// A group's work moves when its region is lost, and so does a producer.
+func Example() {
+	d, err := clienttest.Open(clienttest.Config{Groups: []clienttest.Group{{Name: "BILLING", Topic: "orders.>"}}}) // in a test: Start
+	if err != nil {
+		panic(err)
+	}
+	defer d.Close()
+	ctx, cancel := context.WithCancel(context.Background())
+	producer, err := client.NewProducer(ctx, client.ProducerConfig{URL: d.URL()})
+	if err != nil {
+		panic(err)
+	}
+	defer producer.Close()
+	order := func(body string) {
+		ack, err := producer.Produce(ctx, client.Message{Subject: "orders.created", Body: []byte(body)})
+		if err == nil {
+			_, err = producer.Confirm(ctx, ack, 1)
+		}
+		fmt.Println(body, "are in", ack.Stream, err)
+	}
+
+	order("apples")
+	d.Lose("us-east")
+	order("pears")
+
+	billed := make(chan string)
+	go client.Work(ctx, client.WorkConfig{URL: d.URL(), Group: "BILLING"}, func(_ context.Context, order client.Received) error {
+		billed <- string(order.Body)
+		return nil
+	})
+	fmt.Println("billed", <-billed)
+	fmt.Println("billed", <-billed)
+	cancel()
+	// Unordered output:
+	// apples are in ORDERS@us-east <nil>
+	// pears are in ORDERS@eu-west <nil>
+	// billed apples
+	// billed pears
+}
+
+func TestMistakesAreNamed(t *testing.T) {
+	t.Parallel()
+	for want, cfg := range map[string]clienttest.Config{
+		"topics":        {Logs: []configs.Log{{Name: "ORDERS"}}},
+		"group BILLING": {Groups: []clienttest.Group{{Name: "BILLING", Topic: "nothing.>"}}},
+	} {
+		if _, err := clienttest.Open(cfg); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v says nothing of %s", err, want)
+		}
+	}
+}
+
+// BenchmarkStart is how long three regions take until they are there.
+func BenchmarkStart(b *testing.B) {
+	for b.Loop() {
+		d := clienttest.Start(b, clienttest.Config{})
+		b.StopTimer()
+		d.Close()
+		b.StartTimer()
+	}
+}

@@ -1,0 +1,136 @@
+package clienttest
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"geomq/admin"
+	"geomq/configs"
+	"geomq/geo/ports"
+	"geomq/geo/states"
+	"geomq/node"
+)
+
+// region is one node, through all of its lives.
+type region struct {
+	cfg    *configs.Config
+	logger *slog.Logger
+	admin  *admin.Client
+
+	mu   sync.Mutex // guards life
+	life *life      // nil while the region is lost
+}
+
+// life is one run of a node.
+type life struct {
+	end   context.CancelFunc
+	ended chan struct{} // closed once err is set
+	err   error
+}
+
+// lay gives each region its configuration.
+func (d *Deployment) lay(cfg Config) error {
+	var seeds []string
+	for _, name := range cfg.Regions {
+		c := configs.Defaults()
+		c.Region, c.Regions, c.Data, c.Logs = name, cfg.Regions, filepath.Join(d.folder, string(name)), slices.Clone(cfg.Logs)
+		for _, address := range []*string{&c.Listen.NATS, &c.Listen.Cluster, &c.Listen.Gossip, &c.Listen.Admin} {
+			port, err := ports.Any()
+			if err != nil {
+				return err
+			}
+			d.ports, *address = append(d.ports, port), fmt.Sprint("127.0.0.1:", port)
+		}
+		c.Gossip.Join, seeds = slices.Clone(seeds), append(seeds, c.Listen.Gossip)
+		c.Failover.DownAfter, c.Failover.HomeAfter = 2*time.Second, time.Second
+		c.Disk.StopReplicas, c.Disk.FenceOrigins = 2, 1 // percent: the disks of programmers are full
+		c.FillDefaults()
+		if problems := c.Validate(); len(problems) > 0 {
+			return problems
+		}
+		asked, err := admin.NewClient(c.Listen.Admin)
+		if err != nil {
+			return err
+		}
+		d.regions = append(d.regions, &region{cfg: &c, logger: cfg.Logger, admin: asked})
+	}
+	return nil
+}
+
+// start does nothing to a region that runs.
+func (r *region) start() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.life != nil {
+		return
+	}
+	ctx, end := context.WithCancel(context.Background())
+	l := &life{end: end, ended: make(chan struct{})}
+	r.life = l
+	go func() {
+		defer close(l.ended)
+		l.err = node.Run(ctx, r.cfg, node.Options{Version: "clienttest", Log: r.logger}, func(context.Context, *node.Node) {})
+	}()
+}
+
+// stop does nothing to a region that is lost.
+func (r *region) stop() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	l := r.life
+	if r.life = nil; l == nil {
+		return nil
+	}
+	l.end()
+	<-l.ended
+	return l.err
+}
+
+// runs tells whether the region is meant to; the error is why it has ended all the same.
+func (r *region) runs() (bool, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.life == nil {
+		return false, nil
+	}
+	select {
+	case <-r.life.ended:
+		return true, r.life.err
+	default:
+		return true, nil
+	}
+}
+
+func (r *region) ready(ctx context.Context) error { return r.admin.Ready(ctx) }
+
+// joined is ready, with a link at work for each log of the others, and all regions taking part: nobody is given up before.
+func (r *region) joined(ctx context.Context) error {
+	if err := r.ready(ctx); err != nil {
+		return err
+	}
+	status, err := r.admin.Status(ctx, admin.ScopeLocal)
+	for _, l := range status.Links {
+		if l.State != admin.LinkStreaming {
+			return fmt.Errorf("the link of %s to %s is %s", l.Stream, r.cfg.Region, l.State)
+		}
+	}
+	for _, other := range status.Regions {
+		if other.Standing.State != states.Up {
+			return fmt.Errorf("%s says that %s", r.cfg.Region, other.Standing)
+		}
+	}
+	return err
+}
+
+func (r *region) knows(ctx context.Context, name string) error {
+	groups, err := r.admin.Groups(ctx)
+	if err == nil && !slices.ContainsFunc(groups, func(g admin.Group) bool { return g.Name == name }) {
+		err = fmt.Errorf("%s does not know of it", r.cfg.Region)
+	}
+	return err
+}
