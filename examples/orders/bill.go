@@ -1,0 +1,45 @@
+package main
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"time"
+
+	"geomq/client"
+)
+
+// bill works for the group BILLING, as any number of programs in any region may. Members may get an entry twice when a region
+// is lost, so a bill has its order's id as its key.
+func (s *shop) bill(ctx context.Context) error {
+	cfg := client.WorkConfig{URL: s.url, Group: "BILLING", Logger: slog.Default(), Hooks: s.hooks}
+	return client.WorkBatches(ctx, cfg, 100, func(ctx context.Context, batch []client.Received) error {
+		if err := askBank(); err != nil {
+			return client.RetryAfter(100*time.Millisecond<<min(batch[0].Deliveries, 6), err)
+		}
+		return s.transaction(ctx, func(tx *sql.Tx) error {
+			for _, r := range batch {
+				var o order
+				if err := json.Unmarshal(r.Body, &o); err != nil || o.Cents <= 0 {
+					return client.DeadLetter(fmt.Errorf("nothing can be billed for %q", r.Body)) // the others come again at once, one by one
+				}
+				if _, err := tx.Exec("INSERT OR IGNORE INTO bills VALUES (?, ?, ?)", o.ID, o.Cents, r.Deliveries); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	})
+}
+
+// askBank plays a bank that has no time for one call of ten.
+func askBank() error {
+	if rand.IntN(10) == 0 {
+		return errors.New("the bank is busy")
+	}
+	return nil
+}

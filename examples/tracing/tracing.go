@@ -1,0 +1,66 @@
+// Package tracing has package client tell OpenTelemetry what it does. Copy it, and give its Hooks to every configuration:
+//
+//	hooks, err := tracing.Hooks(otel.GetTracerProvider(), otel.GetMeterProvider())
+//	producer, err := client.NewProducer(ctx, client.ProducerConfig{URL: urls, Hooks: hooks})
+//
+// A message carries its W3C trace context in the headers traceparent and tracestate, so that the work on it is part of its
+// producer's trace, in whatever region and language.
+package tracing
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/codes"
+	"go.opentelemetry.io/otel/metric"
+	"go.opentelemetry.io/otel/propagation"
+	"go.opentelemetry.io/otel/trace"
+
+	"geomq/client"
+)
+
+// Hooks make a span of each message that is sent or worked on, measure how long that takes, and count changes of region.
+func Hooks(traces trace.TracerProvider, meters metric.MeterProvider) (client.Hooks, error) {
+	tracer, meter, w3c := traces.Tracer("geomq"), meters.Meter("geomq"), propagation.TraceContext{}
+	took, errTook := meter.Float64Histogram("geomq.client.duration", metric.WithUnit("s"))
+	moves, errMoves := meter.Int64Counter("geomq.client.moves")
+	begin := func(ctx context.Context, what string, kind trace.SpanKind, subject string) (context.Context, func(string, error)) {
+		began := time.Now()
+		ctx, span := tracer.Start(ctx, what, trace.WithSpanKind(kind), trace.WithAttributes(attribute.String("messaging.destination.name", subject)))
+		return ctx, func(stream string, err error) {
+			log := attribute.String("geomq.log", stream)
+			took.Record(ctx, time.Since(began).Seconds(), metric.WithAttributes(log, attribute.String("what", what), attribute.Bool("failed", err != nil)))
+			if span.SetAttributes(log); err != nil {
+				span.SetStatus(codes.Error, err.Error())
+			}
+			span.End()
+		}
+	}
+	return client.Hooks{
+		Produce: func(ctx context.Context, subject string, header nats.Header) func(client.Ack, error) {
+			ctx, end := begin(ctx, "send", trace.SpanKindProducer, subject)
+			w3c.Inject(ctx, carrier{header})
+			return func(ack client.Ack, err error) { end(ack.Stream, err) }
+		},
+		Receive: func(ctx context.Context, r client.Received) (context.Context, func(error)) {
+			ctx, end := begin(w3c.Extract(ctx, carrier{r.Header}), "process", trace.SpanKindConsumer, r.Subject)
+			return ctx, func(err error) { end(r.Stream, err) }
+		},
+		Move: func(_, to client.Broker) {
+			moves.Add(context.Background(), 1, metric.WithAttributes(attribute.String("geomq.region", string(to.Region))))
+		},
+	}, errors.Join(errTook, errMoves)
+}
+
+// carrier keeps names in small letters, as other languages look for them: in NATS their case counts.
+type carrier struct{ nats.Header }
+
+func (c carrier) Keys() (names []string) {
+	for name := range c.Header {
+		names = append(names, name)
+	}
+	return names
+}
