@@ -134,13 +134,26 @@ func (m *making) learn(ctx context.Context) error {
 			m.before[p.Stream] = append(m.before[p.Stream], p.Segment)
 		}
 	}
-	for object, err := range m.Store.List(ctx, damaged) {
-		if err != nil {
-			return err
+	return m.dropLost(ctx)
+}
+
+// dropLost forgets the segments whose objects are gone, have another size, or were found damaged. Nobody reads
+// back what is taken over: each backup from here on would lack them, and end well.
+func (m *making) dropLost(ctx context.Context) error {
+	sizes := map[string]int64{}
+	for _, kind := range []string{data, damaged} {
+		for object, err := range m.Store.List(ctx, kind) {
+			if err != nil {
+				return err
+			}
+			sizes[object.Name] = object.Size
 		}
-		for stream, segments := range m.before {
-			m.before[stream] = slices.DeleteFunc(segments, func(s Segment) bool { return damaged+s.Object == object.Name })
-		}
+	}
+	for stream, segments := range m.before {
+		m.before[stream] = slices.DeleteFunc(segments, func(s Segment) bool {
+			_, found := sizes[damaged+s.Object]
+			return found || sizes[s.Object] != s.Size
+		})
 	}
 	return nil
 }

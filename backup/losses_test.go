@@ -1,0 +1,33 @@
+package backup_test
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"geomq/geotest/sidebyside"
+)
+
+// TestWhatTheStoreHasLostIsReadAgain: a bucket's rule for old objects, or a copy that was broken off, takes what
+// backups share. The next one does not build on it.
+func TestWhatTheStoreHasLostIsReadAgain(t *testing.T) {
+	t.Parallel()
+	if testing.Short() {
+		t.Skip("a region with a broker of its own is not what a short run is for")
+	}
+	sidebyside.Deploy(t, 1)
+	live := start(t, alone(t))
+	live.publish(t, 1, 1500)
+	for how, lose := range map[string]func(string) error{
+		"gone":    os.Remove,
+		"cut off": func(file string) error { return os.Truncate(file, 100) },
+	} {
+		at := t.TempDir()
+		if err := lose(filepath.Join(at, largest(live.backUp(t, at, 0)))); err != nil {
+			t.Fatal(err)
+		}
+		if r := check(t, at, live.backUp(t, at, 0)); len(r.Damage) > 0 {
+			t.Errorf("the next backup uses what is %s: %v", how, r.Damage)
+		}
+	}
+}
