@@ -107,6 +107,12 @@ func begun(id string) time.Time {
 	return at
 }
 
+// regionOf is the region of a backup, by its id.
+func regionOf(id string) geo.Region {
+	_, rest, _ := strings.Cut(id, "-")
+	return geo.Region(rest[:max(strings.LastIndex(rest, "-"), 0)])
+}
+
 // List reads the indexes of all backups, the oldest first. One that can't be read is in the error, and the
 // others are returned.
 func List(ctx context.Context, from store.Store) (all []*Index, err error) {
@@ -140,13 +146,18 @@ func Open(ctx context.Context, from store.Store, id string) (*Index, error) {
 	return &x, nil
 }
 
-// Newest is the last backup of a region, of any where that is empty. The error wraps ErrNone.
+// Newest is the last backup of a region, of any where that is empty. The error wraps ErrNone, or says why the last
+// one can't be read: who is content with an older one names it.
 func Newest(ctx context.Context, from store.Store, region geo.Region) (*Index, error) {
 	all, err := List(ctx, from)
 	for _, x := range slices.Backward(all) {
-		if region == "" || x.Region.Region == region {
-			return x, nil
+		if region != "" && x.Region.Region != region {
+			continue
 		}
+		if err != nil {
+			return newestBehind(ctx, from, region, x)
+		}
+		return x, nil
 	}
 	if err != nil {
 		return nil, err
@@ -155,6 +166,24 @@ func Newest(ctx context.Context, from store.Store, region geo.Region) (*Index, e
 		return nil, fmt.Errorf("%w of region %s at this address", ErrNone, region)
 	}
 	return nil, fmt.Errorf("%w at this address", ErrNone)
+}
+
+// newestBehind is x, unless the name of another backup says that it is later.
+func newestBehind(ctx context.Context, from store.Store, region geo.Region, x *Index) (*Index, error) {
+	last := x.ID
+	for object, err := range from.List(ctx, indexes) {
+		if err != nil {
+			return nil, err
+		}
+		id := strings.TrimPrefix(object.Name, indexes)
+		if begun(id).After(begun(last)) && (region == "" || regionOf(id) == region) {
+			last = id
+		}
+	}
+	if last == x.ID {
+		return x, nil
+	}
+	return Open(ctx, from, last)
 }
 
 func load(ctx context.Context, from store.Store, name string, value any) error {

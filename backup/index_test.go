@@ -1,0 +1,35 @@
+package backup_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"geomq/backup"
+	"geomq/geo"
+)
+
+// TestNoOlderBackupPassesForTheNewest where that one's index can't be read.
+func TestNoOlderBackupPassesForTheNewest(t *testing.T) {
+	t.Parallel()
+	const whole, cut = "20260102T000000Z-east-000002", "20260103T000000Z-us-east-000003"
+	in := folder(t, t.TempDir())
+	for name, text := range map[string]string{
+		"20260101T000000Z-east-000001": `{"format":`,
+		whole:                          `{"format":1,"id":"` + whole + `","region":{"region":"east"}}`,
+		cut:                            `{"format":`,
+		"README.txt":                   "ask the platform team",
+	} {
+		if err := in.Put(t.Context(), "backups/"+name, strings.NewReader(text), -1); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if x, err := backup.Newest(t.Context(), in, "east"); err != nil || x.ID != whole {
+		t.Errorf("an older one, and one of another region, are in the way: %v, %v", x, err)
+	}
+	for _, region := range []geo.Region{"", "us-east"} {
+		if _, err := backup.Newest(t.Context(), in, region); !errors.Is(err, backup.ErrDamaged) || !strings.Contains(err.Error(), cut) {
+			t.Errorf("of region %q: %v", region, err)
+		}
+	}
+}
