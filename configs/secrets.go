@@ -21,14 +21,15 @@ func Secrets(path string) (files []string) {
 			files = append(files, path)
 		}
 	}
-	for _, file := range append(d.files, c.Gossip.KeyFile, c.TLS.Key, c.UsersFile) {
-		if file == "" {
-			continue
-		}
-		if !filepath.IsAbs(file) {
+	named := d.files // which have the folder in front already
+	for _, file := range []string{c.Gossip.KeyFile, c.TLS.Key, c.UsersFile} {
+		if file != "" && !filepath.IsAbs(file) {
 			file = filepath.Join(folder, file)
 		}
-		if !slices.Contains(files, file) {
+		named = append(named, file)
+	}
+	for _, file := range named {
+		if file != "" && !slices.Contains(files, file) {
 			files = append(files, file)
 		}
 	}

@@ -24,6 +24,11 @@ func TestSecretsNamesTheirFiles(t *testing.T) {
 	if got := Secrets(file); !slices.Equal(got, want) {
 		t.Errorf("%q", got)
 	}
+	t.Chdir(filepath.Dir(folder))
+	near := filepath.Base(folder)
+	if got := Secrets(filepath.Join(near, "geomq.yaml")); got[0] != filepath.Join(near, "hook") {
+		t.Errorf("by a path that is not absolute: %q", got)
+	}
 	open := write("open.yaml", "region: us-east\ndata: d\ngossip: {key: "+key+"}\n")
 	if got := Secrets(open); !slices.Equal(got, []string{open}) {
 		t.Errorf("%q", got)
