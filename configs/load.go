@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -56,6 +57,20 @@ func Load(path string) (*Config, error) {
 func Parse(data []byte) (*Config, error) {
 	c, d := decode(data, "")
 	if err := d.sorted().Err(); err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+// Outline is Parse for a file in folder that is another machine's, where alone its secrets may be: what is wrong
+// with them is passed over. So no node can be started with it.
+func Outline(data []byte, folder string) (*Config, error) {
+	c, d := decode(data, folder)
+	problems := slices.DeleteFunc(d.sorted(), func(p Problem) bool {
+		field, _, _ := strings.Cut(p.Path, "[")
+		return slices.Contains([]string{"gossip.key", "gossip.other_keys", "alerts.webhook", "alerts.secret"}, field)
+	})
+	if err := problems.Err(); err != nil {
 		return nil, err
 	}
 	return c, nil

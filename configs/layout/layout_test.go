@@ -170,6 +170,31 @@ func TestASecondRunAddsNodes(t *testing.T) {
 	}
 }
 
+// Files that name their secrets, which may be on the node's machine alone, don't stand in the way of a second run.
+func TestASecondRunNeedsNoSecrets(t *testing.T) {
+	t.Parallel()
+	folder := t.TempDir()
+	written(t, folder, "us-east=a")
+	text := strings.Replace(contents(t, folder)["us-east-1/"+configFile], "key_file: gossip.key",
+		"key: ${GEOMQ_KEY_THAT_IS_NOT_SET}\n  other_keys: [\"${file:gossip.key}\", \"${file:old.key}\"]\nalerts: {webhook: \"${file:hook}\", secret: \"${file:secret}\"}", 1)
+	if err := replace(filepath.Join(folder, "us-east-1", configFile), text); err != nil {
+		t.Fatal(err)
+	}
+	there, err := Read(folder)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if plan, err := New(sheetOf(t, "eu-west=b"), there); err != nil || len(plan.Nodes()) != 2 {
+		t.Errorf("%v, %v", plan, err)
+	}
+	if err := replace(filepath.Join(folder, "us-east-1", configFile), text+"regoin: us-east\n"); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Read(folder); err == nil || !strings.Contains(err.Error(), "regoin") {
+		t.Errorf("a mistake: %v", err)
+	}
+}
+
 // Who is broken off while folders are moved to their places runs the same again.
 func TestARunThatWasBrokenOffGoesOn(t *testing.T) {
 	t.Parallel()

@@ -50,7 +50,7 @@ func Read(folder string) (there []*configs.Config, err error) {
 		if err != nil {
 			return nil, err
 		}
-		c, err := configs.Parse(text)
+		c, err := configs.Outline(text, filepath.Dir(file))
 		if err != nil {
 			return nil, fmt.Errorf("%s is no valid configuration:\n%w", file, err)
 		}
