@@ -10,6 +10,9 @@ import (
 	"geomq/geo"
 )
 
+// LargestPayload is the most that broker.max_payload may be.
+const LargestPayload = 8 * mib
+
 const (
 	maxRegions = 64
 	maxBrokers = 64
@@ -23,7 +26,7 @@ const (
 	// more than 4 KiB, and replicas put a prefix in front of the subject.
 	longestName = 255
 
-	minPayload, maxPayload     = 64 * kib, 8 * mib
+	minPayload, maxPayload     = 64 * kib, LargestPayload
 	minCredit, maxCredit       = mib, gib
 	minFrame, maxFrame         = 64 * kib, 256 * kib
 	minHeartbeat, maxHeartbeat = 100 * time.Millisecond, 10 * time.Second

@@ -198,7 +198,7 @@ func (l Load) problems() error {
 	}
 	const longest = 10 * 365 * 24 * time.Hour
 	check(l.Rate > 0 && l.Rate <= 1e9, "the rate is %g messages a second; it is more than 0, and 1,000,000,000 at most", l.Rate)
-	check(l.Size > 0 && l.Size <= 64<<20, "a message has %s; it has 1 B at least, and 64MiB at most", l.Size)
+	check(l.Size > 0 && l.Size <= configs.LargestPayload, "a message has %s; it has 1 B at least, and %s at most", l.Size, configs.LargestPayload)
 	check(l.Regions >= 1 && l.Regions <= 64, "there are %d regions; 1 to 64 are possible", l.Regions)
 	check(l.Writers >= 1 && l.Writers <= l.Regions, "producers publish in %d of %d regions; they do in 1 at least, and in all at most", l.Writers, l.Regions)
 	check(l.Copies >= 1 && l.Copies <= 7, "%d brokers of a region keep a message; 1 to 7 can", l.Copies)

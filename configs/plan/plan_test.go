@@ -69,6 +69,19 @@ func TestWhatToSet(t *testing.T) {
 	}
 }
 
+// No plan asks for a broker.max_payload that a node refuses.
+func TestTheLargestMessages(t *testing.T) {
+	l := usual()
+	l.Size = 7 << 20
+	if text := planned(t, l).YAML(l, "FILES"); !strings.Contains(text, "broker: {max_payload: 8MiB}") {
+		t.Error(text)
+	}
+	l.Size = 9 << 20
+	if _, err := New(l); !errors.Is(err, ErrLoad) {
+		t.Errorf("messages that no broker takes: %v", err)
+	}
+}
+
 func TestDoubts(t *testing.T) {
 	for says, change := range map[string]func(*Load){
 		"too short for this outage": func(l *Load) { l.Retention = time.Hour },

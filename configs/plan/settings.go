@@ -15,7 +15,7 @@ func (p *Plan) YAML(l Load, log string) string {
 	}
 	if limit := configs.Defaults().Broker.MaxPayload; l.Size > limit {
 		size := limit
-		for size < 2*l.Size && size < 64<<20 { // an average has larger ones above it
+		for size < 2*l.Size && size < configs.LargestPayload { // an average has larger ones above it
 			size *= 2
 		}
 		fmt.Fprintf(&b, "broker: {max_payload: %s}\n", size)
