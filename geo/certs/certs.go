@@ -6,6 +6,7 @@
 package certs
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -51,7 +52,7 @@ type Identity struct {
 func Load(files Files) (*Identity, error) {
 	id := &Identity{files: files}
 	if files.CA != "" {
-		text, err := os.ReadFile(files.CA)
+		text, err := readPEM(files.CA)
 		if err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrFiles, err)
 		}
@@ -75,7 +76,7 @@ func (id *Identity) read() error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrFiles, err)
 	}
-	pair, err := tls.LoadX509KeyPair(id.files.Cert, id.files.Key)
+	pair, err := readPair(id.files)
 	if errors.Is(err, fs.ErrPermission) {
 		return fmt.Errorf("%w: %w; give the file to the user who runs geomq, e.g. chown geomq %s", ErrFiles, err, id.files.Key)
 	}
@@ -89,6 +90,26 @@ func (id *Identity) read() error {
 	}
 	id.pair, id.changed = &pair, info.ModTime()
 	return nil
+}
+
+// readPair reads a certificate and its key.
+func readPair(files Files) (tls.Certificate, error) {
+	cert, err := readPEM(files.Cert)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	key, err := readPEM(files.Key)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(cert, key)
+}
+
+// readPEM leaves out byte order marks, behind which package pem finds no block. Files that were put together
+// have one for each part.
+func readPEM(file string) ([]byte, error) {
+	text, err := os.ReadFile(file)
+	return bytes.ReplaceAll(text, []byte("\ufeff"), nil), err
 }
 
 // certificate is the newest one that can be used. While its files are being replaced they

@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 )
@@ -49,6 +50,27 @@ func meet(t *testing.T, server, client *tls.Config) (state tls.ConnectionState, 
 	}
 	defer conn.Close()
 	return conn.ConnectionState(), nil, <-judged
+}
+
+// Editors on Windows put a byte order mark in front of what is pasted into them.
+func TestFilesAsWindowsSavesThem(t *testing.T) {
+	_, files := create(t, t.TempDir(), "node", "127.0.0.1")
+	for _, file := range []string{files.Cert, files.Key, files.CA} {
+		text, err := os.ReadFile(file)
+		if err == nil {
+			err = os.WriteFile(file, []byte("\ufeff"+strings.ReplaceAll(string(text), "\n", "\r\n")), 0o600)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	id, err := Load(files)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if faults := id.Faults("127.0.0.1"); len(faults) > 0 {
+		t.Error(faults)
+	}
 }
 
 func TestWhoMayConnect(t *testing.T) {
