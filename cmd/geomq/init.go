@@ -44,7 +44,7 @@ keep it where nobody else can read it. "client" has a certificate for yourself,
 and "env" has geomq's commands use it.`,
 		Example: `  geomq init --region us-east=10.0.1.5
   geomq init --region us-east=a1.example.com,a2.example.com,a3.example.com --region eu-west=b1.example.com
-  geomq init --region shanghai=10.1.0.5 --region hangzhou=10.2.0.5 --witness office=10.3.0.5 --log PAYMENTS=payments.>,refunds.>
+  geomq init --region shanghai=10.1.0.5 --region hangzhou=10.2.0.5 --witness office=10.3.0.5 --log PAYMENTS='payments.>,refunds.>'
   geomq init --region tokyo=10.4.0.5   # one more`,
 		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -54,7 +54,7 @@ and "env" has geomq's commands use it.`,
 			}
 			if len(w.regions)+len(w.witnesses) == 0 {
 				if !term.Asks(a.in) {
-					return usagef("name each region with its hosts, e.g. geomq init --region us-east=host1,host2,host3 --region eu-west=host4 --witness office=host5 --log ORDERS=orders.>")
+					return usagef("name each region with its hosts, e.g. geomq init --region us-east=host1,host2,host3 --region eu-west=host4 --witness office=host5 --log ORDERS='orders.>'")
 				}
 				if err := a.askWanted(cmd.Context(), &w, there); err != nil {
 					return err

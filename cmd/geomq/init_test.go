@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -144,6 +145,18 @@ func TestInitAsks(t *testing.T) {
 	}
 	if r := c.run(t.Context(), "init", "--dir", t.TempDir()); r.code != exitUsage || !strings.Contains(r.err, "--region us-east=host1") {
 		t.Errorf("without a terminal: %+v", r)
+	}
+}
+
+// A shell takes a > outside of quotes for itself.
+func TestInitShowsLinesThatAShellTakes(t *testing.T) {
+	t.Parallel()
+	c := newCLI(nil)
+	said := c.run(t.Context(), "init", "--help").out + c.run(t.Context(), "init", "--dir", t.TempDir()).err
+	for _, line := range regexp.MustCompile(`geomq init --region .*`).FindAllString(said, -1) {
+		if strings.Contains(regexp.MustCompile(`'[^']*'`).ReplaceAllString(line, ""), ">") {
+			t.Error(line)
+		}
 	}
 }
 
