@@ -305,6 +305,23 @@ func TestPurgesTakeWhatWaits(t *testing.T) {
 	}
 }
 
+// TestWhatWasPurgedIsNotListed, and hides nothing that still waits.
+func TestWhatWasPurgedIsNotListed(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, postpones, "us-east")
+	us, orders := w.client("us-east"), w.nodes["us-east"].Orders()
+	w.postpone(us, "purged", "Deliver-After", "30m")
+	ordered(t, 1)(orders.Purge(t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", Subject: "orders.*.42"}, silent))
+	w.postpone(us, "stays", "Deliver-After", "1h", "Nats-Msg-Id", "stays")
+	geotest.Await(t, startPatience, func(ctx context.Context) error {
+		list, err := orders.Later(ctx, "", 1)
+		if err == nil && (list.Waiting != 1 || len(list.Messages) != 1 || list.Messages[0].ID != "stays") {
+			err = fmt.Errorf("the list is %+v", list)
+		}
+		return err
+	})
+}
+
 // TestMessagesWaitWhileTheirRegionIsDrained, and while it is brought home: each comes once, into the log of either region.
 func TestMessagesWaitWhileTheirRegionIsDrained(t *testing.T) {
 	t.Parallel()

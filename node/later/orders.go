@@ -59,7 +59,7 @@ func (o Orders) Later(ctx context.Context, name string, limit int) (list admin.L
 				continue
 			}
 			found = true
-			some, count := w.soonest(region, limit)
+			some, count := w.soonest(region, limit, w.deleted(ctx, region))
 			list.Waiting += count
 			for _, m := range some {
 				shown, err := w.show(ctx, m)
@@ -95,19 +95,38 @@ func (k *Keeper) nowhere(name string) error {
 	return fmt.Errorf("%w: no messages wait for %s in %s: give the log the option later, or see geomq log ls", admin.ErrNotFound, cmp.Or(name, "any log"), k.Region)
 }
 
-// soonest are those messages of a region that are due first, and how many there are.
-func (w *work) soonest(region geo.Region, most int) (some []later.Waiting, count int) {
+// deleted is where a region's log has no entries on purpose; nothing where that can't be told. The machine knows
+// messages from there until they are due.
+func (w *work) deleted(ctx context.Context, region geo.Region) geo.Ranges {
+	held, err := w.Store.Lookup(ctx, w.of(region))
+	if err != nil {
+		return nil
+	}
+	extent, err := held.Extent(ctx)
+	if err != nil {
+		return nil
+	}
+	explained, _ := held.Explained(ctx, extent.Epochs) // else they are left out when they are read
+	return explained.Add(geo.Range{First: 1, Last: max(extent.First, 1) - 1})
+}
+
+// soonest are those messages of a region that are due first, and how many there are, but for deleted ones.
+func (w *work) soonest(region geo.Region, most int, deleted geo.Ranges) (some []later.Waiting, count int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	byDue := func(a, b later.Waiting) int { return a.Due.Compare(b.Due) }
 	for m := range w.machine.All(region) {
+		if deleted.Contains(m.Offset) {
+			continue
+		}
+		count++
 		if some = append(some, m); len(some) >= 2*most+1000 {
 			slices.SortFunc(some, byDue)
 			some = some[:most]
 		}
 	}
 	slices.SortFunc(some, byDue)
-	return some[:min(most, len(some))], w.machine.Count(region)
+	return some[:min(most, len(some))], count
 }
 
 func (w *work) show(ctx context.Context, m later.Waiting) (admin.LaterMessage, error) {
