@@ -209,7 +209,7 @@ func TestProducersAreAsked(t *testing.T) {
 	if q := <-asked; q.Message != place || q.Subject != "orders.paid.42" || q.ID != "a" {
 		t.Errorf("it was asked for %+v", q)
 	}
-	w.postpone(us, "orphan", "Deliver-On", "commit", "Producer", "GONE")
+	orphan := w.postpone(us, "orphan", "Deliver-On", "commit", "Producer", "GONE")
 	geotest.Await(t, startPatience, func(ctx context.Context) error {
 		dead, err := us.Stream(ctx, "ORDERS-DLQ@us-east")
 		if err != nil {
@@ -223,6 +223,11 @@ func TestProducersAreAsked(t *testing.T) {
 	})
 	if letters, err := w.nodes["us-east"].Orders().DeadLetters(t.Context(), "GONE", 10); err != nil || len(letters) != 1 || letters[0].Subject != "orders.paid.42" {
 		t.Errorf("the dead letters of GONE are %+v, %v", letters, err)
+	}
+	lapsed, _ := later.ParsePlace(orphan, "ORDERS-LATER")
+	drop := admin.DropLaterOrder{Log: "ORDERS-LATER@us-east", Offset: lapsed.Offset}
+	if out, err := w.nodes["us-east"].Orders().DropLater(t.Context(), drop, silent); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "dead letter") {
+		t.Errorf("a dead letter is dropped: %q, %v", out.Text, err)
 	}
 	if came := w.came("us-east"); len(came) != 1 {
 		t.Errorf("%v came", came)

@@ -167,6 +167,8 @@ func (o Orders) DropLater(ctx context.Context, order admin.DropLaterOrder, repor
 		return admin.Outcome{}, fmt.Errorf("%w: %s", admin.ErrRefused, answer.Error.Description)
 	case answer.Outcome == later.Sent:
 		return admin.Outcome{}, fmt.Errorf("%w: %s was sent before", admin.ErrRefused, w.called(place))
+	case answer.Outcome == later.Lapsed:
+		return admin.Outcome{}, fmt.Errorf("%w: %s became a dead letter before: see geomq group dead-letters", admin.ErrRefused, w.called(place))
 	}
 	return admin.Outcome{Entries: 1, Text: w.called(place) + " was dropped, and never comes"}, nil
 }
