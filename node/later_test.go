@@ -192,6 +192,22 @@ func TestCommitAndDropFromTwoRegions(t *testing.T) {
 	t.Logf("outcomes: %v", outcomes)
 }
 
+// TestCommitAndDropInOneRequest are refused: neither is said first.
+func TestCommitAndDropInOneRequest(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, postpones, "us-east")
+	us := w.client("us-east")
+	place := w.postpone(us, "half", "Deliver-On", "commit", "Producer", "SHOP")
+	m := nats.NewMsg("later.orders.paid.42")
+	m.Header.Set("Commit", place)
+	m.Header.Set("Drop", place)
+	if reply, err := us.Conn().RequestMsg(m, startPatience); err != nil {
+		t.Error(err)
+	} else if !strings.Contains(string(reply.Data), "one of the headers Commit and Drop") {
+		t.Errorf("the answer is %s", reply.Data)
+	}
+}
+
 // TestProducersAreAsked where they are connected; a message of whose producer nothing is heard becomes a dead letter.
 func TestProducersAreAsked(t *testing.T) {
 	t.Parallel()

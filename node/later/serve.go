@@ -69,6 +69,10 @@ func (w *work) pass(ack *nats.Msg) {
 
 // hear takes a message that is to wait, or a word about one.
 func (w *work) hear(ctx context.Context, m *nats.Msg, most time.Duration) {
+	if m.Header.Get(later.SayCommit) != "" && m.Header.Get(later.SayDrop) != "" {
+		respond(m, refusal(later.CodeTerms, 400, "give it one of the headers %s and %s, not both", later.SayCommit, later.SayDrop))
+		return
+	}
 	for header, word := range map[string]later.Word{later.SayCommit: later.Commit, later.SayDrop: later.Drop} {
 		name := m.Header.Get(header)
 		if name == "" {
