@@ -343,6 +343,35 @@ func TestWhatWasPurgedIsNotListed(t *testing.T) {
 	})
 }
 
+// TestMessagesWaitOnlyInTheRegionsOfTheirLog: another one has nothing of them, and tells whom to ask.
+func TestMessagesWaitOnlyInTheRegionsOfTheirLog(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, func(c *configs.Config) {
+		c.Logs = append(c.Logs, configs.Log{Name: "SHOP", Topics: []geo.Topic{"shop.>"}, Regions: []geo.Region{"us-east"}, Later: time.Hour})
+	}, "us-east", "eu-west")
+	m := nats.NewMsg("later.shop.paid")
+	m.Header.Set("Deliver-After", "1h")
+	us, eu := w.client("us-east"), w.client("eu-west")
+	geotest.Await(t, startPatience, func(ctx context.Context) error {
+		_, err := us.PublishMsg(ctx, m)
+		return err
+	})
+	if _, err := eu.Conn().RequestMsg(m, startPatience); !errors.Is(err, nats.ErrNoResponders) {
+		t.Errorf("a message waits in eu-west: %v", err)
+	}
+	if _, err := eu.Stream(t.Context(), "SHOP-LATER@us-east"); !errors.Is(err, jetstream.ErrStreamNotFound) {
+		t.Errorf("eu-west has what waits: %v", err)
+	}
+	for _, name := range []string{"SHOP", "SHOP@us-east", "SHOP-LATER@us-east"} {
+		if _, err := w.nodes["us-east"].Orders().Later(t.Context(), name, 9); err != nil {
+			t.Errorf("what waits for %s: %v", name, err)
+		}
+		if _, err := w.nodes["eu-west"].Orders().Later(t.Context(), name, 9); !errors.Is(err, admin.ErrNotFound) || !strings.Contains(err.Error(), "ask a node of us-east") {
+			t.Errorf("what waits for %s, as eu-west knows: %v", name, err)
+		}
+	}
+}
+
 // TestMessagesWaitWhileTheirRegionIsDrained, and while it is brought home: each comes once, into the log of either region.
 func TestMessagesWaitWhileTheirRegionIsDrained(t *testing.T) {
 	t.Parallel()

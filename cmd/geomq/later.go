@@ -20,7 +20,7 @@ func newLater(a *app) *cobra.Command {
 		Short: "See and drop messages that wait for their time, or for a commit",
 		Long: `later holds the commands about messages that come into their log later: at a
 time, or when their producer commits them. Where the log ORDERS has the option
-later, they wait in the log ORDERS-LATER, which every region has.
+later, they wait in the log ORDERS-LATER, which the same regions have.
 "geomq pub --after 1h" publishes one.`,
 		Example: "  geomq later ls",
 	}
@@ -36,7 +36,8 @@ func newLaterList(a *app) *cobra.Command {
 		Use:   "ls [LOG]",
 		Short: "List messages that wait, those that are due first standing first",
 		Long: `ls lists messages that wait for all regions. LOG is the one into which they are
-to come (ORDERS), or where they wait (ORDERS-LATER@us-east).`,
+to come (ORDERS), or where they wait (ORDERS-LATER@us-east). It knows the logs
+that the region has which answers: for others name a node of theirs by --admin.`,
 		Example: `  geomq later ls
   geomq later ls ORDERS --limit 1000 --json | jq -r '.messages[].id'`,
 		Args: arguments("[LOG]"),
@@ -137,8 +138,8 @@ func newLaterDrop(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "drop MESSAGE",
 		Short: "Have a message that waits never come",
-		Long: `drop recalls MESSAGE, as "geomq later ls" names it, in any region. If it was
-sent just before, drop says so.` + orderHelp,
+		Long: `drop recalls MESSAGE, as "geomq later ls" names it, in any region that has its
+log. If it was sent just before, drop says so.` + orderHelp,
 		Example: "  geomq later drop ORDERS-LATER@us-east/17 --yes",
 		Args:    arguments("MESSAGE"),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"geomq/admin"
@@ -83,7 +84,8 @@ func (o Orders) Later(ctx context.Context, name string, limit int) (list admin.L
 
 // means tells whether what a person names is a region's log of messages that wait for another one; all are where it is empty.
 func means(name string, awaits geo.LogName, id geo.CommitLog) bool {
-	return name == "" || name == string(awaits) || name == string(id.Log) || name == id.Stream()
+	log, origin, one := strings.Cut(name, "@")
+	return name == "" || (log == string(awaits) || log == string(id.Log)) && (!one || origin == string(id.Origin))
 }
 
 func (k *Keeper) nowhere(name string) error {
@@ -91,6 +93,10 @@ func (k *Keeper) nowhere(name string) error {
 		if awaits, is := log.Config.Awaited(); is && means(name, awaits, log.ID) {
 			return fmt.Errorf("%w: it doesn't lead the log in which messages wait", admin.ErrElsewhere)
 		}
+	}
+	named, _, _ := strings.Cut(name, "@")
+	if log, known := k.Named(geo.LogName(named)); known && len(log.Regions) > 0 && !slices.Contains(log.Regions, k.Region) {
+		return fmt.Errorf("%w: %s does not have %s: ask a node of %s, with --admin", admin.ErrNotFound, k.Region, named, log.Regions[0])
 	}
 	return fmt.Errorf("%w: no messages wait for %s in %s: give the log the option later, or see geomq log ls", admin.ErrNotFound, cmp.Or(name, "any log"), k.Region)
 }
