@@ -53,7 +53,7 @@ Exit code 1 means that the message was not found, or that nobody could be asked.
 		},
 	}
 	f.where.flags(cmd)
-	cmd.Flags().StringVar(&f.log, "log", "", "look only in this `LOG`: ORDERS or ORDERS@us-east")
+	cmd.Flags().StringVar(&f.log, "log", "", "look only in this `LOG`: ORDERS, with what waits for it and its dead letters, or ORDERS@us-east")
 	cmd.Flags().StringVar(&f.from, "from", "1h", "where to begin: beginning, OFFSET, TIME or DURATION")
 	cmd.Flags().StringVar(&f.to, "to", "", "where to end: OFFSET, TIME or DURATION (default: with the newest entry)")
 	cmd.Flags().BoolVar(&f.json, "json", false, "print one JSON object")
@@ -147,7 +147,7 @@ func (a *app) trace(ctx context.Context, f *traceFlags, q admin.TraceQuery) erro
 func tracedLogs(st *admin.Status, name string) (held [][]admin.Log) {
 	at := map[geo.CommitLog]int{}
 	for _, l := range sortedLogs(slices.Concat(st.Logs, st.Retired)) {
-		if l.View() || l.Control() || name != "" && string(l.Log) != name && l.Stream != name {
+		if l.View() || l.Control() || name != "" && !ofLog(l.Log, name) && l.Stream != name {
 			continue
 		}
 		id := commitLogOf(l)
@@ -163,6 +163,12 @@ func tracedLogs(st *admin.Status, name string) (held [][]admin.Log) {
 		})
 	}
 	return held
+}
+
+// ofLog tells whether a log is the named one, or that in which its messages wait or end as dead letters.
+func ofLog(log geo.LogName, name string) bool {
+	rest, is := strings.CutPrefix(string(log), name)
+	return is && (rest == "" || rest == "-LATER" || rest == "-DLQ")
 }
 
 func whether(yes bool) int {

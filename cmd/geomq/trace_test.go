@@ -1,0 +1,30 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"geomq/admin"
+	"geomq/geo"
+)
+
+func TestTraceLooksWhereMessagesOfALogWaitAndEnd(t *testing.T) {
+	t.Parallel()
+	var st admin.Status
+	for _, name := range []geo.LogName{"ORDERS", "ORDERS-DLQ", "ORDERS-LATER", "SHOP", "SHOP-LATER"} {
+		st.Logs = append(st.Logs, admin.Log{Log: name, Origin: "us-east", Region: "us-east", Stream: string(name) + "@us-east"})
+	}
+	for name, want := range map[string]string{
+		"ORDERS":         "ORDERS ORDERS-DLQ ORDERS-LATER",
+		"ORDERS-LATER":   "ORDERS-LATER",
+		"ORDERS@us-east": "ORDERS", // offsets are those of one log
+	} {
+		var got []string
+		for _, copies := range tracedLogs(&st, name) {
+			got = append(got, string(copies[0].Log))
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("--log %s looks in %s", name, got)
+		}
+	}
+}
