@@ -39,6 +39,9 @@ type LaterList struct {
 	// Waiting counts all that there are, Messages are those that are due first.
 	Waiting  int            `json:"waiting"`
 	Messages []LaterMessage `json:"messages"`
+	// Outcome is what has become of the one message that was asked for: sent, dropped or lapsed. It is empty while
+	// that waits, and where it was too long ago.
+	Outcome string `json:"outcome,omitempty"`
 }
 
 // DropLaterOrder has a message that waits never come.
@@ -67,7 +70,7 @@ func (o DropLaterOrder) In() (geo.Region, error) {
 // LaterKeeper is what a Backend also is whose node has messages wait.
 type LaterKeeper interface {
 	// Later lists what waits in a log's name for all regions, or in one stream, what is due first standing first; in all
-	// logs where name is empty.
+	// logs where name is empty. A name such as SHOP-LATER@us-east/17 asks for that message alone.
 	Later(ctx context.Context, name string, limit int) (LaterList, error)
 	DropLater(ctx context.Context, order DropLaterOrder, report Report) (Outcome, error)
 }

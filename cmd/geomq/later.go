@@ -1,9 +1,12 @@
 package main
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -92,12 +95,54 @@ func laterPlace(text string) (stream string, offset geo.Offset, err error) {
 	return stream, geo.Offset(n), nil
 }
 
+// laterState is what has become of a message that was to wait.
+type laterState struct {
+	// State is waits, sent, dropped or lapsed; ended where it is too long ago to tell which. It is empty where the node
+	// can't say.
+	State string `json:"state,omitempty"`
+	// Due is when one that waits comes, unless it waits for its Producer's commit.
+	Due      time.Time `json:"due,omitzero"`
+	Producer string    `json:"producer,omitempty"`
+}
+
+func askLaterState(ctx context.Context, d *deployment, stream string, offset geo.Offset) laterState {
+	list, err := read(ctx, d, func(n *admin.Client) (admin.LaterList, error) {
+		return n.Later(ctx, fmt.Sprintf("%s/%d", stream, offset), 1)
+	})
+	switch {
+	case err != nil: // the message is worth showing without it
+		return laterState{}
+	case len(list.Messages) == 0:
+		return laterState{State: cmp.Or(list.Outcome, "ended")}
+	case list.Messages[0].Producer != "":
+		return laterState{State: "waits", Producer: list.Messages[0].Producer}
+	}
+	return laterState{State: "waits", Due: list.Messages[0].Due}
+}
+
+func (s laterState) text() string {
+	switch {
+	case s.Producer != "":
+		return "waits until " + s.Producer + " commits"
+	case s.Due.Unix() > 0:
+		return "waits until " + stampText(s.Due)
+	}
+	return map[string]string{
+		"waits":               "is about to be sent or dropped",
+		string(later.Sent):    "was sent",
+		string(later.Dropped): "was dropped",
+		string(later.Lapsed):  "became a dead letter",
+		"ended":               "waits no more",
+	}[s.State]
+}
+
 func newLaterShow(a *app) *cobra.Command {
 	var f groupFlags
 	cmd := &cobra.Command{
-		Use:     "show MESSAGE",
-		Short:   "Show a message that waits, or has waited, with its header and body",
-		Long:    `show prints MESSAGE, as "geomq later ls" names it, as its producer sent it.`,
+		Use:   "show MESSAGE",
+		Short: "Show a message that waits, or has waited, with its header and body",
+		Long: `show prints MESSAGE, as "geomq later ls" names it, as its producer sent it, and
+until when it waits, or what has become of it.`,
 		Example: "  geomq later show ORDERS-LATER@us-east/17",
 		Args:    arguments("MESSAGE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -117,13 +162,18 @@ func newLaterShow(a *app) *cobra.Command {
 			if !is {
 				return fmt.Errorf("%w: %s is no message", admin.ErrNotFound, args[0])
 			}
+			state := askLaterState(cmd.Context(), d, stream, offset)
 			if e.Subject = subject; f.json {
-				return a.printJSON(e)
+				return a.printJSON(struct {
+					admin.EntryView
+					laterState
+				}{e, state})
 			}
 			s := newSheet(a.out)
 			s.title(term.Strong, "%s", args[0])
 			s.pair("subject", "%s", e.Subject)
 			s.pair("published", "%s", stampText(e.Time))
+			s.pair("state", "%s", state.text())
 			s.pair("header", "%s", bytesText(e.Header))
 			s.pair("body", "%s", bytesText(e.Body))
 			return a.printLines(s.end())

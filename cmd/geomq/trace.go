@@ -15,6 +15,7 @@ import (
 	"geomq/cmd/geomq/internal/table"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
+	"geomq/geo/later"
 )
 
 type traceFlags struct {
@@ -32,6 +33,8 @@ func newTrace(a *app) *cobra.Command {
 the logs of all origins. It tells at which offset it stands, which regions have
 it, and how far each consumer group is with it: done, open, or passed where the
 group began behind it. What a group gave up is found among its dead letters.
+Of a message that comes later it tells until when it waits, or what has become
+of it; --from must reach back to when it was published.
 
 Publishing leaves no trace beside the log, so that it costs nothing; looking
 reads the logs instead, in the region that answers if it has them: more than
@@ -110,6 +113,8 @@ type tracedEntry struct {
 	// Regions have it. Without are those that answer, are to have it, and don't.
 	Regions []geo.Region `json:"regions"`
 	Without []geo.Region `json:"without,omitempty"`
+	// Later is of an entry in a log where messages wait.
+	Later laterState `json:"later,omitzero"`
 }
 
 func (a *app) trace(ctx context.Context, f *traceFlags, q admin.TraceQuery) error {
@@ -187,7 +192,11 @@ func (a *app) traceIn(ctx context.Context, d *deployment, copies []admin.Log, q 
 		if err == nil {
 			found.Read += looked
 			for _, e := range entries {
-				found.Entries = append(found.Entries, held(e, copies))
+				t := held(e, copies)
+				if _, is := later.Subject(e.Subject); is {
+					t.Later = askLaterState(ctx, d, e.Log, e.Offset)
+				}
+				found.Entries = append(found.Entries, t)
 			}
 			return nil
 		}
@@ -234,7 +243,11 @@ func tracedLines(out term.Output, found *traced, f *traceFlags) []string {
 	s := newSheet(out)
 	for _, e := range found.Entries {
 		s.title(term.Strong, "offset %s of %s", table.Count(e.Offset), e.Log)
+		if subject, is := later.Subject(e.Subject); is {
+			e.Subject = subject
+		}
 		s.pair("subject", "%s", e.Subject)
+		s.pair("state", "%s", e.Later.text())
 		s.pair("written", "%s", e.Time.Format(time.RFC3339Nano))
 		s.pair("size", "%s", table.Bytes(e.Size))
 		s.pair("in", "%s", joined(e.Regions))

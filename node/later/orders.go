@@ -53,6 +53,9 @@ func (k *Keeper) Undone(log *logs.Log) string {
 
 // Later implements admin.LaterKeeper.
 func (o Orders) Later(ctx context.Context, name string, limit int) (list admin.LaterList, err error) {
+	if stream, _, one := strings.Cut(name, "/"); one {
+		return o.one(ctx, stream, name)
+	}
 	found := false
 	for _, w := range o.all() {
 		for _, region := range w.Config.Regions {
@@ -80,6 +83,34 @@ func (o Orders) Later(ctx context.Context, name string, limit int) (list admin.L
 	slices.SortStableFunc(list.Messages, func(a, b admin.LaterMessage) int { return a.Due.Compare(b.Due) })
 	list.Messages = list.Messages[:min(limit, len(list.Messages))]
 	return list, nil
+}
+
+// one lists a message of a stream if it waits, or tells what has become of it.
+func (k *Keeper) one(ctx context.Context, stream, name string) (list admin.LaterList, err error) {
+	log, _, _ := strings.Cut(stream, "@")
+	w := k.of(geo.LogName(log))
+	if w == nil {
+		return list, k.nowhere(stream)
+	}
+	place, err := later.ParsePlace(name, w.ID.Log)
+	if err != nil {
+		return list, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
+	}
+	if w.known(place.Origin) < place.Offset {
+		return list, fmt.Errorf("%w: %s has read of no message at %s", admin.ErrNotFound, w.Region, name)
+	}
+	w.mu.Lock()
+	m, waits := w.machine.Find(place)
+	list.Outcome = string(w.ended[place])
+	w.mu.Unlock()
+	if !waits {
+		return list, nil
+	}
+	shown, err := w.show(ctx, m)
+	if errors.Is(err, errGone) {
+		return list, nil
+	}
+	return admin.LaterList{Waiting: 1, Messages: []admin.LaterMessage{shown}}, err
 }
 
 // means tells whether what a person names is a region's log of messages that wait for another one; all are where it is empty.

@@ -1,0 +1,54 @@
+package main
+
+import (
+	"context"
+	"os"
+	"strings"
+	"testing"
+
+	"geomq/node/dev"
+)
+
+// startLater runs a region whose messages may wait until the test ends, and returns what runs command lines there.
+func startLater(t *testing.T) func(line ...string) result {
+	t.Helper()
+	data, c := t.TempDir(), newCLI(nil)
+	ctx, cancel := context.WithCancel(context.Background())
+	ended := make(chan result, 1)
+	go func() {
+		ended <- c.run(ctx, "dev", "--data", data, "--ports", "random", "--regions", "tokyo", "--later", "24h")
+	}()
+	t.Cleanup(func() {
+		cancel()
+		if r := <-ended; r.code != exitOK {
+			t.Errorf("geomq dev ended with exit code %d:\n%s%s", r.code, r.out, r.err)
+		}
+	})
+	awaitTrue(t, func() bool {
+		_, err := os.Stat(dev.AddressesFile(data))
+		return err == nil || len(ended) > 0
+	}, func() string { return "no dev.json:\n" + c.errBuffer.String() })
+	return func(line ...string) result { return newCLI(nil).run(t.Context(), append(line, "--dev", data)...) }
+}
+
+func TestShowAndTraceTellWhatHasBecomeOfAMessage(t *testing.T) {
+	t.Parallel()
+	do := startLater(t)
+	const place = "ORDERS-LATER@tokyo/1"
+	var r result
+	told := func() string { return r.out + r.err }
+	awaitTrue(t, func() bool {
+		r = do("pub", "orders.unpaid.42", "--after", "1h", "--header", "Nats-Msg-Id:remind")
+		return r.code == exitOK
+	}, told)
+	awaitTrue(t, func() bool { r = do("later", "ls"); return strings.Contains(r.out, place) }, told)
+	tell := func(state string) {
+		t.Helper()
+		contains(t, do("later", "show", place).out, state)
+		contains(t, do("trace", "remind", "--from", "beginning").out, "subject  orders.unpaid.42", state)
+	}
+	tell("waits until 20")
+	contains(t, do("later", "drop", place, "--yes").out, "was dropped")
+	tell("was dropped")
+	contains(t, do("later", "show", place, "--json").out, `"state": "dropped"`, `"subject": "orders.unpaid.42"`)
+}
