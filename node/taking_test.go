@@ -314,3 +314,28 @@ func (w *world) takesSales(region geo.Region, does bool) {
 		return nil
 	})
 }
+
+// TestAStreamWithDirectGetsIsTakenOver: the command nats makes streams so. A direct get adds headers to a
+// message, which are not in the log.
+func TestAStreamWithDirectGetsIsTakenOver(t *testing.T) {
+	t.Parallel()
+	w := newSales(t, "us-east")
+	old := oldServer(t)
+	there := dial(t, old.ClientURL())
+	config := sales(t, there, 10).CachedInfo().Config
+	config.AllowDirect = true
+	stream, err := there.UpdateStream(t.Context(), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), startPatience)
+	defer cancel()
+	for _, order := range []admin.TakeOrder{{From: old.ClientURL()}, {CutOver: true}} {
+		order.Log, order.Region = "SALES", "us-east"
+		if _, err := w.nodes["us-east"].Orders().TakeLog(ctx, order, silent); err != nil {
+			t.Fatalf("%v: %+v", err, w.salesLog("us-east").Taking)
+		}
+	}
+	w.takesSales("us-east", true)
+	w.sameMessages("us-east", stream, 1, 10)
+}

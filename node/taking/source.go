@@ -141,19 +141,38 @@ func (s *source) agrees(ctx context.Context, held logs.Stored, last geo.Offset) 
 	if err != nil { // there is a hole
 		return nil
 	}
-	m, err := stream.GetMsg(ctx, uint64(last))
-	if errors.Is(err, jetstream.ErrMsgNotFound) {
+	theirs, err := s.entry(ctx, last)
+	if refused(err, jetstream.JSErrCodeMessageNotFound) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	theirs := entry.Entry{Offset: last, Time: m.Time.UnixNano(), Subject: []byte(m.Subject), Header: headerBlock(m.Header), Body: m.Data}
 	var hasher entry.Hasher
 	if hasher.Entry(&ours) != hasher.Entry(&theirs) {
 		return fmt.Errorf("%w: offset %d", errMixed, last)
 	}
 	return nil
+}
+
+// entry is the stream's message of that number. The client's GetMsg would use a direct get where the
+// stream allows it, whose answer has headers that the message has not.
+func (s *source) entry(ctx context.Context, at geo.Offset) (entry.Entry, error) {
+	var answer struct {
+		Message struct {
+			Subject string    `json:"subject"`
+			Header  []byte    `json:"hdrs"`
+			Data    []byte    `json:"data"`
+			Time    time.Time `json:"time"`
+		} `json:"message"`
+	}
+	err := s.call(ctx, "STREAM.MSG.GET."+s.stream, map[string]any{"seq": at}, &answer)
+	m := answer.Message
+	var header nats.Header
+	if err == nil && len(m.Header) > 0 {
+		header, err = nats.DecodeHeadersMsg(m.Header)
+	}
+	return entry.Entry{Offset: at, Time: m.Time.UnixNano(), Subject: []byte(m.Subject), Header: headerBlock(header), Body: m.Data}, err
 }
 
 // holds tells whether the stream has a message at an offset or behind it, by the word of who
