@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"testing"
 	"time"
 
@@ -337,5 +338,31 @@ func TestAStreamWithDirectGetsIsTakenOver(t *testing.T) {
 		}
 	}
 	w.takesSales("us-east", true)
+	w.sameMessages("us-east", stream, 1, 10)
+}
+
+// TestAnOrderEndsWhereTheLogStandsStill for a reason that waiting does not take away, and goes on when that is gone.
+func TestAnOrderEndsWhereTheLogStandsStill(t *testing.T) {
+	t.Parallel()
+	w := newSales(t, "us-east")
+	old := oldServer(t, func(o *server.Options) { o.MaxPayload = 4 << 20 })
+	there := dial(t, old.ClientURL())
+	stream := sales(t, there, 10)
+	large, err := there.Publish(t.Context(), "sales.large", make([]byte, 2<<20))
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), startPatience)
+	defer cancel()
+	order := admin.TakeOrder{Log: "SALES", Region: "us-east", From: old.ClientURL(), CutOver: true}
+	if _, err := w.nodes["us-east"].Orders().TakeLog(ctx, order, silent); err == nil || !strings.Contains(err.Error(), "broker.max_payload") {
+		t.Fatalf("the order does not say that a message is too large: %v", err)
+	}
+	if err := stream.DeleteMsg(t.Context(), large.Sequence); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := w.take("us-east", order); err != nil {
+		t.Fatal(out, err)
+	}
 	w.sameMessages("us-east", stream, 1, 10)
 }

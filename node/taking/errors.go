@@ -1,6 +1,9 @@
 package taking
 
-import "errors"
+import (
+	"errors"
+	"slices"
+)
 
 // These stop a log until a person acts; its status shows them.
 var (
@@ -12,3 +15,8 @@ var (
 	// errChanged goes to who was overtaken by an order.
 	errChanged = errors.New("an order has changed what is to be done")
 )
+
+// lasts tells whether a fault stays however long an order waits.
+func lasts(err error) bool {
+	return slices.ContainsFunc([]error{errHoles, errLarge, errAhead, errMixed, errOther}, func(fault error) bool { return errors.Is(err, fault) })
+}

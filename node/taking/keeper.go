@@ -69,6 +69,7 @@ type take struct {
 	access *admin.Access
 	level  bool    // the log had all that its stream had, when that was looked at last
 	moved  []moved // consumers, when the log was opened
+	stuck  error   // what has stopped the log since the last order, and lasts until a person acts
 }
 
 func (k *Keeper) of(log *logs.Log) *take {
@@ -252,7 +253,7 @@ func (t *take) copier() *copier {
 
 func (t *take) progress(s state, pending uint64) {
 	t.mu.Lock()
-	t.level = pending == 0
+	t.level, t.stuck = pending == 0, nil
 	t.mu.Unlock()
 	t.show(&admin.Taking{From: s.of(), Behind: pending})
 }
@@ -337,6 +338,9 @@ func (t *take) change(ctx context.Context, to func(*state) error) error {
 
 // wake has Work look at the state.
 func (t *take) wake() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.stuck = nil
 	select {
 	case t.ordered <- struct{}{}:
 	default:
@@ -351,6 +355,11 @@ func (t *take) accessNow() *admin.Access {
 
 // fail shows why the log goes no further.
 func (t *take) fail(s state, err error) {
+	t.mu.Lock()
+	if lasts(err) && len(t.ordered) == 0 { // an order that came meanwhile has yet to be tried
+		t.stuck = err
+	}
+	t.mu.Unlock()
 	text := err.Error()
 	if denied(err) {
 		text += ". How to get in there is kept in memory alone: give the order again, with the user or the certificate: geomq log take " + string(t.log.ID.Log) + " --from " + s.From + " --stream " + s.Stream + " --help"

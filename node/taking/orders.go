@@ -220,10 +220,19 @@ func (t *take) await(ctx context.Context, far func(state, *admin.Taking) bool) e
 		case far(s, t.log.Now().Taking):
 			return nil
 		}
+		if err := t.stuckNow(); err != nil {
+			return fmt.Errorf("%w. %s stands still; geomq log take %s --abort leaves the stream to its clients", err, t.log.ID, t.log.ID.Log)
+		}
 		if !sleep.For(ctx, look) {
 			return context.Cause(ctx)
 		}
 	}
+}
+
+func (t *take) stuckNow() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.stuck
 }
 
 func (t *take) isLevel() bool {
