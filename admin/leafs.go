@@ -30,10 +30,11 @@ func (s *Status) leafTroubles() (all []Trouble) {
 				all = append(all, t)
 			}
 		}
+		streams := slices.DeleteFunc(slices.Clone(l.Streams), func(stream string) bool { return s.takesOver(l.Region, stream) })
 		switch {
-		case len(l.Streams) > 0:
+		case len(streams) > 0:
 			add("streams of JetStream's domain %s, at leaf nodes of %s, take messages that logs take, too: %s; these are stored twice, and producers may get the other acknowledgement; "+
-				"take the logs' topics out of the streams there", l.Domain, l.Region, strings.Join(l.Streams, ", "))
+				"take the logs' topics out of the streams there", l.Domain, l.Region, strings.Join(streams, ", "))
 		case l.Unknown:
 			add("%s, a leaf node of %s, listens to topics of logs, and its JetStream has no domain, so that geomq can't ask whether a stream there stores these messages a second time; "+
 				"give it one (jetstream {domain: …})", l.Name, l.Region)
@@ -46,4 +47,11 @@ func (s *Status) leafTroubles() (all []Trouble) {
 		}
 	}
 	return all
+}
+
+// takesOver tells whether a log of a region takes over a stream of that name, and so nothing from producers.
+func (s *Status) takesOver(region geo.Region, stream string) bool {
+	return slices.ContainsFunc(s.Logs, func(l Log) bool {
+		return l.Region == region && l.Taking != nil && strings.HasPrefix(l.Taking.From, "stream "+stream+" of ")
+	})
 }

@@ -25,3 +25,18 @@ func TestLeafNodesThatStoreTwice(t *testing.T) {
 		}
 	}
 }
+
+// TestAStreamThatIsTakenOverIsNotStoredTwice: its log is closed, and the stream is to keep its subjects until the cut-over.
+func TestAStreamThatIsTakenOverIsNotStoredTwice(t *testing.T) {
+	s := Status{
+		Logs: []Log{{Region: "us-east", State: LogTaking, Taking: &Taking{From: "stream SALES of nats://old:4222"}}},
+		Leafs: []Leaf{
+			{Region: "us-east", Name: "old", ID: "A", Domain: "old", Streams: []string{"SALE", "SALES"}},
+			{Region: "eu-west", Name: "other", ID: "B", Domain: "other", Streams: []string{"SALES"}},
+		},
+	}
+	all := s.leafTroubles()
+	if len(all) != 2 || !strings.Contains(all[0].Text, "too: SALE;") || !strings.Contains(all[1].Text, "too: SALES;") {
+		t.Errorf("told %+v", all)
+	}
+}
