@@ -209,7 +209,7 @@ func (p *parser) predicate() condition {
 	if p.token.kind == symbol && comparisons[p.token.text] != nil {
 		operator := p.token.text
 		p.next()
-		return compares(a, operator, p.operand())
+		return compares(a, operator, p.other())
 	}
 	if p.takes("is") {
 		wanted := !p.takes("not")
@@ -237,14 +237,14 @@ func (p *parser) predicate() condition {
 func (p *parser) span(a operand) condition {
 	switch {
 	case p.takes("between"):
-		low := p.operand()
+		low := p.other()
 		p.wants("and")
-		return both(compares(a, ">=", low), compares(a, "<=", p.operand()))
+		return both(compares(a, ">=", low), compares(a, "<=", p.other()))
 	case p.takes("in"):
 		p.wants("(")
-		c := compares(a, "=", p.operand())
+		c := compares(a, "=", p.other())
 		for p.takes(",") {
-			c = either(c, compares(a, "=", p.operand()))
+			c = either(c, compares(a, "=", p.other()))
 		}
 		p.wants(")")
 		return c
@@ -262,6 +262,15 @@ func (p *parser) span(a operand) condition {
 }
 
 // operand is a header's name, or a value.
+// other is what something is compared with. Double quotes there are most likely meant as those of a text, and a condition
+// that nothing meets would finish all entries of its group.
+func (p *parser) other() operand {
+	if p.token.kind == quoted {
+		p.fail("texts stand in single quotes; a header in double quotes has to stand on the left")
+	}
+	return p.operand()
+}
+
 func (p *parser) operand() operand {
 	t := p.token
 	switch {
