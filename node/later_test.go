@@ -208,6 +208,16 @@ func TestCommitAndDropInOneRequest(t *testing.T) {
 	}
 }
 
+// A region that lacks a message of another one doesn't say that it is too late for it: it may wait there.
+func TestAWordAboutAMessageThatHasNotArrived(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, postpones, "us-east", "eu-west")
+	w.postpone(w.client("eu-west"), "first", "Deliver-After", "1h")
+	if answer := w.say("eu-west", "Commit", "ORDERS-LATER@us-east/7"); answer.Error == nil || answer.Error.ErrCode != later.CodeUnheard {
+		t.Errorf("the answer is %+v", answer.Error)
+	}
+}
+
 // TestProducersAreAsked where they are connected; a message of whose producer nothing is heard becomes a dead letter.
 func TestProducersAreAsked(t *testing.T) {
 	t.Parallel()

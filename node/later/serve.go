@@ -174,8 +174,11 @@ func (w *work) say(ctx context.Context, word later.Word, p later.Place, subject 
 	ctx, cancel := context.WithTimeout(ctx, wordPatience)
 	defer cancel()
 	m, err := w.published(ctx, p)
+	if err != nil && !read && p.Origin != w.Region && slices.Contains(w.Config.Regions, p.Origin) { // it may wait there, and come
+		return refusal(later.CodeUnheard, 504, "%s has no such message of %s yet: say it there, or again when that region is back", w.Region, p.Origin)
+	}
 	if err != nil || subject != "" && string(m.Subject) != subject {
-		return refusal(later.CodeUnknown, 404, "%s knows of no message to %s that waits there; if it was published in a region that is away, say it again when that is back", w.Region, cmp.Or(subject, "any subject"))
+		return refusal(later.CodeUnknown, 404, "%s knows of no message to %s that waits there", w.Region, cmp.Or(subject, "any subject"))
 	}
 	if !read { // a node that has just started reads for a while
 		return refusal(later.CodeUnheard, 504, "%s has yet to read what waits: say it again", w.Region)
