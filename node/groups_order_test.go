@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -121,5 +123,22 @@ func TestStrictOrderNeedsAKey(t *testing.T) {
 	order := admin.CreateGroupOrder{Name: "LEDGER", Topic: "orders.>", Scope: group.Once, Ordered: true}
 	if err := w.create("us-east", order); !errors.Is(err, admin.ErrRefused) {
 		t.Errorf("there is no key: %v", err)
+	}
+}
+
+// Who changes a group and forgets that it is ordered reads so in the plan.
+func TestThePlanSaysThatStrictOrderEnds(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, nil, "us-east")
+	order := admin.CreateGroupOrder{Name: "LEDGER", Topic: "orders.>", Scope: group.Once, Ordered: true, AckWait: time.Minute, MaxAckPending: 1}
+	if err := w.create("us-east", order); err != nil {
+		t.Fatal(err)
+	}
+	for _, order.Ordered = range []bool{true, false} {
+		order.DryRun = true
+		outcome, err := w.nodes["us-east"].Orders().CreateGroup(t.Context(), order, silent)
+		if err != nil || strings.Contains(outcome.Text, "strict order ends") == order.Ordered {
+			t.Errorf("ordered: %t: %s, %v", order.Ordered, outcome.Text, err)
+		}
 	}
 }

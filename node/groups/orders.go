@@ -60,9 +60,13 @@ func (o Orders) CreateGroup(ctx context.Context, order admin.CreateGroupOrder, r
 			}
 		}
 	}
-	outcome := admin.Outcome{Text: fmt.Sprintf("group %s works on %s (%s), and begins %s", g.Name, g.Topic, names(on), begins)}
+	ends := "" // an order has all settings, and one that is forgotten is gone
+	if known != nil && !known.Deleted && known.Ordered && !g.Ordered {
+		ends = "; its strict order ends, unless --ordered is said again"
+	}
+	outcome := admin.Outcome{Text: fmt.Sprintf("group %s works on %s (%s), and begins %s%s", g.Name, g.Topic, names(on), begins, ends)}
 	s := steps.New(report, order.DryRun)
-	err := o.record(ctx, s, known, g, fmt.Sprintf("group %s works on %s, scope %s", g.Name, g.Topic, g.Scope))
+	err := o.record(ctx, s, known, g, fmt.Sprintf("group %s works on %s, scope %s%s", g.Name, g.Topic, g.Scope, ends))
 	if err == nil {
 		err = o.awaitDead(ctx, s, g, on)
 	}

@@ -64,6 +64,9 @@ func (o Orders) RetireLog(ctx context.Context, order admin.RetireOrder, report a
 	if len(queues) > 1 {
 		text += ", and the same with " + geo.Streams(queues[1:])
 	}
+	if own[0].Config.Later > 0 {
+		text += fmt.Sprintf(". Messages that wait for it are still taken, and come only after --undo: see geomq later ls %s first", order.Log)
+	}
 	return admin.Outcome{Text: text}, nil
 }
 
