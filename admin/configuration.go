@@ -135,7 +135,7 @@ func (o *opinions) trouble() Trouble {
 		}
 	}
 	age := time.Duration(youngest.AgeSeconds * float64(time.Second))
-	cure := "write the same into all of them, and restart the nodes whose file changes, one after the other"
+	cure := "write the same into all of them, and reload or restart the nodes whose file changes, one after the other"
 	switch {
 	case o.Free:
 		cure = "unless that is meant, " + cure

@@ -23,7 +23,7 @@ func runsBy(region geo.Region, node string, age float64, settings ...string) Con
 // TestFilesThatDiffer are told field by field, with who has what.
 func TestFilesThatDiffer(t *testing.T) {
 	const hour = 3600
-	const cure = "write the same into all of them, and restart the nodes whose file changes, one after the other"
+	const cure = "write the same into all of them, and reload or restart the nodes whose file changes, one after the other"
 	topics, created := "logs[ORDERS].topics=[orders.>]", "logs[ORDERS].topics=[orders.created.>]"
 	for name, c := range map[string]struct {
 		all   []Configuration

@@ -12,6 +12,7 @@ import (
 	"geomq/admin/gatewayhttp"
 	"geomq/client"
 	"geomq/cmd/geomq/internal/term"
+	"geomq/configs"
 	"geomq/geo/certs"
 )
 
@@ -67,7 +68,7 @@ func hintFor(err error) string {
 		return ""
 	case errors.Is(err, gatewayhttp.ErrNoAnswer):
 		return hintGateway
-	case errors.Is(err, certs.ErrFiles):
+	case errors.Is(err, certs.ErrFiles), errors.As(err, new(configs.Problems)):
 		return "" // which are named, with what is wrong
 	case certs.Refused(err):
 		return hintTrust
