@@ -4,12 +4,15 @@ package deploy
 
 import (
 	"context"
+	"debug/buildinfo"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"syscall"
@@ -34,6 +37,62 @@ func released(t *testing.T, pattern string) string {
 		t.Fatalf("%s in %s: %q, %v", pattern, dir, files, err)
 	}
 	return files[0]
+}
+
+// TestSlowTheArchives: the checksums hold for every file, each archive has a program for its platform, the one for this
+// machine works, and the list of what is inside has what that program says of itself.
+func TestSlowTheArchives(t *testing.T) {
+	dir, to := filepath.Dir(released(t, "checksums.txt")), t.TempDir()
+	files, err := os.ReadDir(dir)
+	if checked := command(t, "sh", "-c", `cd "$0" && sha256sum -c checksums.txt`, dir); err != nil || strings.Count(checked, ": OK") != len(files)-1 {
+		t.Errorf("of %d files these are checked:\n%s\n%v", len(files), checked, err)
+	}
+	sbom, err := os.ReadFile(released(t, "geomq_*_sbom.json"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var own string
+	for _, platform := range []string{"linux_amd64", "linux_arm64", "darwin_amd64", "darwin_arm64"} {
+		archive := released(t, "geomq_*_"+platform+".tar.gz")
+		command(t, "tar", "-C", to, "-xzf", archive)
+		program := filepath.Join(to, strings.TrimSuffix(filepath.Base(archive), ".tar.gz"), "geomq")
+		info, err := buildinfo.ReadFile(program)
+		if err != nil {
+			t.Fatal(err)
+		}
+		system, arch, _ := strings.Cut(platform, "_")
+		for _, want := range []debug.BuildSetting{{Key: "GOOS", Value: system}, {Key: "GOARCH", Value: arch}, {Key: "CGO_ENABLED", Value: "0"}} {
+			if !slices.Contains(info.Settings, want) {
+				t.Errorf("%s is not built with %v", archive, want)
+			}
+		}
+		for _, module := range info.Deps {
+			if !strings.Contains(string(sbom), module.Path+"@"+module.Version) {
+				t.Errorf("the list lacks %s %s of %s", module.Path, module.Version, platform)
+			}
+		}
+		if system == runtime.GOOS && arch == runtime.GOARCH {
+			own = program
+		}
+	}
+	version := strings.Split(filepath.Base(filepath.Dir(own)), "_")[1]
+	if says := command(t, own, "version"); !strings.Contains(says, version) {
+		t.Errorf("version %s says %s", version, says)
+	}
+	data := filepath.Join(to, "data")
+	dev := exec.Command(own, "dev", "--ports", "random", "--regions", "berlin", "--data", data)
+	if err := dev.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer func() {
+		if err := errors.Join(dev.Process.Signal(syscall.SIGTERM), dev.Wait()); err != nil {
+			t.Error(err)
+		}
+	}()
+	geotest.Await(t, time.Minute, func(context.Context) error { _, err := os.Stat(data + "/dev.json"); return err })
+	if out := command(t, own, "pub", "orders.created.42", "paid", "--dev", data); !strings.Contains(out, "ORDERS@berlin  offset 1 ") {
+		t.Errorf("publishing says %s", out)
+	}
 }
 
 // TestSlowThePackage is installed on a machine of its own, where systemd runs the node as the unit
