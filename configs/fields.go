@@ -67,7 +67,7 @@ func (l *Listen) fields() section {
 		{"admin", textOf(&l.Admin), "", "Where the HTTP API, metrics and health checks are."},
 		{"gateway", textOf(&l.Gateway), "none", "Where a gateway takes clients to whichever broker of the region serves."},
 		{"leaf", textOf(&l.Leaf), "none", "Where other NATS servers attach as leaf nodes, e.g. 0.0.0.0:7422."},
-		{"monitor", textOf(&l.Monitor), "none", "Where NATS's own monitoring of the broker is, for nats top and exporters."},
+		{"monitor", textOf(&l.Monitor), "none", "Where NATS's own monitoring of the broker is, for nats-top and exporters."},
 	}
 }
 

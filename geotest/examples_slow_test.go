@@ -46,8 +46,8 @@ func billing(t *testing.T) (r *Regions, urls string) {
 	return r, strings.Join(all, ",")
 }
 
-// says waits until a program has written something so many times.
-func says(t *testing.T, p *Process, times int, pattern string) {
+// prints waits until a program has written something so many times.
+func prints(t *testing.T, p *Process, times int, pattern string) {
 	t.Helper()
 	wanted := regexp.MustCompile(pattern)
 	Await(t, 4*time.Minute, func(context.Context) error {
@@ -66,17 +66,17 @@ func TestSlowOrdersAreStoredOnceAndBilled(t *testing.T) {
 	program := example(t, "orders")
 	r, urls := billing(t)
 	app := start(t, exec.Command(program, urls, filepath.Join(t.TempDir(), "orders.db"), "30000"))
-	says(t, app, 1, `(?m)^\d{4} orders, `)
+	prints(t, app, 1, `(?m)^\d{4} orders, `)
 	r.Kill(t, "us-east")
-	says(t, app, 3, "moved from=us-east to=eu-west") // producer, reader and member
+	prints(t, app, 3, "moved from=us-east to=eu-west") // producer, reader and member
 	r.AwaitStanding(t, time.Minute, "us-east", "eu-west", "eu-west")
 	r.Restart(t, "us-east")
-	says(t, app, 1, "moved from=eu-west to=us-east")
+	prints(t, app, 1, "moved from=eu-west to=us-east")
 	r.Stop(t, "us-east")
 	after(t, 40*time.Second)
 	r.Continue(t, "us-east")
-	says(t, app, 4, "moved from=us-east to=eu-west")
-	says(t, app, 1, `(?m)^30000 orders, 0 twice, 29970 billed, [1-9]`)
+	prints(t, app, 4, "moved from=us-east to=eu-west")
+	prints(t, app, 1, `(?m)^30000 orders, 0 twice, 29970 billed, [1-9]`)
 	eu, err := admin.NewClient(r.admin("eu-west"))
 	if err != nil {
 		t.Fatal(err)
@@ -97,7 +97,7 @@ func TestSlowOrdersAreStoredOnceAndBilled(t *testing.T) {
 		}
 		return err
 	})
-	says(t, app, strings.Count(app.Output(), "30000 orders, 0 twice")+2, "30000 orders, 0 twice, ")
+	prints(t, app, strings.Count(app.Output(), "30000 orders, 0 twice")+2, "30000 orders, 0 twice, ")
 }
 
 // TestSlowTheTourInJavaScript: examples/plain/tour.mjs places and bills 200 orders, and its region is killed meanwhile.
@@ -111,9 +111,9 @@ func TestSlowTheTourInJavaScript(t *testing.T) {
 		t.Fatal(err)
 	}
 	app := start(t, exec.Command("node", filepath.Join(folder, "tour.mjs"), urls, "200"))
-	says(t, app, 40, "placed .* in ORDERS@us-east")
+	prints(t, app, 40, "placed .* in ORDERS@us-east")
 	r.Kill(t, "us-east")
-	says(t, app, 200, "placed ")
+	prints(t, app, 200, "placed ")
 	Await(t, time.Minute, func(context.Context) error {
 		out := app.Output()
 		for n, placed := range regexp.MustCompile(`placed (\S+)`).FindAllStringSubmatch(out, -1) {

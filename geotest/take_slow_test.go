@@ -92,9 +92,15 @@ func TestSlowAStreamIsTakenOverThroughAKill(t *testing.T) {
 // startOld is a server of somebody's, with a password.
 func startOld(t *testing.T) *server.Server {
 	t.Helper()
-	s, err := server.NewServer(&server.Options{
+	return serve(t, &server.Options{
 		ServerName: "old", Host: "127.0.0.1", Port: -1, JetStream: true, StoreDir: t.TempDir(), NoLog: true, NoSigs: true, Username: "ops", Password: "secret",
 	})
+}
+
+// serve runs a plain NATS server until the test ends.
+func serve(t *testing.T, options *server.Options) *server.Server {
+	t.Helper()
+	s, err := server.NewServer(options)
 	if err != nil {
 		t.Fatal(err)
 	}
