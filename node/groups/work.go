@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/nats-io/nats.go"
-
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/group"
@@ -29,8 +27,6 @@ const (
 	// memberPatience is for how long a region without anybody who waits or works still
 	// counts as one with members.
 	memberPatience = 10 * time.Second
-	// mostTold is how many words of members may wait until they are looked at.
-	mostTold = 256
 )
 
 // work looks after the consumers of groups on one log, on the node that leads it.
@@ -79,19 +75,6 @@ func (k *Keeper) Work(ctx context.Context, log *logs.Log) {
 		case <-ctx.Done():
 		}
 	}
-}
-
-// hear hears what members of the log's groups say at a subject, until ctx ends. Who isn't answered leaves its entry to
-// JetStream.
-func (w *work) hear(ctx context.Context, subject func(stream, group string) string) <-chan *nats.Msg {
-	told := make(chan *nats.Msg, mostTold)
-	sub, err := w.Store.Broker.Conn().ChanSubscribe(subject(w.ID.Stream(), "*"), told)
-	if err != nil {
-		w.Logger.Debug("members of groups are not heard", "error", err)
-		return nil
-	}
-	context.AfterFunc(ctx, func() { _ = sub.Unsubscribe() }) // fails only on a connection that is gone
-	return told
 }
 
 // restPatience bounds how long consumers are told to rest.
