@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo"
@@ -92,7 +93,10 @@ func useOwn(t *testing.T, js jetstream.JetStream, replicas int) {
 
 	files, err := js.CreateObjectStore(ctx, jetstream.ObjectStoreConfig{Bucket: "files", Replicas: replicas})
 	must("create an object store", err)
-	_, err = files.PutBytes(ctx, "large", make([]byte, 300_000))
+	await(t, func() bool { // as with the bucket
+		_, err = files.PutBytes(ctx, "large", make([]byte, 300_000))
+		return !errors.Is(err, nats.ErrNoResponders)
+	})
 	must("put an object", err)
 	var got []byte
 	await(t, func() bool { // the copy that JetStream reads may lack its end for a moment

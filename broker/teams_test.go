@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -83,6 +84,28 @@ func TestTeamsOfACluster(t *testing.T) {
 		c, js := inTeam(t, b, "shop")
 		useLog(t, c, js)
 		useOwn(t, js, 1+i)
+		fetchOneByOne(t, js, fmt.Sprint("single", i))
+	}
+}
+
+// fetchOneByOne asks for each entry at an inbox that is new, as clients do. The request must not be at the consumer before the
+// news of who listens there: it would be dropped.
+func fetchOneByOne(t *testing.T, js jetstream.JetStream, name string) {
+	t.Helper()
+	const entries = 500
+	cfg := jetstream.ConsumerConfig{Durable: name, FilterSubject: "orders." + name, AckPolicy: jetstream.AckNonePolicy}
+	consumer, err := js.CreateConsumer(deadline(t), orders.Stream(), cfg)
+	for n := 0; n < entries && err == nil; n++ {
+		_, err = js.PublishAsync(cfg.FilterSubject, nil)
+	}
+	for n := 0; n < entries && err == nil; n++ {
+		_, err = consumer.Next(jetstream.FetchMaxWait(10 * time.Second))
+		if n == 0 && err != nil { // see useLog
+			_, err = consumer.Next(jetstream.FetchMaxWait(10 * time.Second))
+		}
+	}
+	if err != nil {
+		t.Errorf("fetch one by one: %v", err)
 	}
 }
 
@@ -123,7 +146,7 @@ func useLog(t *testing.T, c *nats.Conn, js jetstream.JetStream) {
 			t.Errorf("the consumer is called %s", got)
 		}
 		got := 0
-		for got < 10 && ctx.Err() == nil { // a request is lost while this broker has yet to hear of the one with the consumer
+		for got < 10 && ctx.Err() == nil { // a request is lost while this broker has yet to hear of a consumer that is new
 			batch, err := consumer.Fetch(10-got, jetstream.FetchMaxWait(2*time.Second))
 			must("fetch", err)
 			for m := range batch.Messages() {

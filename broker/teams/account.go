@@ -13,7 +13,6 @@ import (
 	"geomq/broker/gate"
 	"geomq/broker/jsapi"
 	"geomq/broker/private"
-	"geomq/geo"
 	"geomq/geo/later"
 )
 
@@ -21,19 +20,40 @@ import (
 type account struct {
 	of, logs *server.Account
 	imports  []string // where it publishes into the logs' account
-	closed   []geo.Topic
+	mapped   map[string]string
 }
 
-// close has these topics take nothing, and no others.
-func (a *account) close(topics []geo.Topic) error {
-	for _, topic := range a.closed {
-		a.of.RemoveMapping(string(topic))
+// mappings are those of a team's account: its topics that take nothing, and requests for entries of logs. Needs mu.
+func (t *Teams) mappings(name string) map[string]string {
+	all := map[string]string{}
+	for _, topic := range t.shut[name] {
+		all[string(topic)] = gate.ShutDestination(topic)
 	}
-	a.closed = topics
-	for _, topic := range topics {
-		if err := a.of.AddMapping(string(topic), gate.ShutDestination(topic)); err != nil {
+	team, _ := t.of(name)
+	for _, stream := range t.logs {
+		if team.reads(stream) {
+			all[nexts+stream+".*"] = t.here + stream + ".{{wildcard(1)}}"
+		}
+	}
+	return all
+}
+
+// remap has the account map these subjects, and no others.
+func (a *account) remap(wanted map[string]string) error {
+	for from := range a.mapped {
+		if wanted[from] == "" {
+			a.of.RemoveMapping(from)
+			delete(a.mapped, from)
+		}
+	}
+	for from, to := range wanted {
+		if a.mapped[from] != "" {
+			continue
+		}
+		if err := a.of.AddMapping(from, to); err != nil {
 			return err
 		}
+		a.mapped[from] = to
 	}
 	return nil
 }
@@ -47,7 +67,7 @@ func (t *Teams) make(s *server.Server, team rights) error {
 		}
 		t.made[team.Name] = made
 	}
-	err := errors.Join(t.made[team.Name].publishTo(team.imports()), t.made[team.Name].close(t.shut[team.Name]))
+	err := errors.Join(t.made[team.Name].publishTo(team.imports()), t.made[team.Name].remap(t.mappings(team.Name)))
 	if err != nil || !s.JetStreamEnabled() {
 		return err
 	}
@@ -65,7 +85,7 @@ func open(s *server.Server, team rights) (*account, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := &account{logs: logs}
+	a := &account{logs: logs, mapped: map[string]string{}}
 	if a.of, err = s.LookupAccount(Account(team.Name)); err != nil {
 		if a.of, err = s.RegisterAccount(Account(team.Name)); err != nil {
 			return nil, err

@@ -24,10 +24,15 @@ func (t *Teams) Reads(inbox, stream string) bool {
 	return !is || team.reads(stream)
 }
 
-// relayed are the subjects of a team that concern a log, as it publishes them.
-func relayed(stream string) []string {
+// nexts begins requests for entries. In a cluster any broker's agent would hand them on, and one could be at the consumer before
+// the news of who listens at its inbox, which then drops it. So they are mapped to Teams.here, which only the agent of the
+// client's own broker hears: from there both go by one connection.
+const nexts = jsapi.Prefix + jsapi.NextEndpoint
+
+// relayed are the subjects of a team that concern a log, as it publishes them or as they are mapped.
+func (t *Teams) relayed(stream string) []string {
 	return []string{
-		jsapi.Prefix + jsapi.NextEndpoint + stream + ".*",
+		nexts + stream + ".*", t.here + stream + ".*",
 		directGets + stream, directGets + stream + ".>",
 		acks + stream + ".>", flowControl + stream + ".>",
 	}
@@ -50,9 +55,12 @@ func (t *Teams) relay(m *nats.Msg) {
 	if m.Reply != "" {
 		on.Reply = team.inbox() + m.Reply
 	}
-	if consumer, found := strings.CutPrefix(subject, jsapi.Prefix+jsapi.NextEndpoint); found {
+	if mapped, found := strings.CutPrefix(subject, t.here); found {
+		subject = nexts + mapped
+	}
+	if consumer, found := strings.CutPrefix(subject, nexts); found {
 		stream, consumer, _ := strings.Cut(consumer, ".")
-		on.Subject = jsapi.Prefix + jsapi.NextEndpoint + stream + "." + team.inside(consumer)
+		on.Subject = nexts + stream + "." + team.inside(consumer)
 	} else if !strings.HasPrefix(subject, directGets) && !strings.HasPrefix(subject, group.FetchSubject("")) {
 		tokens := strings.SplitN(subject, ".", 5) // $JS, ACK or FC, the stream, the consumer
 		if _, its := team.outside(tokens[3]); !its {

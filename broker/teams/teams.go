@@ -1,6 +1,7 @@
 package teams
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"maps"
@@ -24,6 +25,7 @@ type Teams struct {
 	conn   *nats.Conn            // the agent's, in the logs' account; set by Serve
 	own    *own.Streams          // judges what teams ask for of their own streams; likewise
 
+	here  string // see nexts
 	known atomic.Pointer[map[string]rights]
 
 	mu     sync.Mutex // guards what follows, and orders changes
@@ -35,7 +37,7 @@ type Teams struct {
 
 // New is for teams that are there from the start on, at whatever server runs.
 func New(runs func() *server.Server, teams []users.Team) *Teams {
-	t := &Teams{server: runs, made: map[string]*account{}, relays: map[string]*nats.Subscription{}}
+	t := &Teams{server: runs, here: "$JS.AT." + rand.Text() + ".", made: map[string]*account{}, relays: map[string]*nats.Subscription{}}
 	t.know(teams)
 	return t
 }
@@ -127,7 +129,11 @@ func (t *Teams) Has(stream string) error {
 		return nil
 	}
 	t.logs = append(t.logs, stream)
-	return t.listen()
+	failed := []error{t.listen()}
+	for name, account := range t.made {
+		failed = append(failed, account.remap(t.mappings(name)))
+	}
+	return errors.Join(failed...)
 }
 
 // bring has a server know all teams as they are. Needs mu.
@@ -157,7 +163,7 @@ func (t *Teams) listen() error {
 			wanted[team.outbox()+group.FetchSubject(name)] = true
 		}
 		for _, stream := range t.logs {
-			for _, subject := range relayed(stream) {
+			for _, subject := range t.relayed(stream) {
 				wanted[team.outbox()+subject] = team.reads(stream)
 			}
 		}
