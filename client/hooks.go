@@ -2,7 +2,7 @@ package client
 
 import (
 	"context"
-	"maps"
+	"slices"
 
 	"github.com/nats-io/nats.go"
 
@@ -12,8 +12,8 @@ import (
 // Hooks tell metrics and traces what happens. One value serves all configurations; what is nil isn't called. Hooks are called
 // from many goroutines, and whoever calls one waits for it: they must be quick, and not use a Producer.
 type Hooks struct {
-	// Produce is called once for each message, however often that is sent, with the context of its producer. What it puts into
-	// header goes with the message, such as a W3C traceparent. done, which may be nil, is told how it ended.
+	// Produce is called once for each message, however often that is sent, with the context of its producer and
+	// its Message.Subject. What it puts into header goes with the message, such as a W3C traceparent. done, which may be nil, is told how it ended.
 	Produce func(ctx context.Context, subject string, header nats.Header) (done func(Ack, error))
 	// Receive is called before the program gets an entry. The context that it returns becomes Received.Context, and
 	// that of Work's do. done, which may be nil, is told the program's error.
@@ -39,7 +39,9 @@ func (h *Hooks) produce(ctx context.Context, m *Message) (done func(Ack, error))
 		return nil
 	}
 	header := nats.Header{}
-	maps.Copy(header, m.Header)
+	for name, values := range m.Header {
+		header[name] = slices.Clone(values)
+	}
 	m.Header = header
 	return h.Produce(ctx, m.Subject, header)
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/client/internal/ordered"
-	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/geo/sleep"
 )
@@ -21,57 +20,29 @@ import (
 // member works on one batch of a CommitLog after the other.
 type member struct {
 	*shift
-	consumer jetstream.Consumer
+	consumer jetstream.ConsumerConfig
 	from     source
 }
 
-// delivery is an entry that a member was given.
-type delivery struct {
-	jetstream.Msg
-	meta *jetstream.MsgMetadata
-	at   spot
-	deed *deed
-}
-
 func (m *member) run(ctx context.Context) {
+	f, err := newFetcher(m.js.Conn(), m.from.stream, m.cfg.Group)
+	if err != nil {
+		return // the connection is gone, and so is the shift
+	}
 	for ctx.Err() == nil {
-		batch, err := m.fetch(ctx)
-		if len(batch) > 0 {
+		batch, err := f.fetch(m.most)
+		if ctx.Err() != nil { // they were on their way
+			for _, d := range batch {
+				err = errors.Join(err, m.breakOff(d))
+			}
+		} else if len(batch) > 0 {
 			err = m.work(batch)
 		}
-		if err != nil && !errors.Is(err, nats.ErrTimeout) && !errors.Is(err, context.DeadlineExceeded) { // else there was none
+		if err != nil && ctx.Err() == nil {
 			m.cfg.Logger.Debug("an entry is not done", "group", m.cfg.Group, "log", m.from.stream, "error", err)
 			sleep.For(ctx, sessionPause)
 		}
 	}
-}
-
-// fetch waits for an entry, and takes those along that wait behind it.
-func (m *member) fetch(ctx context.Context) (batch []*delivery, err error) {
-	add := func(msg jetstream.Msg) error {
-		meta, err := msg.Metadata()
-		if err == nil {
-			batch = append(batch, &delivery{Msg: msg, meta: meta, at: spot{m.from.stream, geo.Offset(meta.Sequence.Stream)}})
-		}
-		return err
-	}
-	asking, cancel := context.WithTimeout(ctx, waitForWork)
-	defer cancel()
-	first, err := m.consumer.Next(jetstream.FetchContext(asking))
-	if err == nil {
-		err = add(first)
-	}
-	if err != nil || m.most <= 1 {
-		return batch, err
-	}
-	more, err := m.consumer.FetchNoWait(min(m.most, group.MostAckPending) - 1)
-	if err != nil {
-		return batch, err
-	}
-	for msg := range more.Messages() {
-		err = errors.Join(err, add(msg))
-	}
-	return batch, err
 }
 
 // work has a batch worked on, and tells the broker what has become of each entry. The error is that of one for which the
@@ -110,7 +81,7 @@ func (m *member) once(all []*delivery) {
 	var batch []Received
 	var deeds []*deed
 	for _, d := range all {
-		r, err := receive(m.working, m.from, ordered.Message{Msg: d.Msg, Offset: d.at.offset, Stored: d.meta.Timestamp}, time.Now())
+		r, err := receive(m.working, m.from, ordered.Message{Content: d, Offset: d.at.offset, Stored: d.meta.Timestamp}, time.Now())
 		if d.deed.err = err; err != nil {
 			continue
 		}
@@ -137,16 +108,16 @@ func (m *member) once(all []*delivery) {
 }
 
 // acknowledge does so even if Work has ended meanwhile. The consumer hears acknowledgements in their order, so that its answer
-// to the last one is for all.
+// to the last one is for all; one that is lost all the same has its entry come again.
 func (m *member) acknowledge(done []*delivery) error {
-	acking, cancel := context.WithTimeout(context.WithoutCancel(m.working), ackPatience)
+	acking, cancel := context.WithTimeout(context.Background(), ackPatience)
 	defer cancel()
 	for i, d := range done {
-		ack := d.Ack
+		var answered []nats.AckOpt
 		if i == len(done)-1 {
-			ack = func() error { return d.DoubleAck(acking) }
+			answered = append(answered, nats.Context(acking))
 		}
-		if err := ack(); err != nil {
+		if err := d.msg.Ack(answered...); err != nil {
 			return fmt.Errorf("done, but not acknowledged: %w", err)
 		}
 	}
@@ -160,18 +131,23 @@ func (m *member) acknowledge(done []*delivery) error {
 func (m *member) handBack(d *delivery) error {
 	if delay, ok := delayOf(d.deed.err); ok {
 		// JetStream counts a delay from the end of the ack wait, and then waits for the step of the back-off instead.
-		if cfg := m.consumer.CachedInfo().Config; len(cfg.BackOff) > 0 {
+		if cfg := m.consumer; len(cfg.BackOff) > 0 {
 			delay += cfg.AckWait - cfg.BackOff[min(int(d.meta.NumDelivered), len(cfg.BackOff))-1]
 		}
-		return m.js.Conn().Publish(d.Reply(), fmt.Appendf(nil, `-NAK {"delay": %d}`, delay))
+		return d.msg.Respond(fmt.Appendf(nil, `-NAK {"delay": %d}`, delay))
 	}
 	if m.working.Err() == nil {
 		return d.deed.err
 	}
-	if m.consumer.CachedInfo().Config.MaxDeliver > 0 { // plain NATS counts the delivery that is broken off
+	return errors.Join(d.deed.err, m.breakOff(d))
+}
+
+// breakOff lets somebody else have an entry at once, and asks the region not to count this delivery. Plain NATS does.
+func (m *member) breakOff(d *delivery) error {
+	if m.consumer.MaxDeliver > 0 {
 		_, _ = m.js.Conn().Request(group.BrokenOff(d.at.stream, m.cfg.Group), fmt.Append(nil, d.at.offset), ackPatience)
 	}
-	return errors.Join(d.deed.err, d.Nak()) // somebody else may have it at once
+	return d.msg.Nak()
 }
 
 // giveUp has the region make a dead letter of an entry, and tells whether that is stored.
@@ -203,7 +179,7 @@ func (m *member) keep(batch []*delivery) (release func()) {
 			case <-ticker.C:
 			}
 			for _, d := range batch {
-				_ = d.InProgress() // fails on a connection that is gone, and so does the acknowledgement
+				_ = d.msg.InProgress() // fails on a connection that is gone, and so does the acknowledgement
 			}
 		}
 	})
@@ -212,9 +188,8 @@ func (m *member) keep(batch []*delivery) (release func()) {
 
 // patience is how long the broker waits for a word on an entry.
 func (m *member) patience() time.Duration {
-	cfg := m.consumer.CachedInfo().Config
-	wait := cfg.AckWait
-	for _, step := range cfg.BackOff {
+	wait := m.consumer.AckWait
+	for _, step := range m.consumer.BackOff {
 		wait = min(wait, step)
 	}
 	return max(wait, 30*time.Millisecond)

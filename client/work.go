@@ -15,12 +15,11 @@ import (
 
 	"geomq/client/internal/form"
 	"geomq/geo"
+	"geomq/geo/group"
 	"geomq/geo/sleep"
 )
 
 const (
-	// waitForWork is how long one request for an entry waits at the broker.
-	waitForWork = 10 * time.Second
 	// ackPatience is how long an acknowledgement is tried to be brought home. The entry
 	// may have been delivered elsewhere by then.
 	ackPatience = 5 * time.Second
@@ -88,7 +87,9 @@ func WorkBatches(ctx context.Context, cfg WorkConfig, most int, do func(context.
 	}
 	cfg.Rediscover = cmp.Or(cfg.Rediscover, 10*time.Second)
 	cfg.Finish = cmp.Or(cfg.Finish, finish)
+	most = min(max(most, 1), group.MostAckPending)
 	cfg.Logger, cfg.Options = logging(cfg.Logger, cfg.Options)
+	cfg.Options = append(cfg.Options, nats.SyncQueueLen(most+64)) // a batch and late answers; else each member has half a megabyte
 	working, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	defer context.AfterFunc(ctx, func() {
@@ -215,7 +216,7 @@ func (s *shift) join(ctx context.Context) error {
 		}
 		s.joined[name], s.began = true, true
 		for range s.cfg.AtOnce {
-			m := &member{shift: s, consumer: consumer}
+			m := &member{shift: s, consumer: consumer.CachedInfo().Config}
 			m.from = source{stream: name, origin: id.Origin, replica: form.IsReplica(&info.Config), form: form.Of(s.js, info)}
 			s.members.Go(func() { m.run(ctx) })
 		}

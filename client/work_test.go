@@ -222,3 +222,34 @@ func TestBatchesAtOnceAndPutOff(t *testing.T) {
 		t.Errorf("%d of %d entries were worked on side by side, and came four times", done.Load(), processors)
 	}
 }
+
+// Programs end again and again while entries come. None of these is left behind with a member that never saw it, where it
+// would wait for the ack wait, and keep an ordered group waiting.
+func TestWhatIsOnItsWayIsHandedBack(t *testing.T) {
+	t.Parallel()
+	b := newBroker(t)
+	r := b.region()
+	r.origin("ORDERS@us-east", "orders.>")
+	consumer, err := r.js.CreateConsumer(t.Context(), "ORDERS@us-east", jetstream.ConsumerConfig{Durable: "BILLING", AckPolicy: jetstream.AckExplicitPolicy, AckWait: time.Hour})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const entries = 200
+	for range entries {
+		r.publish("orders.created", "")
+	}
+	var done atomic.Int64
+	for life := 0; done.Load() < entries; life++ {
+		ctx, cancel := context.WithTimeout(t.Context(), deadline)
+		_ = Work(ctx, WorkConfig{URL: b.url(), Group: "BILLING", AtOnce: 8}, func(context.Context, Received) error {
+			if done.Add(1)%20 == 0 {
+				cancel()
+			}
+			return nil
+		})
+		if cancel(); errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			info, err := consumer.Info(t.Context())
+			t.Fatalf("after %d lives %d entries are done, and no more come: %+v, %v", life, done.Load(), info, err)
+		}
+	}
+}

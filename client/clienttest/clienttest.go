@@ -26,7 +26,8 @@ const patience = 2 * time.Minute
 
 // Config says what to run. The zero Config is three regions with one log.
 type Config struct {
-	// Regions are us-east, eu-west and ap-south if there are none. It takes three for the work of a lost one to move.
+	// Regions are us-east, eu-west and ap-south if there are none. The work of a lost one moves where more than half of
+	// them are left.
 	Regions []geo.Region
 	// Logs are as in a node's configuration; ORDERS for orders.> if there are none.
 	Logs []configs.Log
@@ -108,7 +109,13 @@ func (d *Deployment) create(g Group) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	if _, err := d.regions[0].admin.Do(ctx, g, func(admin.Step) {}); err != nil {
+	var err error
+	for _, r := range d.regions { // not each one has the group's log
+		if _, err = r.admin.Do(ctx, g, func(admin.Step) {}); !errors.Is(err, admin.ErrBadRequest) {
+			break
+		}
+	}
+	if err != nil {
 		return err
 	}
 	return d.awaitAll(func(r *region, ctx context.Context) error { return r.knows(ctx, g.Name) })

@@ -9,6 +9,7 @@ import (
 	"geomq/client"
 	"geomq/client/clienttest"
 	"geomq/configs"
+	"geomq/geo"
 	"geomq/geotest/sidebyside"
 )
 
@@ -63,6 +64,17 @@ func TestMistakesAreNamed(t *testing.T) {
 		if _, err := clienttest.Open(cfg); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v says nothing of %s", err, want)
 		}
+	}
+}
+
+func TestAGroupOnALogThatTheFirstRegionLacks(t *testing.T) {
+	t.Parallel()
+	d := clienttest.Start(t, clienttest.Config{
+		Logs:   []configs.Log{{Name: "VAT", Topics: []geo.Topic{"vat.>"}, Regions: []geo.Region{"eu-west"}}},
+		Groups: []clienttest.Group{{Name: "TAXES", Topic: "vat.>"}},
+	})
+	if groups, err := d.Admin("eu-west").Groups(t.Context()); err != nil || len(groups) != 1 || len(groups[0].Parts) != 1 {
+		t.Errorf("%+v, %v", groups, err)
 	}
 }
 

@@ -57,10 +57,17 @@ var errDone = errors.New("read to the end")
 
 // Message is one entry as it was delivered.
 type Message struct {
-	jetstream.Msg
+	Content
 	Offset geo.Offset
 	// Stored is when this stream's broker stored the entry.
 	Stored time.Time
+}
+
+// Content is what a stream has stored of a message.
+type Content interface {
+	Subject() string
+	Headers() nats.Header
+	Data() []byte
 }
 
 // Read calls each for every entry. It returns nil once Until is reached, the
@@ -149,7 +156,7 @@ func deliver(msg jetstream.Msg, cfg *Config, each func(Message) error) error {
 	if cfg.Until != 0 && offset > cfg.Until {
 		return errDone
 	}
-	if err := each(Message{Msg: msg, Offset: offset, Stored: meta.Timestamp}); err != nil {
+	if err := each(Message{Content: msg, Offset: offset, Stored: meta.Timestamp}); err != nil {
 		return &callbackError{err}
 	}
 	cfg.Start = offset + 1
