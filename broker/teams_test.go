@@ -173,7 +173,12 @@ func useLog(t *testing.T, c *nats.Conn, js jetstream.JetStream) {
 	}
 	messages.Stop()
 	must("delete a consumer", s.DeleteConsumer(ctx, "reader"))
-	if _, err := s.Consumer(ctx, "reader"); !errors.Is(err, jetstream.ErrConsumerNotFound) {
+	await(t, func() bool { // a broker that has yet to hear of it finds the consumer without a leader
+		_, err = s.Consumer(ctx, "reader")
+		refused, is := errors.AsType[*jetstream.APIError](err)
+		return !is || refused.Code != 503
+	})
+	if !errors.Is(err, jetstream.ErrConsumerNotFound) {
 		t.Errorf("the consumer that was deleted: %v", err)
 	}
 	pushed(t, c, ack.Sequence)

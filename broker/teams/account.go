@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -23,7 +24,7 @@ type account struct {
 	mapped   map[string]string
 }
 
-// mappings are those of a team's account: its topics that take nothing, and requests for entries of logs. Needs mu.
+// mappings are those of a team's account: its topics that take nothing, and what is to stay near. Needs mu.
 func (t *Teams) mappings(name string) map[string]string {
 	all := map[string]string{}
 	for _, topic := range t.shut[name] {
@@ -31,8 +32,11 @@ func (t *Teams) mappings(name string) map[string]string {
 	}
 	team, _ := t.of(name)
 	for _, stream := range t.logs {
-		if team.reads(stream) {
-			all[nexts+stream+".*"] = t.here + stream + ".{{wildcard(1)}}"
+		if !team.reads(stream) {
+			continue
+		}
+		for _, subject := range near(stream) {
+			all[subject] = t.here + strings.Replace(subject, "*", "{{wildcard(1)}}", 1)
 		}
 	}
 	return all

@@ -24,21 +24,22 @@ func (t *Teams) Reads(inbox, stream string) bool {
 	return !is || team.reads(stream)
 }
 
-// nexts begins requests for entries. In a cluster any broker's agent would hand them on, and one could be at the consumer before
-// the news of who listens at its inbox, which then drops it. So they are mapped to Teams.here, which only the agent of the
-// client's own broker hears: from there both go by one connection.
-const nexts = jsapi.Prefix + jsapi.NextEndpoint
+// near are the subjects of requests for a log's entries, and of acknowledgements. In a cluster any broker's agent would hand them
+// on, each by another way: a request could be at the consumer before the news of who listens at its inbox, and be dropped. So they
+// are mapped below Teams.here, which only the agent of the client's own broker hears, and from there all go in their order.
+func near(stream string) []string { return []string{nexts + stream + ".*", acks + stream + ".>"} }
 
 // relayed are the subjects of a team that concern a log, as it publishes them or as they are mapped.
 func (t *Teams) relayed(stream string) []string {
-	return []string{
-		nexts + stream + ".*", t.here + stream + ".*",
-		directGets + stream, directGets + stream + ".>",
-		acks + stream + ".>", flowControl + stream + ".>",
+	all := []string{directGets + stream, directGets + stream + ".>", flowControl + stream + ".>"}
+	for _, subject := range near(stream) {
+		all = append(all, subject, t.here+subject)
 	}
+	return all
 }
 
 const (
+	nexts       = jsapi.Prefix + jsapi.NextEndpoint
 	directGets  = jsapi.Prefix + "DIRECT.GET."
 	acks        = "$JS.ACK."
 	flowControl = "$JS.FC."
@@ -51,12 +52,10 @@ func (t *Teams) relay(m *nats.Msg) {
 	if !known {
 		return
 	}
+	subject = strings.TrimPrefix(subject, t.here)
 	on := &nats.Msg{Subject: subject, Data: m.Data, Header: m.Header}
 	if m.Reply != "" {
 		on.Reply = team.inbox() + m.Reply
-	}
-	if mapped, found := strings.CutPrefix(subject, t.here); found {
-		subject = nexts + mapped
 	}
 	if consumer, found := strings.CutPrefix(subject, nexts); found {
 		stream, consumer, _ := strings.Cut(consumer, ".")

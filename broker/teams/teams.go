@@ -25,7 +25,7 @@ type Teams struct {
 	conn   *nats.Conn            // the agent's, in the logs' account; set by Serve
 	own    *own.Streams          // judges what teams ask for of their own streams; likewise
 
-	here  string // see nexts
+	here  string // see near
 	known atomic.Pointer[map[string]rights]
 
 	mu     sync.Mutex // guards what follows, and orders changes
