@@ -111,16 +111,16 @@ func TestSlowComposeStarts(t *testing.T) {
 	}
 	for _, s := range m.project.Services {
 		if s.HealthCheck != nil {
-			m.until(t, s.Name, s.HealthCheck.Test[2:]) // behind CMD and the program
+			m.until(t, s.Name, "", s.HealthCheck.Test[2:]) // behind CMD and the program
 		}
 	}
-	for name, at := range m.port {
-		m.until(t, name, []string{"pub", "orders.created.42", "from " + name, "--nats", "nats://" + at})
+	for name, at := range m.port { // while a region starts, its gateway takes clients to another one
+		m.until(t, name, "ORDERS@"+name, []string{"pub", "orders.created." + name, "from " + name, "--nats", "nats://" + at})
 	}
 	for name := range m.port {
-		m.until(t, "ap-south-1", []string{"sub", "ORDERS@" + name, "--region", "ap-south", "--from", "beginning", "--count", "1"})
+		m.until(t, "ap-south-1", "from "+name, []string{"sub", "ORDERS@" + name, "--region", "ap-south", "--from", "beginning", "--subject", "orders.created." + name, "--count", "1"})
 	}
-	m.until(t, "us-east-1", []string{"status"})
+	m.until(t, "us-east-1", "", []string{"status"})
 }
 
 // start runs a service until the test ends.
@@ -145,14 +145,14 @@ func (m *machine) start(t *testing.T, s types.ServiceConfig) {
 	})
 }
 
-// until runs a command of geomq in a service's container until it does what it should.
-func (m *machine) until(t *testing.T, name string, args []string) {
+// until runs a command of geomq in a service's container until it ends well, and has said want.
+func (m *machine) until(t *testing.T, name, want string, args []string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	for {
 		out, err := m.command(ctx, m.project.Services[name], args).CombinedOutput()
-		if err == nil {
+		if err == nil && strings.Contains(string(out), want) {
 			return
 		}
 		if ctx.Err() != nil {
