@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"geomq/configs"
 	"geomq/geo"
 )
 
@@ -52,7 +53,7 @@ return. It takes about two minutes, removes everything, and ends with exit code
   geomq dev --regions tokyo,paris --ports random --data /tmp/two-regions
   geomq dev --brokers 3
   geomq dev --queues 4 --data /tmp/four-queues
-  geomq dev --later 24h
+  geomq dev --later 1d
   geomq dev --scene region-loss --json`,
 		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -89,7 +90,11 @@ return. It takes about two minutes, removes everything, and ends with exit code
 	cmd.Flags().StringVar(&regions, "regions", "", "`NAMES` parted by commas (default: us-east,eu-west,ap-south)")
 	cmd.Flags().IntVar(&r.brokers, "brokers", 1, "`N` brokers in each region: 1, or 3 to 5")
 	cmd.Flags().IntVar(&r.queues, "queues", 1, "`N` queues of the log; the key is the subject's third token")
-	cmd.Flags().DurationVar(&r.later, "later", 0, "let messages wait for up to `TIME` before they come, such as 24h")
+	cmd.Flags().Func("later", "let messages wait for up to `TIME` before they come, such as 1d", func(text string) error {
+		most, err := configs.ParseDuration(text)
+		r.later = time.Duration(most)
+		return err
+	})
 	cmd.Flags().StringVar(&ports, "ports", "default", "`PORTS` to listen on: default or random")
 	cmd.Flags().BoolVar(&r.leafs, "leafs", false, "let other NATS servers attach as leaf nodes, from port 7422 on")
 	cmd.Flags().StringVar(&scene, "scene", "", "play `SCENE` and end: "+regionLoss)
