@@ -29,6 +29,9 @@ const unfinished = ".new-"
 // abandoned is how long nothing was written to an unfinished file whose writer must be dead.
 const abandoned = 12 * time.Hour
 
+// renamePatience is for how long a folder may go again and again. A count won't do: who deletes many may keep step with us.
+const renamePatience = 5 * time.Second
+
 func openFolder(path string) folder {
 	removeAbandoned(path, func(name string) bool { return strings.HasPrefix(name, unfinished) })
 	return folder(path)
@@ -91,13 +94,13 @@ func (f folder) make() error {
 // rename gives a file its name, and makes the folders for it. Somebody who deletes the last object of one of
 // them removes it, maybe just before the file comes: then it is made again.
 func rename(root *os.Root, from, to string) error {
-	for try := 1; ; try++ {
+	for began := time.Now(); ; {
 		err := root.MkdirAll(path.Dir(to), 0o700)
 		if err == nil {
 			err = root.Rename(from, to)
 		}
 		passes := errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrExist) // what MkdirAll says when one goes meanwhile
-		if !passes || try == 100 {
+		if !passes || time.Since(began) > renamePatience {
 			return err
 		}
 	}
