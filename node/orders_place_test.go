@@ -137,7 +137,10 @@ func TestARegionThatWasTakenOutIsTakenInByItself(t *testing.T) {
 	}
 	w.anew("eu-west")
 	w.anew("ap-south")
-	for _, order := range []admin.Order{admin.FailbackOrder{Region: "us-east"}, admin.RemoveRegionOrder{Region: "eu-west", By: "us-east"}} {
+	geotest.Await(t, startPatience, func(context.Context) error { return w.publishes("eu-west") }) // which a rebuild would wait for
+	for _, order := range []admin.Order{
+		admin.FailbackOrder{Region: "us-east"}, admin.RemoveRegionOrder{Region: "eu-west", By: "us-east"}, admin.RebuildRegionOrder{Region: "us-east"},
+	} {
 		if _, err := do(order, "us-east"); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "geomq region add us-east") {
 			t.Errorf("%s where no vote counts: %v", order.Verb(), err)
 		}

@@ -57,6 +57,9 @@ func (r *rebuild) refill(ctx context.Context) (entries uint64, err error) {
 		name := "fetch " + log.ID.Stream()
 		err := r.steps.Do(ctx, name, now.there, now.note, func(ctx context.Context, _ func(uint64)) error {
 			for !now.done {
+				if why := r.keeper.removed(); why != "" { // nobody gives it anything
+					return fmt.Errorf("%w: %s", admin.ErrRefused, why)
+				}
 				if !sleep.For(ctx, steps.Pause) {
 					return context.Cause(ctx)
 				}
