@@ -116,8 +116,9 @@ func released(t testing.TB, commit string) string {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	program := filepath.Join(folder, "geomq-"+commit)
-	building := exec.Command("go", "build", "-o", program, "./cmd/geomq")
-	building.Dir = folder
+	// As a release is built. So the folder doesn't count, and Go's cache has it for the next test.
+	building := exec.Command("go", "build", "-trimpath", "-o", program, "./cmd/geomq")
+	building.Dir, building.Env = folder, append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := building.CombinedOutput(); err != nil {
 		t.Fatalf("build %s: %v\n%s", commit, err, out)
 	}
