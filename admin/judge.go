@@ -15,7 +15,7 @@ const (
 	reasonNoReport = "no replica reports"
 	reasonConflict = "replicas contradict"
 	reasonNoOrigin = "origin does not answer"
-	reasonTwin     = "in a closed process"
+	reasonRival    = "in a closed process"
 )
 
 // copyOf is what one region holds of a CommitLog, which its stream's name identifies.
@@ -74,7 +74,7 @@ func Judge(s Status) Verdict {
 		}
 		for _, t := range s.Twins {
 			if t.Region == region.Name {
-				rv.addTwin(t)
+				rv.addRival(t)
 			}
 		}
 		reported := region.Name == s.Region || s.Scope == ScopeAll && region.State == RegionUp

@@ -43,7 +43,7 @@ func merge(own Status, peers []Node, answers []answer) Status {
 	for _, st := range append([]Status{own}, statuses(answers)...) {
 		out.Problems = append(out.Problems, out.refusals(st)...)
 	}
-	out.weighTwins(answers, closed)
+	out.weighRivals(answers, closed)
 	out.Regions = regionsFrom(own, withAbsent(own, peers, answers), answering)
 	for i := range out.Regions {
 		if r := &out.Regions[i]; r.State == RegionUnreachable && out.hears(r.Name) {

@@ -44,7 +44,7 @@ func (rv *RegionVerdict) sentence(s *Status, reported bool, state RegionState) s
 	}
 	named := 0
 	for _, v := range rv.Logs {
-		if v.Reason == reasonBehind || v.Reason == reasonNoOrigin || v.Reason == reasonTwin {
+		if v.Reason == reasonBehind || v.Reason == reasonNoOrigin || v.Reason == reasonRival {
 			continue
 		}
 		if named++; named <= namedLogs {
@@ -54,7 +54,7 @@ func (rv *RegionVerdict) sentence(s *Status, reported bool, state RegionState) s
 	if named > namedLogs {
 		reasons = append(reasons, fmt.Sprintf("and %d logs more", named-namedLogs))
 	}
-	reasons = append(reasons, rv.twins...)
+	reasons = append(reasons, rv.rivals...)
 	if !reported {
 		reasons = append(reasons, unreported(state))
 	}

@@ -94,7 +94,7 @@ type RegionVerdict struct {
 	// Logs lists the region's own CommitLogs that are not safe.
 	Logs []LogVerdict `json:"logs,omitempty"`
 
-	twins []string // what second processes of the region's nodes add to Text
+	rivals []string // what second processes of the region's nodes add to Text
 }
 
 // LogVerdict says what of one CommitLog is nowhere else.

@@ -79,7 +79,7 @@ func BenchmarkRead(b *testing.B) {
 }
 
 // publishers open a log in several ways: one that has been shut and admitted, one that
-// never was, one whose messages the server leads to four queues, and one where an usher
+// never was, one whose messages the server leads to four queues, and one where a router
 // does so.
 var publishers = map[string]func(testing.TB, *Broker){
 	"never shut": func(t testing.TB, b *Broker) { openOrigin(t, b) },

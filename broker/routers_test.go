@@ -217,9 +217,9 @@ func TestAClosedQueueOfAHeaderAnswersAtOnce(t *testing.T) {
 	}
 }
 
-// TestUshersAreLost while producers write without waiting for answers: what is
+// TestRoutersAreLost while producers write without waiting for answers: what is
 // acknowledged is there, and each queue has each producer's messages in their order.
-func TestUshersAreLost(t *testing.T) {
+func TestRoutersAreLost(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "us-east"))
 	queues := openByCustomer(t, b)
@@ -235,7 +235,7 @@ func TestUshersAreLost(t *testing.T) {
 			acked := p.count()
 			await(t, func() bool { return p.count() > acked+100 })
 		}
-		dropUsher(t, b, round%4 != 3)
+		dropRouter(t, b, round%4 != 3)
 	}
 	for _, p := range producers {
 		acked := p.count()
@@ -271,9 +271,9 @@ func TestUshersAreLost(t *testing.T) {
 	}
 }
 
-// dropUsher has the server close a connection of the usher's: the one by which it hears,
+// dropRouter has the server close a connection of the router's: the one by which it hears,
 // or the one by which it leads.
-func dropUsher(t *testing.T, b *Broker, hears bool) {
+func dropRouter(t *testing.T, b *Broker, hears bool) {
 	t.Helper()
 	await(t, func() bool {
 		all, err := b.server().Connz(&server.ConnzOptions{Subscriptions: true, Limit: 1000})
@@ -281,7 +281,7 @@ func dropUsher(t *testing.T, b *Broker, hears bool) {
 			t.Fatal(err)
 		}
 		for _, c := range all.Conns {
-			if strings.HasPrefix(c.Name, "geomq usher") && (c.NumSubs > 0) == hears {
+			if strings.HasPrefix(c.Name, "geomq router") && (c.NumSubs > 0) == hears {
 				return b.server().DisconnectClientByID(c.Cid) == nil
 			}
 		}
@@ -349,8 +349,8 @@ func (p *eager) write(stop chan struct{}) {
 	}
 }
 
-// TestAnUsherComesBackWithItsServer, which is started again with the gate as it stands.
-func TestAnUsherComesBackWithItsServer(t *testing.T) {
+// TestARouterComesBackWithItsServer, which is started again with the gate as it stands.
+func TestARouterComesBackWithItsServer(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "us-east"))
 	openByCustomer(t, b)
@@ -362,5 +362,5 @@ func TestAnUsherComesBackWithItsServer(t *testing.T) {
 		await(t, func() bool { _, err := publishWith(c, "orders.x", "Customer", "ann"); return err == nil })
 	}
 	b.Admit([]geo.Topic{"orders.>", "paid.*"})
-	await(t, func() bool { return !slices.Contains(b.Clients(), "geomq usher ORDERS") })
+	await(t, func() bool { return !slices.Contains(b.Clients(), "geomq router ORDERS") })
 }

@@ -24,7 +24,7 @@ func ParseDuration(text string) (Duration, error) {
 	if rest == "" {
 		return 0, fmt.Errorf("%w: %s; write e.g. 30s, 5m, 12h, 7d or 2w", ErrDuration, quote(text))
 	}
-	// The sum is kept negative, because the least int64 has no positive twin.
+	// The sum is kept negative, because the least int64 has no positive counterpart.
 	var sum time.Duration
 	for rest != "" {
 		piece, unit := cutPiece(&rest)

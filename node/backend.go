@@ -47,7 +47,7 @@ func (s statusNode) show(to *admin.Status, held []broker.Held) {
 	to.Retired = n.retired.Show(held)
 	to.Witnesses = n.regions.Witnesses()
 	to.Findings = s.findings()
-	to.Twins, to.Certificates = n.rivals.Twins(), n.identity.Show()
+	to.Twins, to.Certificates = n.rivals.Show(), n.identity.Show()
 	to.Configurations = []admin.Configuration{{Region: n.cfg.Region, Node: n.cfg.Node, AgeSeconds: time.Since(n.settings.Since()).Seconds(), Settings: settings.Agreed(n.now())}}
 	if since := n.handover.Drained(); !since.IsZero() {
 		to.Drains = []admin.Drain{{Region: n.cfg.Region, Node: n.cfg.Node, Since: since}}

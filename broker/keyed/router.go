@@ -160,7 +160,7 @@ func (r *Router) leave(in *wire.Conn) error {
 
 func (r *Router) dial(ctx context.Context) (*wire.Conn, error) {
 	cfg := r.Wire()
-	cfg.Name, cfg.PingInterval, cfg.WriteTimeout = "geomq usher "+string(r.Log), patience, patience
+	cfg.Name, cfg.PingInterval, cfg.WriteTimeout = "geomq router "+string(r.Log), patience, patience
 	return wire.Dial(ctx, cfg)
 }
 

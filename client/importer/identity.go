@@ -44,13 +44,13 @@ func (id identity) line(messageID string) (line int, ok bool) {
 	return line, err == nil && line > 0 && strconv.Itoa(line) == digits
 }
 
-// digest reads content to its end and returns the identity of what it is, its twin, which
+// digest reads content to its end and returns the identity of what it is, the alias, which
 // the same text has with a byte-order mark if this has none, or without, and an upper
 // bound of its lines: several objects of one line take the numbers behind it.
 // tick is called now and then. Content that breaks off is known by what could be read
 // of it; the error is returned for the caller to judge. ErrFormat is text in another
 // encoding.
-func digest(ctx context.Context, content *bufio.Reader, tick func()) (id, twin identity, bound int, err error) {
+func digest(ctx context.Context, content *bufio.Reader, tick func()) (id, alias identity, bound int, err error) {
 	sum, other := sha256.New(), sha256.New()
 	if mark, _ := content.Peek(len(byteOrderMark)); bytes.Equal(mark, byteOrderMark) {
 		sum.Write(mark)

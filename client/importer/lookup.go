@@ -26,8 +26,8 @@ type lookup struct {
 	js     jetstream.JetStream
 	stream string
 	id     identity
-	// twin is another identity of the same lines, if they may have one.
-	twin identity
+	// alias is another identity of the same lines, if they may have one.
+	alias identity
 	// from is the first offset to look at.
 	from geo.Offset
 	// silence ends a search that gets nothing from the broker for so long.
@@ -61,8 +61,8 @@ func (l *lookup) run(ctx context.Context) error {
 			return err
 		}
 		line, ok := l.id.line(key)
-		if !ok && l.twin != "" {
-			line, ok = l.twin.line(key)
+		if !ok && l.alias != "" {
+			line, ok = l.alias.line(key)
 		}
 		if ok {
 			l.found(line, m.Offset, subject)

@@ -141,7 +141,7 @@ func (r *run) identify(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	id, twin, lines, err := digest(ctx, content, func() { r.report(Reading, r.input.read.Load(), r.input.size) })
+	id, alias, lines, err := digest(ctx, content, func() { r.report(Reading, r.input.read.Load(), r.input.size) })
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -151,7 +151,7 @@ func (r *run) identify(ctx context.Context) error {
 	r.id, r.there, r.under = id, newLineSet(lines), map[int]string{}
 	for queue := range r.target.queues {
 		l := lookup{
-			js: r.js, stream: queue, id: id, twin: twin, silence: r.cfg.Patience,
+			js: r.js, stream: queue, id: id, alias: alias, silence: r.cfg.Patience,
 			found: func(line int, _ geo.Offset, subject string) {
 				if r.there.add(line); len(r.under) < compared {
 					r.under[line] = subject

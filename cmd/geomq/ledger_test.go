@@ -136,8 +136,8 @@ func TestRepublishPlansAndChanges(t *testing.T) {
 func TestWhoPublishesWhat(t *testing.T) {
 	again := lost("eu-west", 6, "a")
 	again.Again = &admin.Republished{ID: again.ID, As: "ORDERS@eu-west/1/100"}
-	twin := lost("ap-south", 6, "a")
-	twin.ID += "/0011223344556677"
+	second := lost("ap-south", 6, "a")
+	second.ID += "/0011223344556677"
 	for name, c := range map[string]struct {
 		records []admin.LedgerRecord
 		ids     []string
@@ -148,9 +148,9 @@ func TestWhoPublishesWhat(t *testing.T) {
 		"the origin before others":               {[]admin.LedgerRecord{lost("ap-south", 6, "a"), lost("us-east", 6, "a")}, nil, map[geo.Region]int{"us-east": 1}, nil},
 		"two entries of one place are two":       {[]admin.LedgerRecord{lost("eu-west", 6, "a"), lost("ap-south", 6, "x")}, nil, map[geo.Region]int{"ap-south": 1, "eu-west": 1}, nil},
 		"what was published again is noted":      {[]admin.LedgerRecord{again, lost("ap-south", 6, "a")}, nil, nil, map[geo.Region]string{"ap-south": "ORDERS@us-east/1/6"}},
-		"under another id, too":                  {[]admin.LedgerRecord{again, twin}, nil, nil, map[geo.Region]string{"ap-south": twin.ID}},
+		"under another id, too":                  {[]admin.LedgerRecord{again, second}, nil, nil, map[geo.Region]string{"ap-south": second.ID}},
 		"only what was named":                    {[]admin.LedgerRecord{lost("eu-west", 6, "a"), lost("eu-west", 7, "b")}, []string{"ORDERS@us-east/1/7"}, map[geo.Region]int{"eu-west": 1}, nil},
-		"named by the id of either ledger's own": {[]admin.LedgerRecord{lost("eu-west", 6, "a"), twin}, []string{twin.ID}, map[geo.Region]int{"ap-south": 1}, nil},
+		"named by the id of either ledger's own": {[]admin.LedgerRecord{lost("eu-west", 6, "a"), second}, []string{second.ID}, map[geo.Region]int{"ap-south": 1}, nil},
 	} {
 		got := choose(c.records, c.ids)
 		for _, region := range threeRegions {

@@ -76,12 +76,12 @@ func (p *Plan) place(at Place, role configs.Role) {
 			p.problems = append(p.problems, err)
 			continue
 		}
-		p.seat(at.Name, role, m)
+		p.addNode(at.Name, role, m)
 	}
 }
 
-// seat makes a node on m, unless there is one.
-func (p *Plan) seat(region geo.Region, role configs.Role, m machine) {
+// addNode makes a node on m, unless there is one.
+func (p *Plan) addNode(region geo.Region, role configs.Role, m machine) {
 	here := p.in(region)
 	for _, n := range here {
 		if same(n.host, m.host) && (m.port == 0 || m.port == n.ports.nats) {

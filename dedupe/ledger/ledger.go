@@ -74,7 +74,7 @@ func (l *Ledger) taken(ctx context.Context, there Stored, data []byte) error {
 	if err != nil || damaged == nil && first.Digest == r.Digest {
 		return err
 	}
-	second := func(yield func(string, []byte) bool) { yield(twin(there.Key, r.Digest), data) }
+	second := func(yield func(string, []byte) bool) { yield(secondID(there.Key, r.Digest), data) }
 	return l.store.PutAll(ctx, second, func(Stored, []byte) error { return nil })
 }
 

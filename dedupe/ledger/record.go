@@ -53,8 +53,8 @@ func place(log geo.CommitLog, epoch uint64, offset geo.Offset) string {
 	return log.Stream() + "/" + strconv.FormatUint(epoch, 10) + "/" + strconv.FormatUint(uint64(offset), 10)
 }
 
-// twin is the ID of a record whose place has another one.
-func twin(place string, digest entry.Digest) string {
+// secondID is the ID of a record whose place has another one.
+func secondID(place string, digest entry.Digest) string {
 	return place + "/" + hex.EncodeToString(digest[:8])
 }
 
@@ -73,7 +73,7 @@ func (r Record) ready() Record {
 // named is a decoded record under the key at which it lay, which has to be its.
 func (r Record) named(key string) (Record, error) {
 	r.ID = key
-	if first := place(r.Log, r.Epoch, r.Entry.Offset); key != first && key != twin(first, r.Digest) {
+	if first := place(r.Log, r.Epoch, r.Entry.Offset); key != first && key != secondID(first, r.Digest) {
 		return Record{}, fmt.Errorf("%w: %s lies at %s", ErrRecord, first, key)
 	}
 	return r, nil

@@ -23,8 +23,8 @@ import (
 // another origin's log count as done. What is only under way there is not finished.
 
 const (
-	// twinsAtOnce bounds of how many entries copies are looked for.
-	twinsAtOnce = 20_000
+	// copiesAtOnce bounds of how many entries copies are looked for.
+	copiesAtOnce = 20_000
 	// nearby are offsets that are read along rather than left out.
 	nearby = 1000
 	// searchPatience bounds one search, since members wait meanwhile. Beyond the first of
@@ -124,9 +124,9 @@ type search struct {
 	peers  []peer
 	broken bool // there was too little time
 
-	twins dedupe.Twins
-	times []time.Time // of what is wanted
-	found geo.Ranges
+	copies dedupe.Copies
+	times  []time.Time // of what is wanted
+	found  geo.Ranges
 }
 
 // run looks at what is neither done nor wanted again up to an offset.
@@ -137,7 +137,7 @@ func (s *search) run(ctx context.Context, done geo.Ranges, again geo.Offset) (ge
 	began := time.Now()
 	err := s.until(ctx, began.Add(searchPatience), func(ctx context.Context) error { return s.want(ctx, done, again) })
 	for _, span := range spans(s.times) {
-		if err == nil && !s.twins.Done() {
+		if err == nil && !s.copies.Done() {
 			err = s.until(ctx, began.Add(span.patience), func(ctx context.Context) error { return s.look(ctx, span) })
 		}
 	}
@@ -177,10 +177,10 @@ func (s *search) want(ctx context.Context, done geo.Ranges, again geo.Offset) er
 			if err != nil {
 				return err
 			}
-			if looked++; looked > twinsAtOnce {
+			if looked++; looked > copiesAtOnce {
 				return nil
 			}
-			if !done.Contains(e.Offset) && s.topic.Matches(string(e.Subject)) && s.twins.Want(e) {
+			if !done.Contains(e.Offset) && s.topic.Matches(string(e.Subject)) && s.copies.Want(e) {
 				s.times = append(s.times, e.When())
 			}
 		}
@@ -190,10 +190,10 @@ func (s *search) want(ctx context.Context, done geo.Ranges, again geo.Offset) er
 
 // take compares an entry that was worked on in another log.
 func (s *search) take(e *entry.Entry) (more bool) {
-	for _, o := range s.twins.Find(e) {
+	for _, o := range s.copies.Find(e) {
 		s.found = s.found.Add(geo.Range{First: o, Last: o})
 	}
-	return !s.twins.Done()
+	return !s.copies.Done()
 }
 
 // between hands over what was worked on of a time until no more is wanted.

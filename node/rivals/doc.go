@@ -8,5 +8,5 @@
 //	}
 //
 // Who has given way opens its logs in a new epoch, and what only it has goes to its ledger. Two that
-// can't hear of each other both go on. One goroutine awaits; Watch and Twins may be called from any.
+// can't hear of each other both go on. One goroutine awaits; Watch and Show may be called from any.
 package rivals

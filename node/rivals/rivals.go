@@ -157,8 +157,8 @@ func (k *Keeper) Watch(ctx context.Context) {
 	}
 }
 
-// Twins are the other processes of this node, for the admin API.
-func (k *Keeper) Twins() (all []admin.Twin) {
+// Show lists the other processes of this node, for the admin API.
+func (k *Keeper) Show() (all []admin.Twin) {
 	rivals, _, _ := k.Members().Rivals()
 	for _, r := range rivals {
 		all = append(all, admin.Twin{Region: k.Config.Region, Node: k.Config.Node, NATS: r.NATS, Admin: r.Admin, Started: r.Started, Prevails: r.Prevails})

@@ -17,17 +17,17 @@ func message(offset geo.Offset, id, subject, body string) *entry.Entry {
 	return e
 }
 
-func TestTwinsAreTheSameMessage(t *testing.T) {
-	var twins Twins
+func TestCopiesAreTheSameMessage(t *testing.T) {
+	var copies Copies
 	for _, e := range []*entry.Entry{
 		message(1, "a", "orders.created", "x"), message(2, "b", "orders.created", "x"), message(3, "a", "orders.created", "y"), message(4, "a", "orders.created", "x"),
 	} {
-		if !twins.Want(e) {
-			t.Errorf("%d can't have a twin", e.Offset)
+		if !copies.Want(e) {
+			t.Errorf("%d can't have a copy", e.Offset)
 		}
 	}
-	if twins.Want(message(5, "", "orders.created", "x")) {
-		t.Error("an entry without an id has a twin")
+	if copies.Want(message(5, "", "orders.created", "x")) {
+		t.Error("an entry without an id has a copy")
 	}
 	for _, c := range []struct {
 		in   *entry.Entry
@@ -41,14 +41,14 @@ func TestTwinsAreTheSameMessage(t *testing.T) {
 		{message(10, "a", "orders.created", "x"), nil},
 		{message(11, "a", "orders.created", "y"), []geo.Offset{3}},
 	} {
-		if got := twins.Find(c.in); !slices.Equal(got, c.want) {
-			t.Errorf("%s %s: twins of %v, not %v", c.in.Header, c.in.Subject, got, c.want)
+		if got := copies.Find(c.in); !slices.Equal(got, c.want) {
+			t.Errorf("%s %s: copies of %v, not %v", c.in.Header, c.in.Subject, got, c.want)
 		}
 	}
-	if twins.Done() {
+	if copies.Done() {
 		t.Error("nobody wants b any more")
 	}
-	if twins.Find(message(12, "b", "orders.created", "x")); !twins.Done() {
+	if copies.Find(message(12, "b", "orders.created", "x")); !copies.Done() {
 		t.Error("something is still wanted")
 	}
 }

@@ -48,13 +48,13 @@ func hidden(own Status, peers []Node, answers []answer) []Node {
 	for _, n := range peers {
 		asked[n.Admin] = asked[n.Admin] || n.Self
 	}
-	twins := slices.Clone(own.Twins)
+	rivals := slices.Clone(own.Twins)
 	for _, a := range answers {
 		asked[a.node.Admin] = true
-		twins = append(twins, a.status.Twins...)
+		rivals = append(rivals, a.status.Twins...)
 	}
 	var nodes []Node
-	for _, t := range twins {
+	for _, t := range rivals {
 		if !asked[t.Admin] {
 			asked[t.Admin] = true
 			nodes = append(nodes, Node{Region: t.Region, Name: t.Node, NATS: t.NATS, Admin: t.Admin, Started: t.Started})
@@ -87,8 +87,8 @@ func part(own Status, peers []Node, answers []answer) (Status, []answer, []answe
 	return own, open, closed
 }
 
-// weighTwins has each pair of processes told of once, with what the closed one keeps alone.
-func (s *Status) weighTwins(answers, closed []answer) {
+// weighRivals has each pair of processes told of once, with what the closed one keeps alone.
+func (s *Status) weighRivals(answers, closed []answer) {
 	for _, a := range closed {
 		s.Twins = append(s.Twins, a.status.Twins...)
 	}
@@ -176,18 +176,18 @@ func (t Twin) kept() string {
 	return strings.Join(parts, ", ")
 }
 
-// addTwin takes into account what a second process of one of the region's nodes has.
-func (rv *RegionVerdict) addTwin(t Twin) {
+// addRival takes into account what a second process of one of the region's nodes has.
+func (rv *RegionVerdict) addRival(t Twin) {
 	for _, a := range t.Alone {
-		rv.add(LogVerdict{Log: a.Log, Queue: a.Queue, Safe: Unsafe, Entries: a.Entries, Reason: reasonTwin})
+		rv.add(LogVerdict{Log: a.Log, Queue: a.Queue, Safe: Unsafe, Entries: a.Entries, Reason: reasonRival})
 	}
 	switch {
 	case len(t.Alone) > 0:
-		rv.twins = append(rv.twins, fmt.Sprintf("%s are only in the process at %s, which keeps its logs closed", t.kept(), t.Admin))
+		rv.rivals = append(rv.rivals, fmt.Sprintf("%s are only in the process at %s, which keeps its logs closed", t.kept(), t.Admin))
 	case t.Silent || t.Prevails:
 		if rv.Safe == Safe {
 			rv.Safe = Uncertain
 		}
-		rv.twins = append(rv.twins, fmt.Sprintf("node %s runs twice, and the process at %s does not say what it has", t.Node, t.Admin))
+		rv.rivals = append(rv.rivals, fmt.Sprintf("node %s runs twice, and the process at %s does not say what it has", t.Node, t.Admin))
 	}
 }
