@@ -111,10 +111,38 @@ func TestTheMapShowsEveryPackage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	architecture := read(t, "docs/ARCHITECTURE.md")
+	shown := mapped(read(t, "docs/ARCHITECTURE.md"))
 	for path := range strings.FieldsSeq(string(out)) {
-		if folder := strings.TrimPrefix(path, "geomq/"); !strings.Contains(architecture, "`"+folder+"/`") {
-			t.Errorf("docs/ARCHITECTURE.md does not show %s/", folder)
+		if folder := strings.TrimPrefix(path, "geomq/") + "/"; !slices.Contains(shown, folder) {
+			t.Errorf("docs/ARCHITECTURE.md does not show %s", folder)
 		}
 	}
+	for _, folder := range shown {
+		if info, err := os.Stat(filepath.Join(module(), folder)); err != nil || !info.IsDir() {
+			t.Errorf("docs/ARCHITECTURE.md shows %s, which is no folder", folder)
+		}
+	}
+}
+
+// folderName is how the map names a folder: `node/`, `lease/clock/`.
+var folderName = regexp.MustCompile("`([^`\\s]+/)`")
+
+// mapped are the folders in the tables of the section "Map". The first one of a row is named from
+// the top of the module, and the others lie in it.
+func mapped(architecture string) (folders []string) {
+	_, section, _ := strings.Cut(architecture, "\n## Map\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	for row := range strings.Lines(section) {
+		if !strings.HasPrefix(row, "|") {
+			continue
+		}
+		parent := ""
+		for _, found := range folderName.FindAllStringSubmatch(row, -1) {
+			folders = append(folders, parent+found[1])
+			if parent == "" {
+				parent = found[1]
+			}
+		}
+	}
+	return folders
 }
