@@ -14,13 +14,13 @@ import (
 )
 
 // silentFor is how long a client without a gateway stays with a silent broker at most, by the
-// README's settings; then it has a second to get through elsewhere.
+// guide's settings; then it has a second to get through elsewhere.
 const silentFor = 15 * time.Second
 
-// goSettings are those of the README's table, to the letter.
+// goSettings are those of the guide's table, to the letter.
 const goSettings = `nats.PingInterval(5*time.Second), nats.MaxPingsOutstanding(2), nats.MaxReconnects(-1), nats.DontRandomize()`
 
-// TestSlowClientsWithoutAGatewayLeaveASilentRegion: they have the settings that the README's
+// TestSlowClientsWithoutAGatewayLeaveASilentRegion: they have the settings that the guide's
 // table tells, and know the brokers of two regions. Theirs falls silent, with all connections
 // open.
 func TestSlowClientsWithoutAGatewayLeaveASilentRegion(t *testing.T) {
@@ -36,7 +36,7 @@ func TestSlowClientsWithoutAGatewayLeaveASilentRegion(t *testing.T) {
 	}
 	t.Run("nats.go", func(t *testing.T) {
 		if told := settingsFor(t, "nats.go"); told != goSettings {
-			t.Fatalf("the README tells clients in Go to use %s, and tested is %s", told, goSettings)
+			t.Fatalf("the guide tells clients in Go to use %s, and tested is %s", told, goSettings)
 		}
 		nc, err := nats.Connect(brokers, nats.PingInterval(5*time.Second), nats.MaxPingsOutstanding(2), nats.MaxReconnects(-1), nats.DontRandomize())
 		if err != nil {
@@ -64,17 +64,17 @@ func TestSlowClientsWithoutAGatewayLeaveASilentRegion(t *testing.T) {
 	})
 }
 
-// settingsFor is what the README's table tells clients of a library to use.
+// settingsFor is what the guide's table tells clients of a library to use.
 func settingsFor(t *testing.T, library string) string {
 	t.Helper()
-	readme, err := os.ReadFile("../README.md")
+	guide, err := os.ReadFile("../docs/guide.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, row, found := strings.Cut(string(readme), "`"+library+"` | `")
+	_, row, found := strings.Cut(string(guide), "`"+library+"` | `")
 	settings, _, ended := strings.Cut(row, "` |")
 	if !found || !ended {
-		t.Fatalf("the README has no settings for %s", library)
+		t.Fatalf("the guide has no settings for %s", library)
 	}
 	return settings
 }
