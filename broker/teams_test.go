@@ -242,14 +242,14 @@ func TestATeamHasItsRoom(t *testing.T) {
 	}
 }
 
-// TestTheGuidesTeam runs the guide's program for teams.
+// TestTheGuidesTeam runs the program for teams in docs/users.md.
 func TestTheGuidesTeam(t *testing.T) {
 	t.Parallel()
-	guide, err := os.ReadFile("../docs/guide.md")
+	guide, err := os.ReadFile("../docs/users.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, text, _ := strings.Cut(string(guide), "### Teams")
+	_, text, _ := strings.Cut(string(guide), "## Teams")
 	_, text, _ = strings.Cut(text, "```go\n")
 	program, _, found := strings.Cut(text, "```\n")
 	cfg := testConfig(t, "us-east")

@@ -19,15 +19,15 @@ import (
 	"geomq/geo"
 )
 
-// TestSlowComingFromNATS does what the guide's chapter says, with its commands and its configuration of the old server: take a
+// TestSlowComingFromNATS does what docs/from-nats.md says, with its commands and its configuration of the old server: take a
 // stream, give up, take it again, attach, cut over, and go back. The publisher never leaves its server.
 func TestSlowComingFromNATS(t *testing.T) {
 	t.Parallel()
-	guide, err := os.ReadFile("../docs/guide.md")
+	guide, err := os.ReadFile("../docs/from-nats.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, chapter, _ := strings.Cut(string(guide), "## Coming from NATS")
+	_, chapter, _ := strings.Cut(string(guide), "# Coming from NATS")
 	quoted := func(pattern string) string {
 		t.Helper()
 		found := regexp.MustCompile(pattern).FindString(chapter)

@@ -99,4 +99,4 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "The certificate of {{ $labels.node }} in {{ $labels.region }} expires in {{ $value | humanizeDuration }}"
-          runbook: docs/operating.md#certificates
+          runbook: docs/certificates.md#renewing-a-certificate

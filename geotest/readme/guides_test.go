@@ -12,24 +12,50 @@ import (
 	"testing"
 )
 
+// sequels are pages whose blocks go on with the deployments of another page, behind all of its blocks.
+var sequels = map[string]string{"docs/backup.md": "docs/operating.md"}
+
 // TestTheGuides runs the sh blocks of README.md and of every document below docs/.
 func TestTheGuides(t *testing.T) {
 	t.Parallel()
 	for _, document := range documents(t) {
-		for _, s := range stories(blocksIn(read(t, document), "sh")) {
+		if sequels[document] != "" {
+			continue
+		}
+		all := scripts(t, document)
+		for sequel, first := range sequels {
+			if first == document {
+				all = append(all, scripts(t, sequel)...)
+			}
+		}
+		for _, s := range stories(all) {
 			t.Run(strings.TrimSpace(filepath.Base(document)+" "+s.deployment), func(t *testing.T) {
 				t.Parallel()
-				s.tell(t, document)
+				s.tell(t)
 			})
 		}
 	}
+}
+
+// script is an sh block, with the document that has it.
+type script struct {
+	block
+	document string
+}
+
+func scripts(t *testing.T, document string) (all []script) {
+	t.Helper()
+	for _, b := range blocksIn(read(t, document), "sh") {
+		all = append(all, script{b, document})
+	}
+	return all
 }
 
 // story is what a document does with one deployment.
 type story struct {
 	deployment string // its data folder
 	functions  string // of the shell, which the document makes first
-	blocks     []block
+	blocks     []script
 }
 
 // deployed finds the deployment that a block is about.
@@ -37,7 +63,7 @@ var deployed = regexp.MustCompile(`(?m)(?:^start|--dev|-C) (\w+)`)
 
 // stories are apart, so that none waits for another one. A block that names no deployment is
 // part of the story before.
-func stories(all []block) []*story {
+func stories(all []script) []*story {
 	var found []*story
 	byName := map[string]*story{}
 	for i, b := range all {
@@ -69,7 +95,7 @@ var (
 	network  = fmt.Sprintf("127.%d.%d.", 1+rand.IntN(250), rand.IntN(250))
 )
 
-func (s *story) tell(t *testing.T, document string) {
+func (s *story) tell(t *testing.T) {
 	shell := openSession(t)
 	if err := os.CopyFS(filepath.Join(shell.folder, "configs"), os.DirFS(filepath.Join(module(), "configs"))); err != nil {
 		t.Fatal(err)
@@ -80,7 +106,7 @@ func (s *story) tell(t *testing.T, document string) {
 		// and with them whatever goes wrong in the middle is noticed.
 		output, code := shell.run(t, "set -e -o pipefail\n"+machines.ReplaceAllString(b.text(), network+"$1")+"set +e")
 		if code != 0 {
-			t.Fatalf("%s, block at line %d ends with %d:\n%s", document, b.line, code, output)
+			t.Fatalf("%s, block at line %d ends with %d:\n%s", b.document, b.line, code, output)
 		}
 	}
 }

@@ -42,15 +42,19 @@ func TestTheTableOfOptionsIsTheReference(t *testing.T) {
 }
 
 func TestTheTablesOfOptionsOfOtherFilesAreTheirReferences(t *testing.T) {
-	for heading, reference := range map[string][]configs.Field{
-		"### Options of a gateway that runs alone": configs.GatewayReference(), "### The users file": configs.UsersReference(),
+	for _, c := range []struct {
+		page, heading string
+		reference     []configs.Field
+	}{
+		{"docs/reference.md", "### Options of a gateway that runs alone", configs.GatewayReference()},
+		{"docs/users.md", "## The users file", configs.UsersReference()},
 	} {
 		var want [][]string
-		for _, f := range reference {
+		for _, f := range c.reference {
 			want = append(want, []string{f.Path, f.Default, f.Text})
 		}
-		if rows := table(read(t, "docs/reference.md"), heading); !slices.EqualFunc(rows, want, slices.Equal) {
-			t.Errorf("%s in docs/reference.md has\n%q\nthe reference\n%q", heading, rows, want)
+		if rows := table(read(t, c.page), c.heading); !slices.EqualFunc(rows, want, slices.Equal) {
+			t.Errorf("%s in %s has\n%q\nthe reference\n%q", c.heading, c.page, rows, want)
 		}
 	}
 }
@@ -70,7 +74,7 @@ func TestTheChineseTourIsTheOneThatRuns(t *testing.T) {
 }
 
 func TestTheTableOfMetricsIsWhatANodeServes(t *testing.T) {
-	rows := table(read(t, "docs/reference.md"), "## Metrics")
+	rows := table(read(t, "docs/monitoring.md"), "## Metrics")
 	var listed []string
 	for _, row := range rows {
 		listed = append(listed, strings.Join(row, " | "))
@@ -183,12 +187,13 @@ func TestEveryCauseIsExplained(t *testing.T) {
 		return true
 	})
 	var explained []string
-	for _, heading := range []string{"### Causes that a new session mends", "### Causes that halt a link"} {
-		for _, row := range table(read(t, "docs/on-call.md"), heading) {
-			explained = append(explained, strings.Split(row[0], between)...)
-		}
+	for _, row := range slices.Concat(
+		table(read(t, "docs/reference.md"), "## Causes that a new session mends"),
+		table(read(t, "docs/on-call.md"), "### Causes that halt a link"),
+	) {
+		explained = append(explained, strings.Split(row[0], between)...)
 	}
 	if len(causes) < 10 || !slices.Equal(causes, explained) {
-		t.Errorf("package mirror has the causes\n%q, docs/on-call.md explains\n%q", causes, explained)
+		t.Errorf("package mirror has the causes\n%q, docs/reference.md and docs/on-call.md explain\n%q", causes, explained)
 	}
 }

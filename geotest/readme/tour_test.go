@@ -20,13 +20,17 @@ var (
 	looks  = regexp.MustCompile(`^\./geomq (status|verify|events|trace|(region|link|log) (ls|show))`)
 )
 
-// TestTheTour runs the sessions of the README and of the guide.
+// TestTheTour runs the sessions of the README and of the guide, which goes on in docs/later.md.
 func TestTheTour(t *testing.T) {
 	t.Parallel()
-	for _, document := range []string{"README.md", "docs/guide.md"} {
-		t.Run(filepath.Base(document), func(t *testing.T) {
+	for _, pages := range [][]string{{"README.md"}, {"docs/guide.md", "docs/later.md"}} {
+		t.Run(filepath.Base(pages[0]), func(t *testing.T) {
 			t.Parallel()
-			openSession(t).tour(t, read(t, document))
+			shell := openSession(t)
+			for _, page := range pages {
+				t.Log("running", page)
+				shell.tour(t, read(t, page))
+			}
 		})
 	}
 }
@@ -35,7 +39,7 @@ func TestTheTour(t *testing.T) {
 func (s *session) tour(t *testing.T, document string) {
 	t.Helper()
 	blocks := blocksIn(document, "console")
-	if len(blocks) < 3 {
+	if len(blocks) < 2 {
 		t.Fatalf("there are only %d console blocks", len(blocks))
 	}
 	var regions []geotest.Region

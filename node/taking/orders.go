@@ -337,7 +337,7 @@ func (t *take) abort(ctx context.Context, p steps.Steps, s state) (admin.Outcome
 	case "":
 		return admin.Outcome{}, fmt.Errorf("%w: %s takes over no stream", admin.ErrRefused, t.log.ID)
 	case over:
-		return admin.Outcome{}, fmt.Errorf("%w: %s is open since it has taken over %s, and may have messages that are nowhere else: see the guide, \"the way back\"", admin.ErrRefused, t.log.ID, s.of())
+		return admin.Outcome{}, fmt.Errorf("%w: %s is open since it has taken over %s, and may have messages that are nowhere else: see docs/from-nats.md, the way back", admin.ErrRefused, t.log.ID, s.of())
 	}
 	err := p.Do(ctx, "leave "+s.of()+" as it was", 0, "", func(ctx context.Context, _ func(uint64)) error {
 		err := t.change(ctx, func(s *state) error {
