@@ -4,13 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
+	"geomq/admin"
 	"geomq/bench/proxy"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/ports"
+	"geomq/geo/sleep"
 	"geomq/node"
 )
 
@@ -110,6 +113,20 @@ type geomqReplica struct {
 func (r *geomqReplica) began() time.Time { return r.path.Began() }
 func (r *geomqReplica) wire() uint64     { return r.path.Bytes() }
 func (r *geomqReplica) clients() string  { return r.node.NATS() }
+
+// settle waits for the seals, which come behind a burst.
+func (r *geomqReplica) settle(ctx context.Context, last uint64) error {
+	sealed := func(l admin.Link) bool { return l.Log == logName && l.Seals >= last/geo.BlockSize }
+	for began := time.Now(); !slices.ContainsFunc(r.node.Links(), sealed); {
+		if time.Since(began) > patience {
+			return fmt.Errorf("%w: %s lacks seals after %s", ErrStuck, copied, patience)
+		}
+		if !sleep.For(ctx, 10*lookEvery) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}
 
 func (r *geomqReplica) close() error {
 	if err := r.runningNode.close(); err != nil {

@@ -33,6 +33,8 @@ type replica interface {
 	wire() uint64
 	// clients is where to ask it for its stream.
 	clients() string
+	// settle returns when nothing is left to do, here and at the origin, about entries up to last that it holds.
+	settle(ctx context.Context, last uint64) error
 	close() error
 }
 

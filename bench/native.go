@@ -63,7 +63,8 @@ type nativeReplica struct {
 	at     time.Time
 }
 
-func (r *nativeReplica) began() time.Time { return r.at }
-func (r *nativeReplica) wire() uint64     { return r.path.Bytes() - r.before }
-func (r *nativeReplica) clients() string  { return r.leaf.URL() }
-func (r *nativeReplica) close() error     { return r.leaf.Close() }
+func (r *nativeReplica) began() time.Time                     { return r.at }
+func (r *nativeReplica) wire() uint64                         { return r.path.Bytes() - r.before }
+func (r *nativeReplica) clients() string                      { return r.leaf.URL() }
+func (r *nativeReplica) settle(context.Context, uint64) error { return nil }
+func (r *nativeReplica) close() error                         { return r.leaf.Close() }

@@ -21,7 +21,7 @@ type event struct {
 
 // Publish measures how fast one client publishes while one replica copies what it does: in a
 // geomq region, and at a plain NATS server with a mirror, taking turns. A round's time ends with the last
-// acknowledgement, its processor time and bytes when the replica has everything. The first of Config's
+// acknowledgement, its processor time and bytes when the replica has everything, seals included. The first of Config's
 // Delays is the round trip to the replicas. It needs the events' size four times for every round on disk.
 // Errors are those of Mirror.
 func Publish(ctx context.Context, cfg Config) (*Report, error) {
@@ -99,7 +99,11 @@ func (p *publishing) round(ctx context.Context, side side, number int) (round Ro
 		return round, err
 	}
 	took := time.Since(began)
-	if _, err := await(ctx, rep.clients(), producer.stream, uint64((number+1)*len(p.events))); err != nil {
+	last := uint64((number + 1) * len(p.events))
+	if _, err := await(ctx, rep.clients(), producer.stream, last); err != nil {
+		return round, err
+	}
+	if err := rep.settle(ctx, last); err != nil {
 		return round, err
 	}
 	stop()

@@ -9,10 +9,15 @@ import (
 	"time"
 
 	"geomq/geo"
+	"geomq/geo/producers"
 )
 
-// sealPause is how long a Sealer waits between looks at its log.
-const sealPause = time.Second
+// sealPause is how long a Sealer waits between looks at its log. While producers are busy it waits up to
+// sealPauses times as long: a burst needs the processor more, and is sealed when it is over.
+const (
+	sealPause  = time.Second
+	sealPauses = 5
+)
 
 // Sealer writes the seals of a log at its origin: each aligned block once, when
 // all of its offsets are taken. Two Sealers of one log do no harm, since a
@@ -40,10 +45,15 @@ func (s *Sealer) Run(ctx context.Context) error {
 		}
 		settled = settled || err == nil
 		s.note(err)
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return nil
+		for range sealPauses {
+			select {
+			case <-ticker.C:
+			case <-ctx.Done():
+				return nil
+			}
+			if err != nil || !producers.Busy() {
+				break
+			}
 		}
 	}
 }

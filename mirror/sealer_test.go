@@ -14,6 +14,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/geo/producers"
 )
 
 // sealing is a log of n entries and its Sealer, in fake time.
@@ -199,6 +200,29 @@ func TestAnEntryBetweenTwoEpochsIsNotSealed(t *testing.T) {
 		log.remove(1501)
 		if err := s.Seal(t.Context()); err != nil || len(sealedBlocks(t, log)) != 2 {
 			t.Error(err)
+		}
+	})
+}
+
+// TestSealsWaitForABurstButNotForEver: producers come first, and those that never rest get their seals, too.
+func TestSealsWaitForABurstButNotForEver(t *testing.T) {
+	sealing(t, 0, func(t *testing.T, log *memLog, s *Sealer) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		defer producers.Wrote(-time.Hour) // other tests find them calm
+		go s.Run(ctx)
+		time.Sleep(sealPause / 2)
+		var sealed []int
+		for _, busy := range []bool{true, true, false, true, true, true, true, true, true, false, false} {
+			log.publish(rand.New(rand.NewPCG(3, 4)), geo.BlockSize)
+			if busy {
+				producers.Wrote(sealPause)
+			}
+			time.Sleep(sealPause)
+			sealed = append(sealed, len(sealedBlocks(t, log)))
+		}
+		if want := []int{0, 0, 3, 3, 3, 3, 3, 8, 8, 10, 11}; !slices.Equal(sealed, want) {
+			t.Errorf("second by second %v blocks are sealed, want %v", sealed, want)
 		}
 	})
 }

@@ -77,7 +77,8 @@ mirror at a leafnode. Up to 2,000 events are under way. Everything runs in this
 process.
 
 A round's rate ends with the last acknowledgement, its processor time and bytes
-when the replica has everything. Rounds and ratio are as in geomq bench mirror.`,
+when the replica has everything, seals included. Rounds and ratio are as in
+geomq bench mirror.`,
 		Example: `  geomq bench publish
   geomq bench publish --input events.ndjson.gz --events 100000 --json`,
 		Args: arguments(),
