@@ -4,10 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/datafolder"
@@ -28,14 +32,31 @@ func clusterConfigs(t *testing.T) []Config {
 	for range size {
 		routes = append(routes, geotest.FreePort(t)) // no connection takes it while a broker is closed
 	}
-	all := make([]Config, size)
+	all, log := make([]Config, size), toldOnFailure(t)
 	for i := range all {
 		all[i] = testConfig(t, "us-east")
 		all[i].Name = fmt.Sprintf("us-east-%d", i+1)
+		all[i].Log = log.With("broker", all[i].Name)
 		all[i].Brokers, all[i].ClusterListen, all[i].Routes = size, routes[i], routes
 		all[i].Groups = []string{billing.Name} // as after a restart
 	}
 	return all
+}
+
+// toldOnFailure logs everything, elections among it, for a test that fails.
+func toldOnFailure(t *testing.T) *slog.Logger {
+	file, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		file.Close()
+		if t.Failed() {
+			text, _ := os.ReadFile(file.Name()) // what there is of it
+			t.Logf("the brokers' log ends with:\n%s", text[max(len(text)-16<<10, 0):])
+		}
+	})
+	return slog.New(slog.NewTextHandler(file, &slog.HandlerOptions{Level: slog.LevelDebug}))
 }
 
 func brokersIdentity(t *testing.T) *certs.Identity {
@@ -79,6 +100,18 @@ func openBrokers(t *testing.T, cfgs []Config) []*Broker {
 		t.FailNow()
 	}
 	return brokers
+}
+
+// TestABrokerThatIsOpenReachesTheOthers with all of its accounts, and not only to elect a leader.
+func TestABrokerThatIsOpenReachesTheOthers(t *testing.T) {
+	t.Parallel()
+	cfgs := clusterConfigs(t)
+	brokers := openBrokers(t, cfgs)
+	brokers[0].Close()
+	b := openBroker(t, cfgs[0])
+	if n := b.server().NumRoutes(); n%(server.DEFAULT_ROUTE_POOL_SIZE+1) != 0 { // one that it has yet to meet may as well be dead
+		t.Errorf("it has %d connections to the two others", n)
+	}
 }
 
 // openCluster starts three brokers of one region that has users. All that they say to each other is

@@ -16,6 +16,7 @@ import (
 	"geomq/broker/datafolder"
 	"geomq/broker/jsapi"
 	"geomq/broker/routes"
+	"geomq/geo/sleep"
 )
 
 // Server is the embedded NATS server of a broker; Restart puts another one in its place.
@@ -77,9 +78,43 @@ func (e *Server) Start(ctx context.Context) error {
 	return nil
 }
 
-// Ready returns when JetStream answers, which in a cluster takes a meta leader.
+// Ready returns when JetStream answers, which in a cluster takes a meta leader, and messages reach the other brokers.
 func (e *Server) Ready(ctx context.Context) error {
-	return e.api.Await(ctx, "a leader of the brokers", func() error { return e.api.Ready(ctx) })
+	if err := e.api.Await(ctx, "a leader of the brokers", func() error { return e.api.Ready(ctx) }); err != nil {
+		return err
+	}
+	for late := time.Now().Add(routesPatience); e.halfConnected() && time.Now().Before(late); {
+		if !sleep.For(ctx, 20*time.Millisecond) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// Two servers have a pool of connections that accounts share, and one for the system's account, on which a leader is
+// elected. Where they dial each other at once both give up, and try again a second later. What belongs on a connection
+// that is missing is dropped without a word: clients would wait out their time-outs.
+const (
+	routesToEach   = server.DEFAULT_ROUTE_POOL_SIZE + 1
+	routesPatience = 5 * time.Second
+)
+
+// halfConnected tells whether the server has some of its connections to another one, and not all.
+func (e *Server) halfConnected() bool {
+	routes, err := e.Running().Routez(nil)
+	if err != nil {
+		return false
+	}
+	to := map[string]int{}
+	for _, route := range routes.Routes {
+		to[route.RemoteID]++
+	}
+	for _, n := range to {
+		if n < routesToEach {
+			return true
+		}
+	}
+	return false
 }
 
 // use makes s, which logs into log, the server that runs now.
