@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,26 +12,48 @@ import (
 
 	"geomq/client/internal/form"
 	"geomq/geo"
+	"geomq/geo/refusals"
+	"geomq/geo/sleep"
 )
 
-// listPatience is how long a broker may take to list its streams.
-const listPatience = 5 * time.Second
+// listPatience is how long a broker may take to list its streams. Where another broker of its region has just been
+// lost, it waits 4 s for that one, or says nothing until the others have elected: so it is asked listTries times.
+const (
+	listPatience = 5 * time.Second
+	listPause    = time.Second
+	listTries    = 3
+)
+
+// listStreams returns those of a region.
+func listStreams(ctx context.Context, js jetstream.JetStream) ([]*jetstream.StreamInfo, error) {
+	for try := 1; ; try++ {
+		soon, cancel := context.WithTimeout(ctx, listPatience)
+		lister := js.ListStreams(soon)
+		var all []*jetstream.StreamInfo
+		for info := range lister.Info() {
+			all = append(all, info)
+		}
+		err := denied(js.Conn(), "$JS.API", lister.Err())
+		cancel()
+		if err == nil {
+			return all, nil
+		}
+		passing := errors.Is(err, context.DeadlineExceeded) || refusalOf(err) == refusals.Passing
+		if !passing || try == listTries || !js.Conn().IsConnected() || !sleep.For(ctx, listPause) {
+			return nil, fmt.Errorf("list the logs of the region: %w", err)
+		}
+	}
+}
 
 // discover lists the streams of the region that s wants.
-func (s *session) discover(ctx context.Context) ([]source, error) {
-	ctx, cancel := context.WithTimeout(ctx, listPatience)
-	defer cancel()
-	lister := s.js.ListStreams(ctx)
-	var found []source
-	for info := range lister.Info() {
+func (s *session) discover(ctx context.Context) (found []source, err error) {
+	all, err := listStreams(ctx, s.js)
+	for _, info := range all {
 		if one, wanted := s.match(info); wanted {
 			found = append(found, one)
 		}
 	}
-	if err := lister.Err(); err != nil {
-		return nil, fmt.Errorf("list the logs of the region: %w", denied(s.js.Conn(), "$JS.API", err))
-	}
-	return found, nil
+	return found, err
 }
 
 func (s *session) match(info *jetstream.StreamInfo) (source, bool) {

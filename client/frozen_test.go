@@ -26,7 +26,7 @@ import (
 // TestMain starts the server's own clock before any test runs in fake time.
 func TestMain(m *testing.M) {
 	ats.Register()
-	sidebyside.Run(m, 4)
+	sidebyside.Run(m, 12)
 }
 
 // frozen are regions in fake time, by the port under which they are dialled, any of which

@@ -195,10 +195,8 @@ func (w *worker) session(ctx context.Context) error {
 
 // join begins to work on the CommitLogs of the group that are new.
 func (s *shift) join(ctx context.Context) error {
-	listing, cancel := context.WithTimeout(ctx, listPatience)
-	defer cancel()
-	lister := s.js.ListStreams(listing)
-	for info := range lister.Info() {
+	all, err := listStreams(ctx, s.js)
+	for _, info := range all {
 		name := info.Config.Name
 		id, err := geo.ParseCommitLog(name)
 		if err != nil || s.joined[name] {
@@ -221,5 +219,5 @@ func (s *shift) join(ctx context.Context) error {
 			s.members.Go(func() { m.run(ctx) })
 		}
 	}
-	return denied(s.js.Conn(), "$JS.API", lister.Err())
+	return err
 }
