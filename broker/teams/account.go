@@ -26,12 +26,18 @@ type account struct {
 
 // mappings are those of a team's account: its topics that take nothing, and what is to stay near. Needs mu.
 func (t *Teams) mappings(name string) map[string]string {
-	all := map[string]string{}
+	all := t.kept(name, t.logs)
 	for _, topic := range t.shut[name] {
 		all[string(topic)] = gate.ShutDestination(topic)
 	}
+	return all
+}
+
+// kept are the mappings that keep near what a team says to those of the streams that it may read.
+func (t *Teams) kept(name string, streams []string) map[string]string {
+	all := map[string]string{}
 	team, _ := t.of(name)
-	for _, stream := range t.logs {
+	for _, stream := range streams {
 		if !team.reads(stream) {
 			continue
 		}
@@ -50,6 +56,11 @@ func (a *account) remap(wanted map[string]string) error {
 			delete(a.mapped, from)
 		}
 	}
+	return a.add(wanted)
+}
+
+// add has the account map these subjects, too.
+func (a *account) add(wanted map[string]string) error {
 	for from, to := range wanted {
 		if a.mapped[from] != "" {
 			continue

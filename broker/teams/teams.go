@@ -129,9 +129,9 @@ func (t *Teams) Has(stream string) error {
 		return nil
 	}
 	t.logs = append(t.logs, stream)
-	failed := []error{t.listen()}
+	failed := []error{t.hear(t.heard([]string{stream}))}
 	for name, account := range t.made {
-		failed = append(failed, account.remap(t.mappings(name)))
+		failed = append(failed, account.add(t.kept(name, []string{stream})))
 	}
 	return errors.Join(failed...)
 }
@@ -154,25 +154,36 @@ func (t *Teams) bring(s *server.Server) error {
 
 // listen hears what teams say to logs that they may read, and nothing else. Needs mu.
 func (t *Teams) listen() error {
-	if t.conn == nil {
-		return nil
-	}
-	wanted := map[string]bool{}
-	for _, team := range *t.known.Load() {
-		for _, name := range team.Groups {
-			wanted[team.outbox()+group.FetchSubject(name)] = true
-		}
-		for _, stream := range t.logs {
-			for _, subject := range t.relayed(stream) {
-				wanted[team.outbox()+subject] = team.reads(stream)
-			}
-		}
-	}
+	wanted := t.heard(t.logs)
 	for subject, sub := range t.relays {
 		if !wanted[subject] {
 			_ = sub.Unsubscribe() // fails with the connection only
 			delete(t.relays, subject)
 		}
+	}
+	return t.hear(wanted)
+}
+
+// heard are the subjects at which teams speak to their groups, and to those of the streams that they may read.
+func (t *Teams) heard(streams []string) map[string]bool {
+	wanted := map[string]bool{}
+	for _, team := range *t.known.Load() {
+		for _, name := range team.Groups {
+			wanted[team.outbox()+group.FetchSubject(name)] = true
+		}
+		for _, stream := range streams {
+			for _, subject := range t.relayed(stream) {
+				wanted[team.outbox()+subject] = team.reads(stream)
+			}
+		}
+	}
+	return wanted
+}
+
+// hear relays these subjects, too. Needs mu.
+func (t *Teams) hear(wanted map[string]bool) error {
+	if t.conn == nil {
+		return nil
 	}
 	fresh := false
 	for subject, wants := range wanted {
