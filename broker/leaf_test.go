@@ -101,12 +101,21 @@ func worksFromALeaf(t *testing.T, leaf *server.Server, replicas int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var m jetstream.Msg
-	await(t, func() bool { m, err = consumer.Next(); return err == nil }) // brokers hear of a new consumer one by one
-	if string(m.Data()) != "from afar" || m.DoubleAck(deadline(t)) != nil {
-		t.Errorf("a consumer at the leaf gets %v, %v", m, err)
+	if m := nextOf(t, consumer); string(m.Data()) != "from afar" || m.DoubleAck(deadline(t)) != nil {
+		t.Errorf("a consumer at the leaf gets %v", m)
 	}
 	useOwn(t, far, replicas)
+}
+
+// nextOf asks until it has an entry: brokers hear of a new consumer one by one.
+func nextOf(t *testing.T, c jetstream.Consumer) (m jetstream.Msg) {
+	t.Helper()
+	await(t, func() bool {
+		var err error
+		m, err = c.Next(jetstream.FetchMaxWait(2 * time.Second))
+		return err == nil
+	})
+	return m
 }
 
 func TestLeafNodesUseARegion(t *testing.T) {
@@ -211,7 +220,7 @@ func rulesHold(t *testing.T, brokers []*Broker, origin, replica *CommitLog) {
 	leaf := attached(t, "old", b.cfg.Identity, b)
 	nc, _, far := at(t, leaf)
 	for subject, body := range map[string]string{"orders.nothing": "", "orders.empty": "{}", "orders.reset": `{"seq":1}`, "orders.pause": `{"pause_until":"2999-01-01T00:00:00Z"}`} {
-		if _, err := far.Publish(deadline(t), subject, []byte(body)); err != nil {
+		if _, err := far.Publish(deadline(t), subject, []byte(body), jetstream.WithRetryAttempts(40)); err != nil { // as in anybody
 			t.Fatal(err)
 		}
 	}
@@ -227,8 +236,12 @@ func rulesHold(t *testing.T, brokers []*Broker, origin, replica *CommitLog) {
 	if o, r := extentOf(t, origin), extentOf(t, replica); o.Range() != before.Range() || o.Entries != before.Entries || r.Range() != copied.Range() || r.Entries != copied.Entries {
 		t.Errorf("the origin was %+v and is %+v, the replica was %+v and is %+v", before, o, copied, r)
 	}
-	if info, err := far.Consumer(deadline(t), origin.ID().Stream(), group); err != nil || info.CachedInfo().AckFloor.Stream != 2 || info.CachedInfo().Paused {
-		t.Errorf("somebody else's consumer was moved: %+v, %v", info.CachedInfo(), err)
+	theirs, err := far.Consumer(deadline(t), origin.ID().Stream(), group)
+	if err != nil {
+		t.Fatalf("somebody else's consumer: %v", err)
+	}
+	if info := theirs.CachedInfo(); info.AckFloor.Stream != 2 || info.Paused {
+		t.Errorf("somebody else's consumer was moved: %+v", info)
 	}
 }
 
@@ -238,10 +251,7 @@ func workedOn(t *testing.T, origin *CommitLog, js jetstream.JetStream) (name str
 	c, err := js.CreateConsumer(deadline(t), origin.ID().Stream(), jetstream.ConsumerConfig{Durable: "others", AckPolicy: jetstream.AckExplicitPolicy})
 	for range 2 {
 		if err == nil {
-			var m jetstream.Msg
-			if m, err = c.Next(); err == nil {
-				err = m.DoubleAck(deadline(t))
-			}
+			err = nextOf(t, c).DoubleAck(deadline(t))
 		}
 	}
 	if err != nil {

@@ -202,11 +202,8 @@ func consumerOf(t *testing.T, b *Broker, name string) jetstream.Consumer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	batch, err := c.Fetch(5)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for range batch.Messages() {
+	for range 5 {
+		nextOf(t, c)
 	}
 	return c
 }
