@@ -24,7 +24,8 @@
 //     tail or lacks an offset, two entries stand at one offset. It looks again
 //     every few seconds, and goes on by itself once the reason is gone.
 //   - At most LinkConfig.Credit uncompressed bytes are under way however far
-//     behind a replica is, but for a single entry that is larger.
+//     behind a replica is, but for a single entry that is larger, and for what a link
+//     on a long path borrows from its node's Bank.
 //   - A seal is kept in a replica only after the block was found equal to it.
 //
 // Not promised: entries that the origin's retention removed before they were

@@ -17,6 +17,10 @@
 //   - retired: logs that the region is not to have any more
 //   - handover: what a broker leads, when it is drained, full or stopping
 //   - rivals: a second process of the same node
+//   - buckets, own: KV buckets that all regions have, and clients' own streams
+//   - later: messages that wait for their time or a commit
+//   - taking, leafs: streams that are taken over from other NATS servers, and servers that are attached
+//   - backups, settings: what a backup is given, and a configuration that is read again
 //   - status, events, alerts: what people are told
 //
 // Jobs are given logs.Log, lead.Lead, gate.Gate and a few functions, never a Node. Here stands:

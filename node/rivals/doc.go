@@ -1,4 +1,4 @@
-// Package rivals keeps two processes of one node from taking entries for the same logs, e.g. a
+// Package rivals keeps two processes of one node from taking entries for the same logs, such as a
 // replacement and the old machine that has come back. One of them keeps its logs closed until the
 // other has ended; which one decides gossip.Rival.
 //
