@@ -7,7 +7,9 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -102,15 +104,24 @@ func openBrokers(t *testing.T, cfgs []Config) []*Broker {
 	return brokers
 }
 
-// TestABrokerThatIsOpenReachesTheOthers with all of its accounts, and not only to elect a leader.
-func TestABrokerThatIsOpenReachesTheOthers(t *testing.T) {
+// TestBrokersThatAreOpenReachEachOther with all of their accounts, and not only to elect a leader. Those that start at
+// once often get in each other's way. Rarely two have not even met by then, and take each other for dead.
+func TestBrokersThatAreOpenReachEachOther(t *testing.T) {
 	t.Parallel()
-	cfgs := clusterConfigs(t)
-	brokers := openBrokers(t, cfgs)
-	brokers[0].Close()
-	b := openBroker(t, cfgs[0])
-	if n := b.server().NumRoutes(); n%(server.DEFAULT_ROUTE_POOL_SIZE+1) != 0 { // one that it has yet to meet may as well be dead
-		t.Errorf("it has %d connections to the two others", n)
+	const starts, all = 5, 2 * (server.DEFAULT_ROUTE_POOL_SIZE + 1)
+	var early atomic.Int32
+	t.Cleanup(func() {
+		if early.Load() > 1 {
+			t.Errorf("in %d of %d starts a broker is open before it has its connections", early.Load(), starts)
+		}
+	})
+	for range starts {
+		t.Run("start", func(t *testing.T) {
+			t.Parallel()
+			if slices.ContainsFunc(openBrokers(t, clusterConfigs(t)), func(b *Broker) bool { return b.server().NumRoutes() < all }) {
+				early.Add(1)
+			}
+		})
 	}
 }
 
