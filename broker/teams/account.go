@@ -33,9 +33,13 @@ func (t *Teams) mappings(name string) map[string]string {
 	return all
 }
 
-// kept are the mappings that keep near what a team says to those of the streams that it may read.
+// kept are the mappings that keep near what a team says to those of the streams that it may read. The server tries
+// each of them on each message of the team, so a broker that is alone has none.
 func (t *Teams) kept(name string, streams []string) map[string]string {
 	all := map[string]string{}
+	if !t.clustered {
+		return all
+	}
 	team, _ := t.of(name)
 	for _, stream := range streams {
 		if !team.reads(stream) {

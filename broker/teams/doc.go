@@ -1,7 +1,7 @@
 // Package teams gives each team of a deployment's users an account of the embedded server, from which it reaches
 // logs as far as it may.
 //
-//	t := teams.New(server, list)
+//	t := teams.New(server, clustered, list)
 //	err := t.Install(s)          // before s starts
 //	err = t.Serve(conn, streams) // answers them
 //	err = t.Set(changed)         // while it runs

@@ -25,8 +25,9 @@ type Teams struct {
 	conn   *nats.Conn            // the agent's, in the logs' account; set by Serve
 	own    *own.Streams          // judges what teams ask for of their own streams; likewise
 
-	here  string // see near
-	known atomic.Pointer[map[string]rights]
+	clustered bool
+	here      string // see near
+	known     atomic.Pointer[map[string]rights]
 
 	mu     sync.Mutex // guards what follows, and orders changes
 	logs   []string   // streams of them
@@ -36,8 +37,8 @@ type Teams struct {
 }
 
 // New is for teams that are there from the start on, at whatever server runs.
-func New(runs func() *server.Server, teams []users.Team) *Teams {
-	t := &Teams{server: runs, here: "$JS.AT." + rand.Text() + ".", made: map[string]*account{}, relays: map[string]*nats.Subscription{}}
+func New(runs func() *server.Server, clustered bool, teams []users.Team) *Teams {
+	t := &Teams{server: runs, clustered: clustered, here: "$JS.AT." + rand.Text() + ".", made: map[string]*account{}, relays: map[string]*nats.Subscription{}}
 	t.know(teams)
 	return t
 }
