@@ -343,6 +343,9 @@ func (r *Regions) tell(t testing.TB) {
 	}
 	folder := os.Getenv(logsVariable)
 	for _, s := range r.sites {
+		if s.process == nil {
+			continue // it was never started
+		}
 		out := s.process.Output()
 		if folder != "" {
 			path := filepath.Join(folder, fmt.Sprintf("%s-%d-%s.log", strings.ReplaceAll(t.Name(), "/", "-"), os.Getpid(), s.Name))
