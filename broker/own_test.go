@@ -99,11 +99,9 @@ func useOwn(t *testing.T, js jetstream.JetStream, replicas int) {
 	})
 	must("put an object", err)
 	var got []byte
-	await(t, func() bool { // the copy that JetStream reads may lack its end for a moment, and nats.go then misses it
-		soon, cancel := context.WithTimeout(ctx, 5*time.Second)
-		defer cancel()
-		got, err = files.GetBytes(soon, "large")
-		return !errors.Is(err, jetstream.ErrDigestMismatch) && !errors.Is(err, context.DeadlineExceeded)
+	await(t, func() bool { // the copy that JetStream reads may lack its end for a moment
+		got, err = files.GetBytes(ctx, "large")
+		return !errors.Is(err, jetstream.ErrDigestMismatch)
 	})
 	if err != nil || len(got) != 300_000 {
 		t.Errorf("the object has %d bytes, %v", len(got), err)
