@@ -19,7 +19,8 @@ const (
 	Zstd
 )
 
-var codecNames = [...]string{None: "none", S2: "s2", Zstd: "zstd", zstdStream: "zstd-stream", zstdFirst: "zstd-first", zstdNext: "zstd-next", zstdStrong: "zstd-strong"}
+var codecNames = [...]string{None: "none", S2: "s2", Zstd: "zstd", zstdStream: "zstd-stream", zstdFirst: "zstd-first", zstdNext: "zstd-next", zstdStrong: "zstd-strong",
+	zstdShapes: "zstd-shapes", shapesFirst: "shapes-first"}
 
 // String is the name that configuration and handshake use.
 func (c Codec) String() string {
@@ -32,7 +33,7 @@ func (c Codec) String() string {
 // ParseCodec finds a codec by its name, as configuration and handshake use it.
 func ParseCodec(name string) (Codec, bool) {
 	for i, n := range codecNames {
-		if c := Codec(i); n == name && c != zstdFirst && c != zstdNext {
+		if c := Codec(i); n == name && !c.streamed() {
 			return c, true
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -20,7 +21,22 @@ import (
 var events = flag.String("events", os.Getenv("GEOMQ_EVENTS"), "NDJSON file, gzip, of events with a field page")
 
 // wireGoals are bytes per real event.
-var wireGoals = map[Codec]float64{zstdStrong: 61, zstdStream: 68}
+var wireGoals = map[packedAs]float64{{zstdStrong, true}: 54, {zstdStream, true}: 58, {zstdStrong, false}: 61, {zstdStream, false}: 68}
+
+// packedAs is a way to pack frames.
+type packedAs struct {
+	codec  Codec
+	shapes bool
+}
+
+var allWays = []packedAs{{zstdStrong, true}, {zstdStream, true}, {zstdStrong, false}, {zstdStream, false}, {None, false}, {S2, false}, {Zstd, false}}
+
+func (as packedAs) String() string {
+	if as.shapes {
+		return as.codec.String() + "+shapes"
+	}
+	return as.codec.String()
+}
 
 // realEvents are the file's lines as entries of a log, or nil without the file.
 func realEvents(t testing.TB) []entry.Entry {
@@ -84,16 +100,16 @@ func madeUpEvents() []entry.Entry {
 }
 
 // pack makes frames as a source that is far behind does.
-func pack(entries []entry.Entry, codec Codec, size int) (frames []*Frame) {
-	var p Packer
+func pack(entries []entry.Entry, as packedAs) (frames []*Frame) {
+	p := Packer{shapes: as.shapes}
 	defer p.Close()
 	for i := range entries {
-		if p.Count() > 0 && (p.Count() == MaxEntries || p.Size()+entries[i].Size() > size) {
-			frames = append(frames, p.PackFull(codec))
+		if p.Count() > 0 && (p.Count() == MaxEntries || p.Size()+entries[i].Size() > maxFrame) {
+			frames = append(frames, p.PackFull(as.codec))
 		}
 		p.Add(&entries[i])
 	}
-	return append(frames, p.Pack(codec))
+	return append(frames, p.Pack(as.codec))
 }
 
 func TestRealEventsAreSmallOnTheWire(t *testing.T) {
@@ -104,15 +120,10 @@ func TestRealEventsAreSmallOnTheWire(t *testing.T) {
 	if entries == nil {
 		t.Skip("neither -events nor GEOMQ_EVENTS names a file")
 	}
-	for _, codec := range append([]Codec{zstdStrong, zstdStream}, codecs...) {
-		wire := 0
-		for _, f := range pack(entries, codec, maxFrame) {
-			wire += len(Encode(nil, f))
-		}
-		each := float64(wire) / float64(len(entries))
-		t.Logf("%s: %.1f bytes per event", codec, each)
-		if goal, set := wireGoals[codec]; set && each > goal {
-			t.Errorf("%s: %.1f bytes per event, at most %.0f are wanted", codec, each, goal)
+	for _, as := range allWays {
+		each := onTheWire(t, entries, as)
+		if goal, set := wireGoals[as]; set && each > goal {
+			t.Errorf("%s: %.1f bytes per event, at most %.0f are wanted", as, each, goal)
 		}
 	}
 }
@@ -122,15 +133,30 @@ func TestRealEventsAreSmallOnTheWire(t *testing.T) {
 // guessed either.
 func TestMadeUpEventsStaySmallOnTheWire(t *testing.T) {
 	const limit = 72
-	entries, wire := madeUpEvents(), 0
-	for _, f := range pack(entries, zstdStream, maxFrame) {
+	entries := madeUpEvents()
+	for _, as := range []packedAs{{zstdStream, true}, {zstdStream, false}} {
+		each := onTheWire(t, entries, as)
+		if each > limit {
+			t.Errorf("%s: %.1f bytes per event, at most %d are wanted", as, each, limit)
+		}
+	}
+}
+
+// onTheWire is how many bytes each of the entries takes. They have to come out as they went in.
+func onTheWire(t *testing.T, entries []entry.Entry, as packedAs) float64 {
+	t.Helper()
+	var u Unpacker
+	wire := 0
+	for _, f := range pack(entries, as) {
 		wire += len(Encode(nil, f))
+		got, err := u.Unpack(nil, f)
+		if err != nil || !reflect.DeepEqual(got, entries[f.First-1:f.Last()]) {
+			t.Fatalf("%s: the frame from offset %d on has other entries: %v", as, f.First, err)
+		}
 	}
 	each := float64(wire) / float64(len(entries))
-	t.Logf("%.1f bytes per event", each)
-	if each > limit {
-		t.Errorf("%.1f bytes per event, at most %d are wanted", each, limit)
-	}
+	t.Logf("%s: %.1f bytes per event", as, each)
+	return each
 }
 
 func BenchmarkPack(b *testing.B) { benchmark(b, true) }
@@ -142,9 +168,9 @@ func benchmark(b *testing.B, packing bool) {
 	if entries == nil {
 		entries = madeUpEvents()
 	}
-	for _, codec := range append([]Codec{zstdStrong, zstdStream}, codecs...) {
-		b.Run(codec.String(), func(b *testing.B) {
-			frames, raw := pack(entries, codec, maxFrame), 0
+	for _, as := range allWays {
+		b.Run(as.String(), func(b *testing.B) {
+			frames, raw := pack(entries, as), 0
 			for _, f := range frames {
 				raw += int(f.Raw)
 			}
@@ -154,7 +180,7 @@ func benchmark(b *testing.B, packing bool) {
 			var into []entry.Entry
 			for b.Loop() {
 				if packing {
-					pack(entries, codec, maxFrame)
+					pack(entries, as)
 					continue
 				}
 				for _, f := range frames {

@@ -52,6 +52,7 @@ type Packer struct {
 	raw      []byte
 	packed   []byte // scratch of Pack
 	stream   packStream
+	shapes   bool // streams are written by shapes
 }
 
 // Add appends e, whose offset must follow the one before.
@@ -145,13 +146,36 @@ func (p *Packer) pack(f *Frame) *Frame {
 func (p *Packer) PackFull(codec Codec) *Frame {
 	f := p.gather(codec)
 	if (codec == zstdStream || codec == zstdStrong) && len(p.raw) <= maxStreamed {
-		texts := len(p.raw) - len(p.texts)
-		if streamed, packed, ok := p.stream.next(codec, p.raw[:texts], p.raw[texts:]); ok {
-			f.Codec = streamed
-			return p.finish(f, packed)
+		if first, ok := p.stream.open(codec); ok {
+			return p.finish(f, p.packStream(f, first))
 		}
 	}
 	return p.pack(f)
+}
+
+// packStream compresses what was gathered as a part of the stream, and says in f which.
+func (p *Packer) packStream(f *Frame, first bool) []byte {
+	numbers := p.raw[:len(p.raw)-len(p.texts)]
+	switch {
+	case !first:
+		f.Codec = zstdNext
+	case p.shapes:
+		f.Codec = shapesFirst
+	default:
+		f.Codec = zstdFirst
+	}
+	if !p.shapes {
+		return p.stream.next(nil, numbers, p.texts)
+	}
+	p.stream.splitter.Begin(numbers)
+	for c := (cursor{columns: p.columns, texts: p.texts}); len(c.columns[columnBodies]) > 0; {
+		subject, _ := c.number(columnSubjects)
+		body, _ := c.number(columnBodies)
+		text, _ := cut(&c.texts, subject+body)
+		p.stream.splitter.Add(text, int(subject))
+	}
+	front, back := p.stream.splitter.End()
+	return p.stream.next(binary.AppendUvarint(nil, uint64(len(front)+len(back))), front, back)
 }
 
 // Close gives back what a stream holds. The Packer may be used again.

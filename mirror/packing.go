@@ -29,9 +29,11 @@ type packing struct {
 	size   int
 	out    chan<- *Frame
 	sent   time.Time
+	effort effort
 }
 
 func (p *packing) run(ctx context.Context) error {
+	p.packer.shapes = p.codec == zstdShapes
 	for {
 		entries, err := p.wait(ctx)
 		if err == nil {
@@ -96,9 +98,13 @@ func (p *packing) add(ctx context.Context, e *entry.Entry) error {
 
 func (p *packing) emit(ctx context.Context, pack func(Codec) *Frame) error {
 	var frame *Frame
-	producers.First(func() { frame = pack(p.effort()) })
+	producers.First(func() { frame = pack(p.choose()) })
+	packed := time.Now()
 	select {
 	case p.out <- frame:
+		if !p.sent.IsZero() {
+			p.effort.sent(packed.Sub(p.sent), time.Since(packed))
+		}
 		p.sent = time.Now() // not before: it may have waited for credit
 		return nil
 	case <-ctx.Done():
@@ -106,11 +112,13 @@ func (p *packing) emit(ctx context.Context, pack func(Codec) *Frame) error {
 	}
 }
 
-// effort is the codec of the next frame: what packs strongly takes a tenth fewer bytes, and half as much
-// work again, which producers need more.
-func (p *packing) effort() Codec {
-	if p.codec == zstdStrong && producers.Busy() {
-		return zstdStream
+// choose is the codec of the next frame. Busy producers need the processor more than any path does.
+func (p *packing) choose() Codec {
+	switch {
+	case p.codec != zstdStrong && p.codec != zstdShapes:
+		return p.codec
+	case p.effort.strong && !producers.Busy():
+		return zstdStrong
 	}
-	return p.codec
+	return zstdStream
 }

@@ -10,32 +10,36 @@ import (
 	"sync/atomic"
 
 	"github.com/klauspost/compress/zstd"
+
+	"geomq/mirror/shapes"
 )
 
 // A link that is behind sends full frames one after the other, and what repeats
 // within one repeats in the next. So they are one stream of zstd that is flushed
 // at the end of each frame, and between its numbers and its texts: each of them gets
-// codes that suit it, which saves more than a byte an event. Measured on 39,244 real
-// events in frames of 256 KiB: 67 bytes an event for 1.8 µs, packed strongly 60 for
-// 2.8 µs, where frames of their own take 79 for 1.6 µs (BenchmarkPack,
-// TestRealEventsAreSmallOnTheWire).
+// codes that suit it, which saves more than a byte an event. docs/design/links.md has the figures.
 // Every other frame ends the stream, so a link that keeps up, or rests, holds no
 // window on either side.
 
-// Sink and source agree on zstdStrong, or on zstdStream where one of them knows no
-// strong streams. A sink that offers Zstd offers both; a source chooses the first
-// that it knows. Having agreed on zstdStrong it still packs each stream in either way
-// (packing.effort).
+// A sink that offers Zstd offers these, too, the last one first; a source chooses the first that it
+// knows. Each allows what those before it do.
 const (
-	zstdStream Codec = 3
-	zstdStrong Codec = 6
+	zstdStream Codec = 3 // quick streams
+	zstdStrong Codec = 6 // strong ones, where they pay (effort.go)
+	zstdShapes Codec = 7 // all of them written by shapes (package shapes)
 )
 
 // Frames are of these codecs, or of Zstd where none follows at once.
 const (
 	zstdFirst Codec = 4 // begins a stream
 	zstdNext  Codec = 5 // goes on where the frame before ended
+	// shapesFirst begins a stream that is written by shapes. In front of each of its parts stands how
+	// long that is when zstd is undone (uvarint).
+	shapesFirst Codec = 8
 )
+
+// streamed tells whether a frame of c is a part of a stream.
+func (c Codec) streamed() bool { return c == zstdFirst || c == zstdNext || c == shapesFirst }
 
 const (
 	// quickWindow and strongWindow are how far back a stream looks, in bytes.
@@ -56,7 +60,7 @@ func offered(codecs []string) []string {
 	if at < 0 {
 		return codecs
 	}
-	return slices.Insert(slices.Clone(codecs), at, zstdStrong.String(), zstdStream.String())
+	return slices.Insert(slices.Clone(codecs), at, zstdShapes.String(), zstdStrong.String(), zstdStream.String())
 }
 
 // encoders are those of streams that are packed alike.
@@ -108,34 +112,37 @@ func newStreamDecoder() *zstd.Decoder {
 // packStream compresses the frames of one stream after the other. The zero
 // packStream is ready; end it, or it counts as being sent for ever.
 type packStream struct {
-	codec   Codec     // that was asked for: zstdStream or zstdStrong
-	from    *encoders // where encoder belongs
-	encoder *zstd.Encoder
-	out     bytes.Buffer
+	codec    Codec     // that was asked for: zstdStream or zstdStrong
+	from     *encoders // where encoder belongs
+	encoder  *zstd.Encoder
+	splitter shapes.Splitter
+	out      bytes.Buffer
 }
 
-// next returns numbers and texts as the next part of the stream, or of a new one if
-// asked is another codec than before, and tells which part that is. The result is valid
-// until the next call. ok is false where there is no stream and none can begin now.
-func (s *packStream) next(asked Codec, numbers, texts []byte) (part Codec, packed []byte, ok bool) {
+// open goes on with the stream, or begins a new one if asked is another codec than before. ok is
+// false where there is no stream and none can begin now.
+func (s *packStream) open(asked Codec) (first, ok bool) {
 	if asked != s.codec {
 		s.end()
 	}
-	part = zstdNext
-	s.out.Reset()
-	if s.encoder == nil {
-		if !s.begin(asked) {
-			return Zstd, nil, false
-		}
-		part = zstdFirst
+	if s.encoder != nil {
+		return false, true
 	}
+	return true, s.begin(asked)
+}
+
+// next returns head as it is, and numbers and texts as the next part of the open stream. The result is
+// valid until the next call.
+func (s *packStream) next(head, numbers, texts []byte) []byte {
+	s.out.Reset()
+	s.out.Write(head)
 	for _, raw := range [...][]byte{numbers, texts} {
 		_, err := s.encoder.Write(raw)
 		if err = errors.Join(err, s.encoder.Flush()); err != nil {
 			panic(err) // a bytes.Buffer takes everything
 		}
 	}
-	return part, s.out.Bytes(), true
+	return s.out.Bytes()
 }
 
 // begin takes a quick encoder where no strong one is to be had.
@@ -166,6 +173,8 @@ func (s *packStream) end() {
 type unpackStream struct {
 	decoder *zstd.Decoder
 	in      bytes.Reader
+	shapes  bool   // the stream is written by shapes
+	shaped  []byte // scratch
 }
 
 // errStream says that a frame continues a stream that did not begin, or goes on
@@ -190,15 +199,31 @@ func (s *unpackStream) expand(codec Codec, dst, packed []byte, raw int) ([]byte,
 	if s.decoder == nil && codec == zstdNext {
 		return nil, errStream
 	}
-	s.in.Reset(packed)
-	if codec == zstdFirst {
-		if s.decoder == nil {
+	if codec != zstdNext {
+		if s.shapes = codec == shapesFirst; s.decoder == nil {
 			s.decoder = newStreamDecoder()
 		}
 		if err := s.decoder.Reset(onlyReader{&s.in}); err != nil {
 			return nil, err
 		}
 	}
+	if !s.shapes {
+		return s.read(dst, packed, raw)
+	}
+	length, packed, ok := uvarint(packed)
+	if !ok || length > uint64(shapes.Longest(raw)) {
+		return nil, errLength
+	}
+	var err error
+	if s.shaped, err = s.read(s.shaped, packed, int(length)); err != nil {
+		return nil, err
+	}
+	return shapes.Join(dst, s.shaped, raw)
+}
+
+// read undoes zstd.
+func (s *unpackStream) read(dst, packed []byte, raw int) ([]byte, error) {
+	s.in.Reset(packed)
 	if cap(dst) < raw {
 		dst = make([]byte, raw)
 	}
@@ -215,7 +240,7 @@ func (s *unpackStream) expand(codec Codec, dst, packed []byte, raw int) ([]byte,
 func (s *unpackStream) end() {
 	if s.decoder != nil {
 		s.decoder.Close()
-		s.decoder = nil
+		*s = unpackStream{}
 	}
 }
 

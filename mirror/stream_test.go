@@ -2,20 +2,20 @@ package mirror
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geo/producers"
 )
 
 // filled packs entries of a busy log until n full frames are there.
-func filled(n int, codec ...Codec) (frames []*Frame, entries [][]entry.Entry) {
-	var p Packer
+func filled(n int, shapes bool, codec ...Codec) (frames []*Frame, entries [][]entry.Entry) {
+	p := Packer{shapes: shapes}
 	defer p.Close()
 	var some []entry.Entry
 	for o := geo.Offset(1); len(frames) < n; o++ {
@@ -31,12 +31,17 @@ func filled(n int, codec ...Codec) (frames []*Frame, entries [][]entry.Entry) {
 
 // TestFullFramesInARowAreOneStream until the source packs them otherwise.
 func TestFullFramesInARowAreOneStream(t *testing.T) {
+	t.Run("plain", func(t *testing.T) { areOneStream(t, zstdFirst) })
+	t.Run("by shapes", func(t *testing.T) { areOneStream(t, shapesFirst) })
+}
+
+func areOneStream(t *testing.T, first Codec) {
 	q, s := zstdStream, zstdStrong
-	frames, entries := filled(7, q, q, s, s, s, q, s)
+	frames, entries := filled(7, first == shapesFirst, q, q, s, s, s, q, s)
 	shared := new(unpackStream)
 	turns := [2]Unpacker{{stream: shared}, {stream: shared}}
 	for i, f := range frames {
-		if want := []Codec{zstdFirst, zstdNext, zstdFirst, zstdNext, zstdNext, zstdFirst, zstdFirst}[i]; f.Codec != want {
+		if want := []Codec{first, zstdNext, first, zstdNext, zstdNext, first, first}[i]; f.Codec != want {
 			t.Errorf("frame %d has %s, not %s", i, f.Codec, want)
 		}
 		got, err := turns[i%2].Unpack(nil, f)
@@ -55,7 +60,12 @@ func TestFullFramesInARowAreOneStream(t *testing.T) {
 }
 
 func TestAStreamThatDoesNotBeginOrIsDamagedIsRefused(t *testing.T) {
-	frames, _ := filled(3, zstdStrong)
+	t.Run("plain", func(t *testing.T) { damageIsRefused(t, false) })
+	t.Run("by shapes", func(t *testing.T) { damageIsRefused(t, true) })
+}
+
+func damageIsRefused(t *testing.T, shapes bool) {
+	frames, _ := filled(3, shapes, zstdStrong)
 	cut := *frames[1]
 	cut.Payload = cut.Payload[:len(cut.Payload)/2]
 	longer := *frames[1]
@@ -66,11 +76,13 @@ func TestAStreamThatDoesNotBeginOrIsDamagedIsRefused(t *testing.T) {
 	bomb.Raw = MaxRaw
 	far := *frames[0]
 	far.Payload = bytes.Clone(far.Payload)
-	far.Payload[5] += 1 << 3 // twice the window (RFC 8878, 3.1.1.1.2)
+	far.Payload[bytes.Index(far.Payload, []byte{0x28, 0xb5})+5] += 1 << 3 // twice the window (RFC 8878, 3.1.1.1.2)
+	vast := *frames[1]
+	vast.Payload = append([]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}, vast.Payload...)
 	for name, sequence := range map[string][]*Frame{
 		"no beginning": {frames[1]}, "cut off": {frames[0], &cut}, "two at once": {frames[0], &longer},
 		"longer than it claims": {frames[0], &less}, "a bomb": {frames[0], &bomb},
-		"a window that is too large": {&far},
+		"a window that is too large": {&far}, "a vast length in front": {frames[0], &vast},
 	} {
 		var u Unpacker
 		var err error
@@ -125,26 +137,31 @@ func TestOnlySoManyStreamsAreSentAtOnce(t *testing.T) {
 	}
 }
 
-// TestProducersHaveASourcePackQuickly while they are busy, and no longer.
-func TestProducersHaveASourcePackQuickly(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := packing{codec: zstdStrong, out: make(chan *Frame, 3)}
-		defer p.packer.Close()
-		for i, strong := range []int32{1, 0, 1} {
-			if strong == 0 {
-				producers.Wrote(0)
-			}
-			p.packer.Add(&entry.Entry{Offset: geo.Offset(i + 1), Subject: []byte("s"), Body: make([]byte, 1000)})
-			if err := p.emit(t.Context(), p.packer.PackFull); err != nil {
-				t.Fatal(err)
-			}
-			if got := [...]int32{strongly.busy.Load(), quickly.busy.Load()}; got != [...]int32{strong, 1 - strong} {
-				t.Errorf("frame %d: %d strong streams and %d quick ones", i, got[0], got[1])
-			}
-			time.Sleep(time.Second)
+// TestOnlyASinkThatKnowsShapesGetsThem: one of an older release would take the frame for damage.
+func TestOnlyASinkThatKnowsShapesGetsThem(t *testing.T) {
+	for agreed, want := range map[Codec]Codec{zstdShapes: shapesFirst, zstdStrong: zstdFirst, zstdStream: zstdFirst} {
+		out := make(chan *Frame, 1)
+		_, entries := filled(1, false, None)
+		p := packing{reader: &readOnce{entries[0]}, next: 1, codec: agreed, size: 48 << 10, out: out, sent: time.Now().Add(time.Hour)}
+		if err := p.run(t.Context()); err != io.EOF {
+			t.Fatal(err)
 		}
-	})
+		if p.packer.Close(); (<-out).Codec != want {
+			t.Errorf("%s was agreed on, and the first frame is not of %s", agreed, want)
+		}
+	}
 }
+
+type readOnce struct{ entries []entry.Entry }
+
+func (r *readOnce) Next(context.Context) (entries []entry.Entry, err error) {
+	if entries, r.entries = r.entries, nil; entries == nil {
+		err = io.EOF
+	}
+	return entries, err
+}
+
+func (*readOnce) Close() error { return nil }
 
 // TestWhatIsOffered: an older source finds a name that it knows, and none is asked for
 // what the sink can't undo.
@@ -153,8 +170,8 @@ func TestWhatIsOffered(t *testing.T) {
 		sink []string
 		want string
 	}{
-		{[]string{"zstd"}, "[zstd-strong zstd-stream zstd]"},
-		{[]string{"s2", "zstd"}, "[s2 zstd-strong zstd-stream zstd]"},
+		{[]string{"zstd"}, "[zstd-shapes zstd-strong zstd-stream zstd]"},
+		{[]string{"s2", "zstd"}, "[s2 zstd-shapes zstd-strong zstd-stream zstd]"},
 		{[]string{"s2"}, "[s2]"},
 		{nil, "[]"},
 	} {
@@ -162,7 +179,7 @@ func TestWhatIsOffered(t *testing.T) {
 			t.Errorf("of %v %s are offered, want %s", c.sink, got, c.want)
 		}
 	}
-	for name := range map[string]bool{"zstd-first": true, "zstd-next": true} {
+	for name := range map[string]bool{"zstd-first": true, "zstd-next": true, "shapes-first": true} {
 		if _, known := ParseCodec(name); known {
 			t.Errorf("%s is a codec to choose", name)
 		}
@@ -171,16 +188,22 @@ func TestWhatIsOffered(t *testing.T) {
 
 // FuzzUnpackStream gives two frames of one stream in a row.
 func FuzzUnpackStream(f *testing.F) {
-	frames, _ := filled(2, zstdStrong)
-	f.Add(frames[0].Count, frames[0].Raw, frames[0].Payload, frames[1].Count, frames[1].Raw, frames[1].Payload)
-	f.Add(frames[0].Count, frames[0].Raw, frames[0].Payload, frames[1].Count, uint32(MaxRaw), frames[1].Payload)
-	f.Add(frames[0].Count, frames[0].Raw-1, frames[0].Payload, frames[1].Count, frames[1].Raw, frames[1].Payload[:10])
-	f.Add(uint32(1), uint32(10), []byte{0x28, 0xb5, 0x2f, 0xfd, 0x00, 0x58}, uint32(1), uint32(1), []byte{1, 0, 0})
-	f.Fuzz(func(t *testing.T, count1, raw1 uint32, payload1 []byte, count2, raw2 uint32, payload2 []byte) {
+	for _, shapes := range []bool{false, true} {
+		frames, _ := filled(2, shapes, zstdStrong)
+		f.Add(shapes, frames[0].Count, frames[0].Raw, frames[0].Payload, frames[1].Count, frames[1].Raw, frames[1].Payload)
+		f.Add(shapes, frames[0].Count, frames[0].Raw, frames[0].Payload, frames[1].Count, uint32(MaxRaw), frames[1].Payload)
+		f.Add(shapes, frames[0].Count, frames[0].Raw-1, frames[0].Payload, frames[1].Count, frames[1].Raw, frames[1].Payload[:10])
+	}
+	f.Add(false, uint32(1), uint32(10), []byte{0x28, 0xb5, 0x2f, 0xfd, 0x00, 0x58}, uint32(1), uint32(1), []byte{1, 0, 0})
+	f.Fuzz(func(t *testing.T, shapes bool, count1, raw1 uint32, payload1 []byte, count2, raw2 uint32, payload2 []byte) {
 		var u Unpacker
 		defer func() { u.stream.end() }()
+		first := zstdFirst
+		if shapes {
+			first = shapesFirst
+		}
 		for _, frame := range []*Frame{
-			{First: 1, Count: count1, Raw: raw1, Codec: zstdFirst, Payload: payload1},
+			{First: 1, Count: count1, Raw: raw1, Codec: first, Payload: payload1},
 			{First: 1, Count: count2, Raw: raw2, Codec: zstdNext, Payload: payload2},
 		} {
 			var got []entry.Entry

@@ -60,7 +60,7 @@ func (u *Unpacker) expand(f *Frame) ([]byte, error) {
 	if u.stream == nil {
 		u.stream = new(unpackStream)
 	}
-	if f.Codec == zstdFirst || f.Codec == zstdNext {
+	if f.Codec.streamed() {
 		return u.stream.next(f.Codec, shrink(u.raw), f.Payload, int(f.Raw))
 	}
 	u.stream.end()

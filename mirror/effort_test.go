@@ -1,0 +1,60 @@
+package mirror
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"geomq/geo"
+	"geomq/geo/entry"
+	"geomq/geo/producers"
+)
+
+// TestASourcePacksStronglyWhileThePathLimits plays a link whose frames take 2 ms to pack quickly and 4 ms
+// strongly, and whose path changes.
+func TestASourcePacksStronglyWhileThePathLimits(t *testing.T) {
+	const ms = time.Millisecond
+	synctest.Test(t, func(t *testing.T) {
+		out := make(chan *Frame)
+		p := packing{codec: zstdShapes, out: out}
+		defer p.packer.Close()
+		for _, c := range []struct {
+			name      string
+			path      time.Duration // for a frame
+			producers bool
+			strong    bool
+		}{
+			{name: "the processor limits", path: ms},
+			{name: "the path limits, but strong packing would", path: 3 * ms},
+			{name: "the path limits", path: 10 * ms, strong: true},
+			{name: "producers are busy", path: 10 * ms, producers: true},
+			{name: "they are calm again", path: 10 * ms, strong: true},
+			{name: "the path is only just the limit", path: 5 * ms, strong: true},
+			{name: "the path has become wide", path: ms},
+		} {
+			for began := time.Now(); time.Since(began) < 3*effortStretch; {
+				if c.producers {
+					producers.Wrote(0)
+				}
+				time.AfterFunc(c.path, func() { <-out })
+				p.packer.Add(&entry.Entry{Offset: geo.Offset(1), Subject: []byte("s")})
+				time.Sleep(2 * ms << strongly.busy.Load())
+				if err := p.emit(t.Context(), p.packer.PackFull); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if strong := strongly.busy.Load() == 1; strong != c.strong || strong == (quickly.busy.Load() == 1) {
+				t.Errorf("%s: %d strong streams and %d quick ones", c.name, strongly.busy.Load(), quickly.busy.Load())
+			}
+		}
+	})
+}
+
+// TestASinkGetsNothingThatItDidNotOffer, however long its source has waited.
+func TestASinkGetsNothingThatItDidNotOffer(t *testing.T) {
+	for _, agreed := range []Codec{None, S2, Zstd, zstdStream} {
+		if p := (packing{codec: agreed, effort: effort{strong: true}}); p.choose() != agreed {
+			t.Errorf("%s was agreed on, and %s is chosen", agreed, p.choose())
+		}
+	}
+}

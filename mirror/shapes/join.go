@@ -1,0 +1,83 @@
+package shapes
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+)
+
+// ErrDamaged says that no Splitter has written this for texts of that length.
+var ErrDamaged = errors.New("its shapes do not fit its texts")
+
+// Join undoes a Splitter into dst[:0]. length is that of the result.
+func Join(dst, split []byte, length int) ([]byte, error) {
+	if cap(dst) < length {
+		dst = make([]byte, length)
+	}
+	j := joining{room: dst[:length], texts: split}
+	plan := j.take(&j.texts, j.number(&j.texts))
+	var shapes [][]byte
+	for !j.damaged && len(plan) > 0 {
+		switch step := j.number(&plan); {
+		case step == stepText:
+			j.put(j.take(&j.texts, j.number(&plan)))
+		case step == stepNewShape && len(shapes) < maxShapes:
+			shapes = append(shapes, j.take(&plan, j.number(&plan)))
+			j.fill(shapes[len(shapes)-1])
+		case step >= stepShape && step-stepShape < uint64(len(shapes)):
+			j.fill(shapes[step-stepShape])
+		default:
+			j.damaged = true
+		}
+	}
+	if j.damaged || len(j.room) > 0 || len(j.texts) > 0 {
+		return nil, ErrDamaged
+	}
+	return dst[:length], nil
+}
+
+// joining is a result that is being put together. What does not fit sets damaged for good.
+type joining struct {
+	room, texts []byte // what is left of both
+	damaged     bool
+}
+
+func (j *joining) number(from *[]byte) uint64 {
+	n, length := binary.Uvarint(*from)
+	if length <= 0 {
+		j.damaged = true
+		return 0
+	}
+	*from = (*from)[length:]
+	return n
+}
+
+func (j *joining) take(from *[]byte, n uint64) (front []byte) {
+	if n > uint64(len(*from)) {
+		j.damaged = true
+		return nil
+	}
+	front, *from = (*from)[:n], (*from)[n:]
+	return front
+}
+
+func (j *joining) put(b []byte) {
+	j.damaged = j.damaged || len(b) > len(j.room)
+	j.room = j.room[copy(j.room, b):]
+}
+
+func (j *joining) fill(shape []byte) {
+	for !j.damaged {
+		at := bytes.IndexByte(shape, mark)
+		if at < 0 {
+			j.put(shape)
+			return
+		}
+		end := bytes.IndexByte(j.texts, mark)
+		if j.damaged = end < 0; !j.damaged {
+			j.put(shape[:at])
+			j.put(j.texts[:end])
+			shape, j.texts = shape[at+1:], j.texts[end+1:]
+		}
+	}
+}
