@@ -22,7 +22,7 @@ func (l *Log) RemoveFillers(ctx context.Context) error {
 	defer cancel()
 	purged := false
 	err := jsapi.Retry(ctx, func() error { // a stream that elects its leader does not answer
-		err := l.cfg.API.Read(ctx, "STREAM.MSG.GET."+l.cfg.ID.Stream(), server.JSApiMsgGetRequest{LastFor: Filler(l.cfg.ID)}, nil)
+		_, err := l.cfg.API.NewestAt(ctx, l.cfg.ID.Stream(), Filler(l.cfg.ID))
 		if jsapi.HasCode(err, jsapi.CodeNoMessage) {
 			return nil
 		}

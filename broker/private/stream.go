@@ -114,12 +114,27 @@ func lockOf(v reflect.Value) *sync.RWMutex {
 	return lock.Addr().Interface().(*sync.RWMutex)
 }
 
+// places has the index of each fieldName that was looked for: the server's structs have many fields, and
+// every look at a log's end needs several.
+var places sync.Map
+
+type fieldName struct {
+	of   reflect.Type
+	name string
+}
+
 // field is a field of an addressable struct as if it were exported.
 func field(v reflect.Value, name string) reflect.Value {
-	f := v.FieldByName(name)
-	if !f.IsValid() {
-		return f
+	index, known := places.Load(fieldName{v.Type(), name})
+	if !known {
+		found, ok := v.Type().FieldByName(name)
+		if !ok {
+			return reflect.Value{}
+		}
+		index = found.Index
+		places.Store(fieldName{v.Type(), name}, index)
 	}
+	f := v.FieldByIndex(index.([]int))
 	return reflect.NewAt(f.Type(), f.Addr().UnsafePointer()).Elem()
 }
 
