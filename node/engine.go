@@ -8,7 +8,7 @@ import (
 	"geomq/geo/control"
 	"geomq/geo/sleep"
 	"geomq/node/gate"
-	"geomq/node/room"
+	"geomq/node/space"
 )
 
 const (
@@ -112,7 +112,7 @@ func (n *Node) awaitRoom(ctx context.Context) bool {
 		if n.disk.Tell(n.gate); n.disk.Refusal() == "" || time.Since(began) > roomPatience {
 			return ctx.Err() == nil
 		}
-		if !sleep.For(ctx, room.Pause) {
+		if !sleep.For(ctx, space.Pause) {
 			return false
 		}
 	}

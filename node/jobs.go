@@ -37,7 +37,7 @@ import (
 	"geomq/node/replicas"
 	"geomq/node/retired"
 	"geomq/node/rivals"
-	"geomq/node/room"
+	"geomq/node/space"
 	"geomq/node/status"
 	"geomq/node/taking"
 	"geomq/node/unreplicated"
@@ -309,9 +309,9 @@ func gatewayTerms(cfg *configs.Config) gateway.Terms {
 // measureDisk is how much room the data folder has; tests have it say otherwise.
 var measureDisk = disk.Statfs
 
-// newRoom is the room on the node's disk and in its broker's store.
-func (n *Node) newRoom() *room.Room {
-	cfg := room.Config{
+// newSpace is the room on the node's disk and in its broker's store.
+func (n *Node) newSpace() *space.Space {
+	cfg := space.Config{
 		Region: n.cfg.Region, Node: n.cfg.Node, Folder: n.cfg.Data, Limits: n.cfg.Disk, Measure: measureDisk,
 		MaxStore: n.cfg.Broker.MaxStore, Stored: func(ctx context.Context) (uint64, error) { return n.copies.Stored(ctx) }, Log: n.log,
 		Changed: func(text string) {
@@ -321,7 +321,7 @@ func (n *Node) newRoom() *room.Room {
 	if n.cfg.Broker.Clustered() {
 		cfg.StorePause = copies.StorePause
 	}
-	return room.New(cfg)
+	return space.New(cfg)
 }
 
 // heirs tells whether other brokers are about to take this node's work.

@@ -53,8 +53,8 @@ import (
 	"geomq/node/replicas"
 	"geomq/node/retired"
 	"geomq/node/rivals"
-	"geomq/node/room"
 	"geomq/node/settings"
+	"geomq/node/space"
 	"geomq/node/status"
 	"geomq/node/taking"
 	"geomq/node/view"
@@ -89,7 +89,7 @@ type Node struct {
 	book      *events.Book
 	events    events.Recorder
 	peers     peers.Peers
-	disk      *room.Room
+	disk      *space.Space
 	unloaded  opening.Unloaded
 	opening   *opening.Keeper
 	retired   *retired.Keeper
@@ -175,7 +175,7 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 	n.dead, n.alerts = groups.NewDeadLogs(n.now, n.log), n.newAlerts()
 	n.known = buckets.NewBook(cfg, n.log)
 	n.logs = logs.Configured{Config: cfg, Logs: func() []configs.Log { return n.now().Logs }, Made: func() []configs.Log { return slices.Concat(n.dead.All(), n.now().LaterLogs(), n.known.Logs()) }}
-	n.disk = n.newRoom()
+	n.disk = n.newSpace()
 	if n.cfg.Scrub.Rate > 0 {
 		n.pace = scrub.NewPace(int64(n.cfg.Scrub.Rate))
 	}

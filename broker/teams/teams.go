@@ -130,7 +130,7 @@ func (t *Teams) Has(stream string) error {
 		return nil
 	}
 	t.logs = append(t.logs, stream)
-	failed := []error{t.hear(t.heard([]string{stream}))}
+	failed := []error{t.subscribe(t.subjectsOf([]string{stream}))}
 	for name, account := range t.made {
 		failed = append(failed, account.add(t.kept(name, []string{stream})))
 	}
@@ -155,18 +155,18 @@ func (t *Teams) bring(s *server.Server) error {
 
 // listen hears what teams say to logs that they may read, and nothing else. Needs mu.
 func (t *Teams) listen() error {
-	wanted := t.heard(t.logs)
+	wanted := t.subjectsOf(t.logs)
 	for subject, sub := range t.relays {
 		if !wanted[subject] {
 			_ = sub.Unsubscribe() // fails with the connection only
 			delete(t.relays, subject)
 		}
 	}
-	return t.hear(wanted)
+	return t.subscribe(wanted)
 }
 
-// heard are the subjects at which teams speak to their groups, and to those of the streams that they may read.
-func (t *Teams) heard(streams []string) map[string]bool {
+// subjectsOf are the subjects at which teams speak to their groups, and to those of the streams that they may read.
+func (t *Teams) subjectsOf(streams []string) map[string]bool {
 	wanted := map[string]bool{}
 	for _, team := range *t.known.Load() {
 		for _, name := range team.Groups {
@@ -181,8 +181,8 @@ func (t *Teams) heard(streams []string) map[string]bool {
 	return wanted
 }
 
-// hear relays these subjects, too. Needs mu.
-func (t *Teams) hear(wanted map[string]bool) error {
+// subscribe relays these subjects, too. Needs mu.
+func (t *Teams) subscribe(wanted map[string]bool) error {
 	if t.conn == nil {
 		return nil
 	}

@@ -14,7 +14,7 @@ import (
 	"geomq/configs"
 	"geomq/geo/gossip"
 	"geomq/geo/sleep"
-	"geomq/node/room"
+	"geomq/node/space"
 )
 
 const (
@@ -33,7 +33,7 @@ const (
 type Deps struct {
 	Config *configs.Config
 	Broker *broker.Broker
-	Disk   *room.Room
+	Disk   *space.Space
 	Log    *slog.Logger
 	// Nodes are those of the region that are heard of, this one too.
 	Nodes func() []gossip.Node

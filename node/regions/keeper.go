@@ -26,7 +26,7 @@ import (
 	"geomq/node/marks"
 	"geomq/node/regions/places"
 	"geomq/node/regions/votes"
-	"geomq/node/room"
+	"geomq/node/space"
 )
 
 const (
@@ -49,7 +49,7 @@ type Deps struct {
 	Decisions *Decisions
 	Places    *places.Register
 	Gate      *gate.Gate
-	Disk      *room.Room
+	Disk      *space.Space
 	Mark      *marks.Mark
 	Lead      lead.Lead
 	Records   Records

@@ -15,7 +15,7 @@ import (
 	"geomq/mirror/scrub"
 	"geomq/mirror/verify"
 	"geomq/node/logs"
-	"geomq/node/room"
+	"geomq/node/space"
 )
 
 // Deps are what a Keeper needs of its node.
@@ -24,7 +24,7 @@ type Deps struct {
 	Now     func() *configs.Config // Config, as it has changed since the start
 	Started time.Time
 	Broker  *broker.Broker
-	Disk    *room.Room
+	Disk    *space.Space
 	Pace    *scrub.Pace // nil: no blocks are read again
 	Dialer  Dialer
 	Node    Node

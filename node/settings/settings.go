@@ -11,12 +11,12 @@ import (
 	"geomq/configs"
 	"geomq/geo/control"
 	"geomq/mirror/scrub"
-	"geomq/node/room"
+	"geomq/node/space"
 )
 
 // Deps are what a File needs of its node.
 type Deps struct {
-	Disk *room.Room
+	Disk *space.Space
 	Pace *scrub.Pace // nil: nothing is scrubbed
 	Log  *slog.Logger
 	// Regions gives a file the regions that there are by order.

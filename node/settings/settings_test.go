@@ -11,7 +11,7 @@ import (
 	"geomq/configs"
 	"geomq/geo/control"
 	"geomq/mirror/scrub"
-	"geomq/node/room"
+	"geomq/node/space"
 )
 
 // TestAFileIsReadAgain: what can change while the node runs does, the rest is named, and a
@@ -21,18 +21,18 @@ func TestAFileIsReadAgain(t *testing.T) {
 	file.Region, file.Data = "us-east", t.TempDir()
 	file.FillDefaults()
 	var log bytes.Buffer
-	room := room.New(room.Config{Limits: file.Disk, Measure: func(string) (disk.Usage, error) { return disk.Usage{Free: 1, Total: 1}, nil }, Log: slog.New(slog.DiscardHandler)})
+	free := space.New(space.Config{Limits: file.Disk, Measure: func(string) (disk.Usage, error) { return disk.Usage{Free: 1, Total: 1}, nil }, Log: slog.New(slog.DiscardHandler)})
 	var told []string
 	f := New(Deps{
-		Disk: room, Pace: scrub.NewPace(1), Log: slog.New(slog.NewTextHandler(&log, nil)), Regions: func(c *configs.Config) *configs.Config { return c },
+		Disk: free, Pace: scrub.NewPace(1), Log: slog.New(slog.NewTextHandler(&log, nil)), Regions: func(c *configs.Config) *configs.Config { return c },
 		Record: func(r control.Record) <-chan struct{} { told = append(told, r.Text); return nil },
 	}, &file)
 	next := file
 	next.Disk, next.Scrub.Rate = configs.Disk{StopReplicas: 20, FenceOrigins: 2}, 1<<20
 	next.Broker.MaxStore = 1 << 30
 	f.Reload(&next, nil)
-	room.Look()
-	if disk := room.Now(); disk.StopReplicas != 20 || disk.FenceOrigins != 2 {
+	free.Look()
+	if disk := free.Now(); disk.StopReplicas != 20 || disk.FenceOrigins != 2 {
 		t.Errorf("%+v", disk)
 	}
 	says := func(text string) {

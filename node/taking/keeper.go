@@ -13,7 +13,7 @@ import (
 	"geomq/geo/control"
 	"geomq/node/lead"
 	"geomq/node/logs"
-	"geomq/node/room"
+	"geomq/node/space"
 )
 
 const (
@@ -29,7 +29,7 @@ type Deps struct {
 	Config *configs.Config
 	Broker *broker.Broker
 	Lead   lead.Lead
-	Disk   *room.Room
+	Disk   *space.Space
 	Node   Node
 	// MaxEntry is the largest entry that a log may have.
 	MaxEntry int64

@@ -1,4 +1,4 @@
-package room
+package space
 
 import (
 	"context"
@@ -16,13 +16,13 @@ import (
 // storePatience bounds a question how much the broker's store holds.
 const storePatience = time.Second
 
-// Config describes a Room.
+// Config describes a Space.
 type Config struct {
 	Region geo.Region
 	Node   string
 	Folder string // of the node's data
 	Limits configs.Disk
-	// Measure is how much room a folder has.
+	// Measure is how much space a folder has.
 	Measure func(folder string) (disk.Usage, error)
 	// MaxStore is what the broker may keep, 0 for as much as fits; Stored tells how much it
 	// does, and is asked every StorePause at most.
@@ -34,8 +34,8 @@ type Config struct {
 	Changed func(text string)
 }
 
-// Room is what the node's disk and its broker's store allow.
-type Room struct {
+// Space is what the node's disk and its broker's store allow.
+type Space struct {
 	cfg     Config
 	watcher *disk.Watcher
 
@@ -50,14 +50,14 @@ type Room struct {
 	changed chan struct{} // closed and replaced at every change of state
 }
 
-// New returns a Room that has not looked yet, and allows everything.
-func New(cfg Config) *Room {
-	r := &Room{cfg: cfg, limits: cfg.Limits, changed: make(chan struct{})}
-	r.watcher = disk.New(disk.Config{
-		Folder: cfg.Folder, Log: cfg.Log, Measure: r.measure,
+// New returns a Space that has not looked yet, and allows everything.
+func New(cfg Config) *Space {
+	s := &Space{cfg: cfg, limits: cfg.Limits, changed: make(chan struct{})}
+	s.watcher = disk.New(disk.Config{
+		Folder: cfg.Folder, Log: cfg.Log, Measure: s.measure,
 		Thresholds: thresholds(cfg.Limits),
 	})
-	return r
+	return s
 }
 
 func thresholds(l configs.Disk) disk.Thresholds {
@@ -65,29 +65,29 @@ func thresholds(l configs.Disk) disk.Thresholds {
 }
 
 // Limit sets other thresholds; the next look goes by them.
-func (r *Room) Limit(to configs.Disk) {
-	r.mu.Lock()
-	r.limits = to
-	r.mu.Unlock()
-	r.watcher.Limit(thresholds(to))
+func (s *Space) Limit(to configs.Disk) {
+	s.mu.Lock()
+	s.limits = to
+	s.mu.Unlock()
+	s.watcher.Limit(thresholds(to))
 }
 
 // measure asks for the room on the disk, and in the broker's own store where that has a
 // limit.
-func (r *Room) measure() (disk.Usage, error) {
-	usage, err := r.cfg.Measure(r.cfg.Folder)
-	if err != nil || r.cfg.MaxStore <= 0 {
+func (s *Space) measure() (disk.Usage, error) {
+	usage, err := s.cfg.Measure(s.cfg.Folder)
+	if err != nil || s.cfg.MaxStore <= 0 {
 		return usage, err
 	}
-	if time.Since(r.asked) >= r.cfg.StorePause {
+	if time.Since(s.asked) >= s.cfg.StorePause {
 		ctx, cancel := context.WithTimeout(context.Background(), storePatience)
 		defer cancel()
 		// A broker that does not answer takes nothing either.
-		if stored, err := r.cfg.Stored(ctx); err == nil {
-			r.stored, r.asked = stored, time.Now()
+		if stored, err := s.cfg.Stored(ctx); err == nil {
+			s.stored, s.asked = stored, time.Now()
 		}
 	}
-	usage.Used, usage.Limit = r.stored, uint64(r.cfg.MaxStore)
+	usage.Used, usage.Limit = s.stored, uint64(s.cfg.MaxStore)
 	return usage, nil
 }
 
@@ -96,52 +96,52 @@ var states = map[disk.State]admin.DiskState{
 }
 
 // Look measures once and makes it known.
-func (r *Room) Look() {
-	state, _ := r.watcher.Look()
-	free, total, what := r.scarcest()
+func (s *Space) Look() {
+	state, _ := s.watcher.Look()
+	free, total, what := s.scarcest()
 	now := admin.Disk{
-		Region: r.cfg.Region, Node: r.cfg.Node, State: states[state], Free: free, Total: total,
+		Region: s.cfg.Region, Node: s.cfg.Node, State: states[state], Free: free, Total: total,
 	}
-	if before := r.set(now, what); before != now.State && (before != "" || now.State != admin.DiskOK) {
-		r.cfg.Changed(fmt.Sprintf("%s is %s: %.1f %% are free", what.name, now.State, 100*r.watcher.Usage().FreePart()))
+	if before := s.set(now, what); before != now.State && (before != "" || now.State != admin.DiskOK) {
+		s.cfg.Changed(fmt.Sprintf("%s is %s: %.1f %% are free", what.name, now.State, 100*s.watcher.Usage().FreePart()))
 	}
 }
 
 // set takes note of the disk and returns the state before.
-func (r *Room) set(now admin.Disk, what scarce) (before admin.DiskState) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	before, now.Since = r.disk.State, r.disk.Since
-	now.StopReplicas, now.FenceOrigins = r.limits.StopReplicas, r.limits.FenceOrigins
+func (s *Space) set(now admin.Disk, what scarce) (before admin.DiskState) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	before, now.Since = s.disk.State, s.disk.Since
+	now.StopReplicas, now.FenceOrigins = s.limits.StopReplicas, s.limits.FenceOrigins
 	if before != now.State {
 		now.Since = time.Now()
-		close(r.changed)
-		r.changed = make(chan struct{})
+		close(s.changed)
+		s.changed = make(chan struct{})
 	}
-	r.disk, r.what = now, what
+	s.disk, s.what = now, what
 	return before
 }
 
 // Now is what the last look has found; its State is empty before the first.
-func (r *Room) Now() admin.Disk {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.disk
+func (s *Space) Now() admin.Disk {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.disk
 }
 
 // Pulls tells whether replicas may be written. The channel is closed when that may have
 // changed.
-func (r *Room) Pulls() (bool, <-chan struct{}) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.disk.State == "" || r.disk.State == admin.DiskOK, r.changed
+func (s *Space) Pulls() (bool, <-chan struct{}) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.disk.State == "" || s.disk.State == admin.DiskOK, s.changed
 }
 
 // AwaitScarcity returns when replicas must not be written any more, or ctx has
 // ended.
-func (r *Room) AwaitScarcity(ctx context.Context) {
+func (s *Space) AwaitScarcity(ctx context.Context) {
 	for {
-		may, changed := r.Pulls()
+		may, changed := s.Pulls()
 		if !may {
 			return
 		}

@@ -1,4 +1,4 @@
-package room
+package space
 
 import (
 	"context"
@@ -16,7 +16,7 @@ import (
 
 // test is a node's disk and store.
 type test struct {
-	*Room
+	*Space
 	free, stored uint64 // percent of the disk, bytes
 	asked        int    // how often the broker was
 	told         []string
@@ -24,7 +24,7 @@ type test struct {
 
 func newTest(maxStore configs.Bytes, pause time.Duration) *test {
 	t := &test{free: 50}
-	t.Room = New(Config{
+	t.Space = New(Config{
 		Node: "n1", Limits: configs.Disk{StopReplicas: 10, FenceOrigins: 5}, MaxStore: maxStore, StorePause: pause,
 		Measure: func(string) (disk.Usage, error) { return disk.Usage{Free: t.free, Total: 100}, nil },
 		Stored: func(context.Context) (uint64, error) {
