@@ -160,6 +160,7 @@ func newBackupList(a *app) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:     "ls ADDRESS",
+		Aliases: []string{"list"}, // else it would be taken for a folder to back up into
 		Short:   "List the backups at an address",
 		Long:    `ls lists the backups at an address, the oldest first.` + addressHelp,
 		Example: `  geomq backup ls /backups/us-east`,

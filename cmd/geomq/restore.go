@@ -48,6 +48,9 @@ brought to their machines.` + addressHelp,
 			if (len(files) == 0) == (len(args) < 2) {
 				return usagef("restore either into a FOLDER, as a copy, or with -c FILE into the data folder of that node")
 			}
+			if rejoin && len(files) == 0 {
+				return usagef("a copy in a FOLDER never joins the deployment: for --rejoin give the node's configuration with -c FILE")
+			}
 			var nodes []*configs.Config
 			for _, file := range files {
 				cfg, err := configs.Load(file)

@@ -128,6 +128,8 @@ func TestWrongUsageShowsUsageOnStderrAndExits2(t *testing.T) {
 		{"sub ORDERS --from yesterday", "yesterday"},
 		{"sub 'OR DERS'", "not a log name"},
 		{"sub ORDERS@us-east --origin us-east", "names its origin already"},
+		{"backup list", "geomq backup ls needs ADDRESS"},
+		{"restore backups copy --rejoin", "never joins the deployment"},
 		{"log show", "geomq log show needs LOG"},
 		{"log show 'OR DERS'", "not a log name"},
 		{"log purge ORDERS@us-east", "exactly one of before, keep and subject"},
