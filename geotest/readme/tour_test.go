@@ -23,23 +23,24 @@ var (
 // TestTheTour runs the sessions of the README and of the guide, which goes on in docs/later.md.
 func TestTheTour(t *testing.T) {
 	t.Parallel()
+	least := map[string]int{"README.md": 3, "docs/guide.md": 3, "docs/later.md": 2}
 	for _, pages := range [][]string{{"README.md"}, {"docs/guide.md", "docs/later.md"}} {
 		t.Run(filepath.Base(pages[0]), func(t *testing.T) {
 			t.Parallel()
 			shell := openSession(t)
 			for _, page := range pages {
 				t.Log("running", page)
-				shell.tour(t, read(t, page))
+				shell.tour(t, read(t, page), least[page])
 			}
 		})
 	}
 }
 
-// tour runs the console blocks of a document and compares what they print.
-func (s *session) tour(t *testing.T, document string) {
+// tour runs the console blocks of a document, which has so many at least, and compares what they print.
+func (s *session) tour(t *testing.T, document string, least int) {
 	t.Helper()
 	blocks := blocksIn(document, "console")
-	if len(blocks) < 2 {
+	if len(blocks) < least {
 		t.Fatalf("there are only %d console blocks", len(blocks))
 	}
 	var regions []geotest.Region
