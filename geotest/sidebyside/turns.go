@@ -5,6 +5,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -19,6 +20,8 @@ const (
 	look = 300 * time.Millisecond
 	// spare is the part of the processors' time that has to be left over meanwhile.
 	spare = 0.1
+	// usualPriority is what Linux says of a process that is not run by nice.
+	usualPriority = 20
 )
 
 // turns are those of the tests of a package.
@@ -72,7 +75,8 @@ func busy() bool {
 	return err == nil && errNow == nil && float64(idleNow-idle) < spare*float64(allNow-all)
 }
 
-// processors returns for how long they were idle since the machine's start, of how long.
+// processors returns for how long they were idle since the machine's start, of how long. What is run by nice
+// makes way for tests that are not, and counts as idle for them.
 func processors() (idle, all uint64, err error) {
 	text, err := os.ReadFile("/proc/stat")
 	if err != nil {
@@ -81,5 +85,9 @@ func processors() (idle, all uint64, err error) {
 	var user, nice, system, rest, disk, interrupts, soft, stolen uint64
 	_, err = fmt.Sscanf(string(text), "cpu %d %d %d %d %d %d %d %d", &user, &nice, &system, &rest, &disk, &interrupts, &soft, &stolen)
 	idle = rest + disk
-	return idle, idle + user + nice + system + interrupts + soft + stolen, err
+	all = idle + user + nice + system + interrupts + soft + stolen
+	if priority, _ := syscall.Getpriority(syscall.PRIO_PROCESS, 0); priority >= usualPriority { // 0 after an error
+		idle += nice
+	}
+	return idle, all, err
 }
