@@ -145,7 +145,7 @@ func (l *Link) fields() section {
 	return section{
 		{"credit", sizeOf(&l.Credit), "", "What a link may hold in memory, 1MiB to 1GiB. Unless you change it, a long path takes up to three times as much."},
 		{"frame", sizeOf(&l.Frame), "", "What a frame holds before compression, 64KiB to 256KiB."},
-		{"compression", textOf(&l.Compression), "", "zstd, s2 or none. zstd packs strongly unless producers are busy."},
+		{"compression", textOf(&l.Compression), "", "zstd, s2 or none. zstd packs strongly where the path is the limit."},
 		{"heartbeat", spanOf(&l.Heartbeat), "", "How often an idle link reports, 100ms to 10s."},
 		{"via", detoursOf(&l.Via), "none", "REGION: host:port to dial for a region's links instead of what its nodes advertise, such as a tunnel."},
 	}
