@@ -13,9 +13,12 @@ func (m *Machine) wantsToStandIn(region geo.Region) (alone, wanted bool) {
 	if _, joined := m.decided[region]; !joined || m.cfg.Terms.Manual {
 		return false, false
 	}
-	turn, able := m.turn(region)
-	alone = m.alone(region)
-	if !able || !alone && !m.orphaned(region) {
+	var turn time.Duration
+	able := false
+	if alone = m.alone(region); alone || m.orphaned(region) {
+		turn, able = m.turn(region) // only then: it has all voters asked about each region in front
+	}
+	if !able {
 		delete(m.needed, region)
 		return false, false
 	}

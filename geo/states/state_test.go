@@ -1,6 +1,7 @@
 package states
 
 import (
+	"fmt"
 	"errors"
 	"slices"
 	"strings"
@@ -107,5 +108,22 @@ func TestWhatARegionThatIsBackWaitsFor(t *testing.T) {
 		if unfit := m.Unfit(false); home != (c.path == "") || (unfit == "") != home || !strings.HasSuffix(unfit, c.path) {
 			t.Errorf("%s: home %v, unfit %q", name, home, unfit)
 		}
+	}
+}
+
+// TestManyRegionsAreCheapWhileAllIsWell: a node takes a step for each word of each region, so a step must
+// not count the voters for each pair of regions. Each count of the voters makes a list of them.
+func TestManyRegionsAreCheapWhileAllIsWell(t *testing.T) {
+	const regions = 64
+	cfg := Config{Self: "region-0"}
+	for i := range regions {
+		cfg.Regions = append(cfg.Regions, geo.Region(fmt.Sprint("region-", i)))
+	}
+	m := New(cfg, 0)
+	for _, region := range cfg.Regions {
+		m.Step(0, Decided{Standing{Region: region, State: Up, StandIn: region}})
+	}
+	if lists := testing.AllocsPerRun(10, func() { m.Step(0, Tick{Own{Serves: true}}) }); lists > 2*regions {
+		t.Errorf("a step with %d regions makes %.0f lists", regions, lists)
 	}
 }

@@ -188,13 +188,14 @@ func (k *Keeper) vote(ctx context.Context) {
 func (k *Keeper) look() {
 	own := states.Own{Serves: k.Unready() == nil}
 	late := map[geo.Region]bool{} // of which something is missing that no order holds back
+	heard := map[geo.Region]time.Time{}
 	for _, log := range k.Logs() {
 		if log.Link == nil || !log.Leads.Load() {
 			continue
 		}
 		s := log.Link.Status()
-		if s.State == mirror.StateStreaming && !s.HeadAt.IsZero() {
-			k.judge.step(states.Heard{From: s.From, Ago: time.Since(s.HeadAt)})
+		if s.State == mirror.StateStreaming && s.HeadAt.After(heard[s.From]) {
+			heard[s.From] = s.HeadAt
 		}
 		if caughtUp(s) || log.Denied() {
 			continue
@@ -205,6 +206,9 @@ func (k *Keeper) look() {
 		if !k.Paused(log) {
 			late[log.ID.Origin] = true
 		}
+	}
+	for from, at := range heard {
+		k.judge.step(states.Heard{From: from, Ago: time.Since(at)})
 	}
 	own.Paused = slices.DeleteFunc(slices.Clone(own.Behind), func(r geo.Region) bool { return late[r] })
 	if own.Serves && len(own.Behind) == 0 {
