@@ -28,13 +28,14 @@ func (c *Chooser) chooses() bool {
 
 // due is when a holder has to be asked next; ok is false if that is not foreseen.
 func (c *Chooser) due(now time.Duration, d *candidate) (at time.Duration, ok bool) {
-	every := AskEvery
+	every, rarer := AskEvery, c.rarer()
 	switch {
 	case d.asking:
 		return 0, false
 	case c.halted, c.shut(now):
 		every = HaltFor
 	case !c.streaming || c.suspect(now):
+		rarer = min(rarer, Memory/AskEvery) // who needs a relay has to know of one
 	case c.present == c.origin || d == c.present:
 		return 0, false
 	case d != c.origin && d.ahead.far == 0:
@@ -42,8 +43,17 @@ func (c *Chooser) due(now time.Duration, d *candidate) (at time.Duration, ok boo
 	case d == c.origin && d.told && !d.says.Ready:
 		every = OpeningEvery
 	}
+	if d != c.origin {
+		every *= rarer
+	}
 	return d.asked + every, true
 }
+
+// fewHolders is among how many holders a relay is asked as often as the constants say; among twice as many, half
+// as often. Else the asks of waiting links grow with the cube of the regions, and keep the origins from opening.
+const fewHolders = 3
+
+func (c *Chooser) rarer() time.Duration { return time.Duration(max(1, len(c.candidates)/fewHolders)) }
 
 // shut tells whether the origin has yet to open the log: it is tried again late then, and tells
 // when it has. Hundreds of links may wait so, and nobody else has much more than they do.

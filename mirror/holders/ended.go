@@ -24,7 +24,7 @@ func (c *Chooser) ended(now time.Duration, ev Ended) {
 		c.next, d.retry = d, now+ev.Pause
 		return
 	}
-	if !halted {
+	if again := d == c.origin && !streamed && d.failed > 0; !halted && !(again && c.rarer() > 1) {
 		c.askAll()
 	}
 	d.retry = now + ev.Pause

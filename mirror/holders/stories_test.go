@@ -54,6 +54,22 @@ func TestALinkSleepsWhileNobodyCanBeAsked(t *testing.T) {
 	}
 }
 
+// TestAmongManyRegionsRelaysAreAskedLessOften: each of them has a link that waits, and asks all others.
+func TestAmongManyRegionsRelaysAreAskedLessOften(t *testing.T) {
+	regions := []geo.Region{"us", "eu", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l", "m", "n", "o"}
+	w := newWorld(t, regions...)
+	w.start().run(time.Minute)
+	for _, region := range regions {
+		w.kill(region)
+	}
+	if w.run(time.Minute); w.asks > 5*60 { // the origin each second, 14 relays each 5 s, and all at first
+		t.Errorf("%d asks in a minute", w.asks)
+	}
+	w = newWorld(t, regions...)
+	w.start().run(time.Minute)
+	w.kill("us").within(time.Second, "eu")
+}
+
 func TestALostConnectionIsBridgedWithinASecond(t *testing.T) {
 	w := three(t)
 	w.start().run(time.Minute)
