@@ -44,8 +44,8 @@
 // # Failure
 //
 // Whatever ends a session has a Cause, which is counted in LinkStatus.Refused
-// and decides what follows: another session within half a second, or a halt
-// until something changes. No error of a session leaves Run. Every wait has an
+// and decides what follows: another session within half a second, once Admission
+// has room for it, or a halt until something changes. No error of a session leaves Run. Every wait has an
 // end: for a Welcome, for a silent peer, for a Send that a dead path does not
 // take, and for a broker that is asked where a log stands.
 //

@@ -36,6 +36,8 @@ type LinkConfig struct {
 	// Asker carries the asks that choose a holder; without it only the first
 	// holder is used.
 	Asker Asker
+	// Admission is shared by the links of a node; nil: the link never waits for others.
+	Admission *Admission
 	// Until ends Run once the replica has reached it; 0 is never.
 	Until     geo.Offset
 	To        geo.Region // our own
@@ -109,10 +111,15 @@ func (l *Link) session(ctx context.Context, path *path, stood func(Stand)) End {
 	if end := l.stillBroken(ctx, replica); end != nil {
 		return *end
 	}
+	try, err := l.cfg.Admission.admit(ctx, destination{holder: path.holder})
+	if err != nil {
+		return End{Cause: CauseDone, Text: "this node is closing"}
+	}
+	defer try.end(false)
 	tries := l.triesOf(path.holder)
 	tuning, retuned := l.tuned()
 	_, allowance := tuning.Purse.look(&l.payer)
-	s := &sinkSession{link: l, log: path.log, replica: replica, open: path.open, retuned: retuned, machine: NewSink(SinkConfig{
+	s := &sinkSession{link: l, log: path.log, replica: replica, open: path.open, try: try, retuned: retuned, machine: NewSink(SinkConfig{
 		Session: Session(rand.Uint64()), Log: l.cfg.Log, To: l.cfg.To, MaxEntry: l.cfg.MaxEntry, Credit: tuning.Credit,
 		Frame: tuning.Frame, Codecs: []string{tuning.Codec.String()}, Heartbeat: l.cfg.Heartbeat,
 		Answer: tries.patience(patience(l.cfg.Heartbeat)), Pace: &tries.pace, RoundTrip: l.Status().RoundTrip, Allowance: allowance,

@@ -272,9 +272,14 @@ func (r *linkRun) failed(end End, took time.Duration) time.Duration {
 
 // ask asks a holder where it stands.
 func (r *linkRun) ask(ctx context.Context, to geo.Region, limit time.Duration) {
+	try, err := r.link.cfg.Admission.admit(ctx, destination{holder: to, ask: true})
+	if err != nil {
+		return // the run is over
+	}
 	asking, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	standing, trip, err := AskHolder(asking, r.link.cfg.Asker, to, r.link.cfg.Log, r.link.cfg.To)
+	try.end(err == nil)
 	if err != nil {
 		r.report(ctx, holders.Silent{Holder: to})
 		return

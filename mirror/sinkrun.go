@@ -25,6 +25,7 @@ type sinkSession struct {
 	machine *Sink
 	replica Replica
 	open    func(ctx context.Context, hello []byte) (Conn, error) // the way to the holder
+	try     *try // ends with the Welcome
 	conn    Conn
 
 	start    time.Time
@@ -121,7 +122,10 @@ func (s *sinkSession) arrived(r received) Event {
 	ev := r.event()
 	if received, ok := ev.(Received); ok {
 		switch received.Message.(type) {
-		case *Welcome, *Beat:
+		case *Welcome:
+			s.try.end(true)
+			s.headAt = time.Now()
+		case *Beat:
 			s.headAt = time.Now()
 		}
 	}

@@ -79,11 +79,15 @@ func (n *Node) newLink(d *duty) *mirror.Link {
 func (n *Node) linkConfig(id geo.CommitLog, holders []geo.Region) mirror.LinkConfig {
 	link := n.now().Link
 	codec, _ := mirror.ParseCodec(string(link.Compression)) // validated
-	return mirror.LinkConfig{
+	cfg := mirror.LinkConfig{
 		Log: id, Holders: holders, Asker: n.dialer, To: n.cfg.Region, Dialer: n.dialer, Replicas: n.store,
 		MaxEntry: n.maxEntry(), Credit: uint64(link.Credit), Frame: int(link.Frame), Codec: codec,
 		Heartbeat: link.Heartbeat, Logger: n.log,
 	}
+	if !id.Control() { // those are few, and say what is to become of the others
+		cfg.Admission = &n.admission
+	}
+	return cfg
 }
 
 // maxEntry is the largest entry that producers of this region may write and that

@@ -82,6 +82,7 @@ type Node struct {
 	anew      chan struct{} // closed once the node is to begin anew
 	ending    atomic.Bool   // that is so
 	dialer    *natslink.Dialer
+	admission mirror.Admission
 	records   *logs.Records
 	store     *logs.Store
 	folder    *marks.Folder

@@ -1,0 +1,147 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"geomq/geo"
+)
+
+// crowd are the links of a node with many logs. All of them pull the world's, each into a replica of its own.
+type crowd struct {
+	*regions
+	links []*Link
+	dials atomic.Int64
+
+	mu    sync.Mutex
+	takes time.Duration // of the holder's only processor, for each hello
+	busy  time.Time     // until when that has work
+}
+
+const crowded = 300
+
+// inCrowd starts the links once setup has seen the world.
+func inCrowd(t *testing.T, relays []geo.Region, setup, test func(*crowd)) {
+	withRelays(t, relays, func(r *regions) { r.origin.change(func() { r.origin.last, r.origin.entries = 0, nil }) }, func(r *regions) {
+		c := &crowd{regions: r}
+		r.stopLink()
+		setup(c)
+		ctx, stop := context.WithCancel(r.ctx)
+		var running sync.WaitGroup
+		cfg := r.cfg
+		cfg.Dialer, cfg.Admission, cfg.Logger = c, new(Admission), slog.New(slog.DiscardHandler)
+		for range crowded {
+			cfg.Replicas = &memCluster{}
+			link := NewLink(cfg)
+			c.links = append(c.links, link)
+			running.Go(func() { link.Run(ctx) })
+		}
+		test(c)
+		stop()
+		running.Wait()
+		time.Sleep(leastTry + time.Millisecond)
+		cfg.Admission.mu.Lock()
+		defer cfg.Admission.mu.Unlock()
+		for to, l := range cfg.Admission.lines {
+			t.Errorf("no link runs, but %d try and %d wait for %+v", l.trying, l.waiting.Len(), to)
+		}
+	})
+}
+
+// Dial has the holder work on a hello even if its sink has given up by then.
+func (c *crowd) Dial(ctx context.Context, to geo.Region, hello []byte) (Conn, error) {
+	c.dials.Add(1)
+	c.mu.Lock()
+	c.busy = time.Now().Add(max(time.Until(c.busy), 0) + c.takes)
+	served := time.After(time.Until(c.busy))
+	c.mu.Unlock()
+	select {
+	case <-served:
+		return c.regions.Dial(ctx, to, hello)
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+func (c *crowd) asked(holder geo.Region) int {
+	c.regions.mu.Lock()
+	defer c.regions.mu.Unlock()
+	return c.asks[holder]
+}
+
+// stream waits until all links stream from a holder.
+func (c *crowd) stream(limit time.Duration, from geo.Region) {
+	c.t.Helper()
+	c.within(limit, func() string {
+		time.Sleep(50 * time.Millisecond)
+		n := 0
+		for _, link := range c.links {
+			if s := link.Status(); s.State == StateStreaming && s.From == from {
+				n++
+			}
+		}
+		if n < len(c.links) {
+			return fmt.Sprintf("%d of %d links stream from %s, with %d dials", n, len(c.links), from, c.dials.Load())
+		}
+		return ""
+	})
+}
+
+func TestACrowdOfLinksDoesNotChokeASlowHolder(t *testing.T) {
+	const takes = 20 * time.Millisecond
+	inCrowd(t, nil, func(c *crowd) { c.takes = takes }, func(c *crowd) {
+		c.stream(crowded*takes*11/10, "us-east")
+		if dials := c.dials.Load(); dials != crowded {
+			t.Errorf("%d dials for %d links", dials, crowded)
+		}
+	})
+}
+
+func TestACrowdOfLinksThinsOutWhenItsHolderGetsSlow(t *testing.T) {
+	const takes = 40 * time.Millisecond
+	inCrowd(t, nil, func(c *crowd) { c.takes = time.Millisecond }, func(c *crowd) {
+		time.Sleep(30 * time.Millisecond)
+		c.mu.Lock()
+		c.takes = takes
+		c.mu.Unlock()
+		c.stream(crowded*takes*5/4, "us-east")
+	})
+}
+
+func TestACrowdOfLinksFillsALongPath(t *testing.T) {
+	const trip = 600 * time.Millisecond // of which those that are always admitted would take 38
+	inCrowd(t, nil, func(c *crowd) { c.net.set(func() { c.net.delay = trip / 2 }) }, func(c *crowd) {
+		c.stream(7*trip, "us-east")
+	})
+}
+
+func TestACrowdOfLinksSparesItsNodeWhileTheHolderIsDead(t *testing.T) {
+	inCrowd(t, nil, func(c *crowd) { c.kill("us-east") }, func(c *crowd) {
+		time.Sleep(10 * time.Second)
+		if dials := c.dials.Load(); dials > 900 {
+			t.Errorf("%d dials in 10 s", dials)
+		}
+		c.revive("us-east")
+		c.stream(time.Second, "us-east")
+	})
+}
+
+func TestACrowdOfLinksFindsARelayAndComesBack(t *testing.T) {
+	inCrowd(t, []geo.Region{"ap-south"}, func(*crowd) {}, func(c *crowd) {
+		c.stream(time.Second, "us-east")
+		c.hole(true)
+		c.stream(5*time.Second, "ap-south")
+		before := c.asked("us-east")
+		time.Sleep(10 * time.Second)
+		if asks := c.asked("us-east") - before; asks > crowded {
+			t.Errorf("%d asks in 10 s at an origin that answers none", asks)
+		}
+		c.hole(false)
+		c.stream(5*time.Second, "us-east")
+	})
+}
