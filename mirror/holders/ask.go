@@ -28,14 +28,13 @@ func (c *Chooser) chooses() bool {
 
 // due is when a holder has to be asked next; ok is false if that is not foreseen.
 func (c *Chooser) due(now time.Duration, d *candidate) (at time.Duration, ok bool) {
-	every, rarer := AskEvery, c.rarer()
+	every := AskEvery
 	switch {
 	case d.asking:
 		return 0, false
 	case c.halted, c.shut(now):
 		every = HaltFor
 	case !c.streaming || c.suspect(now):
-		rarer = min(rarer, Memory/AskEvery) // who needs a relay has to know of one
 	case c.present == c.origin || d == c.present:
 		return 0, false
 	case d != c.origin && d.ahead.far == 0:
@@ -44,7 +43,7 @@ func (c *Chooser) due(now time.Duration, d *candidate) (at time.Duration, ok boo
 		every = OpeningEvery
 	}
 	if d != c.origin {
-		every *= rarer
+		every = min(every*c.rarer(), Memory) // who needs a relay has to know of one
 	}
 	return d.asked + every, true
 }

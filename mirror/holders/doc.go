@@ -25,8 +25,8 @@
 //     So a path that flaps is left alone instead of interrupting the link at each
 //     flap. An origin that alone has more, or has begun an epoch, is returned to
 //     at once: there is no stream to interrupt.
-//   - Among six holders or more, relays are asked again less often, in proportion, and not
-//     after each further try of the origin.
+//   - Among six holders or more, relays are asked again less often, in proportion but
+//     within Memory, and not after each further try of the origin.
 //   - Who takes over a holder's new epochs goes on with that holder.
 //   - A relay that contradicts the replica or lacks what it needs is avoided for
 //     AvoidFor. The origin's contradiction halts the link. What only the origin

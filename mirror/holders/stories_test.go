@@ -68,6 +68,10 @@ func TestAmongManyRegionsRelaysAreAskedLessOften(t *testing.T) {
 	w = newWorld(t, regions...)
 	w.start().run(time.Minute)
 	w.kill("us").within(time.Second, "eu")
+	before := w.asks
+	if w.run(time.Minute); w.asks-before < 13*int(time.Minute/Memory-1) { // else it would know of no better relay
+		t.Errorf("%d asks in a minute on a relay: answers are forgotten before the next ones come", w.asks-before)
+	}
 }
 
 func TestALostConnectionIsBridgedWithinASecond(t *testing.T) {
