@@ -96,7 +96,7 @@ func (s *Status) naming(log string, regions *opinions) *opinions {
 			return v.value == "all" || slices.Contains(strings.Split(strings.Trim(v.value, "[]"), ", "), string(c.Region))
 		})
 		switch {
-		case slices.ContainsFunc(c.Settings, func(set Setting) bool { return set.Field == regions.Field }):
+		case slices.ContainsFunc(regions.values, func(v opinion) bool { return slices.Contains(v.by, c) }):
 			found.add("named", c)
 		case given && len(c.Settings) > 0 && !s.isWitness(c.Region):
 			found.add("missing", c)

@@ -100,11 +100,14 @@ func statuses(answers []answer) (all []Status) {
 // refusals says which of its region's logs a node does not let its own clients write, though other
 // brokers take entries.
 func (s *Status) refusals(node Status) (texts []string) {
+	open := map[string]bool{}
+	for _, l := range s.Logs {
+		if l.Region == node.Region && l.State == LogOpen && l.Election == nil {
+			open[l.Stream] = true
+		}
+	}
 	for _, l := range node.Logs {
-		open := slices.ContainsFunc(s.Logs, func(all Log) bool {
-			return all.Stream == l.Stream && all.Region == l.Region && all.State == LogOpen && all.Election == nil
-		})
-		if open && l.Region == node.Region && l.Origin == l.Region && !l.Control() && (l.State == LogOpening || l.State == LogWaiting) {
+		if l.Region == node.Region && l.Origin == l.Region && !l.Control() && (l.State == LogOpening || l.State == LogWaiting) && open[l.Stream] {
 			texts = append(texts, fmt.Sprintf("%s/%s: its clients can't publish to %s now, those of other brokers can: %s", node.Region, node.Node, l.Stream, firstText(l.Problem, "it is being opened there")))
 		}
 	}

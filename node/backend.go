@@ -11,7 +11,6 @@ import (
 	"geomq/node/events"
 	"geomq/node/identity"
 	"geomq/node/regions"
-	"geomq/node/settings"
 	"geomq/node/status"
 	"geomq/node/unreplicated"
 )
@@ -48,7 +47,7 @@ func (s statusNode) show(to *admin.Status, held []broker.Held) {
 	to.Witnesses = n.regions.Witnesses()
 	to.Findings = s.findings()
 	to.Twins, to.Certificates = n.rivals.Show(), n.identity.Show()
-	to.Configurations = []admin.Configuration{{Region: n.cfg.Region, Node: n.cfg.Node, AgeSeconds: time.Since(n.settings.Since()).Seconds(), Settings: settings.Agreed(n.now())}}
+	to.Configurations = []admin.Configuration{n.settings.Show()}
 	if since := n.handover.Drained(); !since.IsZero() {
 		to.Drains = []admin.Drain{{Region: n.cfg.Region, Node: n.cfg.Node, Since: since}}
 	}

@@ -116,7 +116,10 @@ func lockOf(v reflect.Value) *sync.RWMutex {
 
 // places has the index of each fieldName that was looked for: the server's structs have many fields, and
 // every look at a log's end needs several.
-var places sync.Map
+var places = struct {
+	sync.RWMutex
+	of map[fieldName][]int
+}{of: map[fieldName][]int{}}
 
 type fieldName struct {
 	of   reflect.Type
@@ -125,22 +128,26 @@ type fieldName struct {
 
 // field is a field of an addressable struct as if it were exported.
 func field(v reflect.Value, name string) reflect.Value {
-	index, known := places.Load(fieldName{v.Type(), name})
+	places.RLock()
+	index, known := places.of[fieldName{v.Type(), name}]
+	places.RUnlock()
 	if !known {
 		found, ok := v.Type().FieldByName(name)
 		if !ok {
 			return reflect.Value{}
 		}
 		index = found.Index
-		places.Store(fieldName{v.Type(), name}, index)
+		places.Lock()
+		places.of[fieldName{v.Type(), name}] = index
+		places.Unlock()
 	}
-	f := v.FieldByIndex(index.([]int))
+	f := v.FieldByIndex(index)
 	return reflect.NewAt(f.Type(), f.Addr().UnsafePointer()).Elem()
 }
 
 // part has at point to a field of a struct, if that is there and of the type.
 func part[T any](v reflect.Value, name string, at **T) error {
-	f := v.FieldByName(name)
+	f := field(v, name)
 	if !f.IsValid() || f.Type() != reflect.TypeFor[T]() {
 		return fmt.Errorf("%w: a %s has no such %s", ErrOther, v.Type(), name)
 	}

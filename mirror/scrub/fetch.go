@@ -62,7 +62,7 @@ func (s *Scrubber) fetch(ctx context.Context, seal geo.Seal, broken *mirror.Bloc
 func (s *Scrubber) fetchFrom(ctx context.Context, holder geo.Region, seal geo.Seal) (*Patch, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchPatience)
 	defer cancel()
-	c := comparison{local: &s.digests}
+	c := comparison{local: s.digests}
 	c.theirs.Begin(seal.Block)
 	if err := s.cfg.Fetcher.Fetch(ctx, holder, mirror.Due(seal), c.take); err != nil {
 		return nil, err

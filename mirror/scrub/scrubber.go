@@ -53,8 +53,8 @@ type Scrubber struct {
 
 	// Used by Run's goroutine alone.
 	rounds   rounds
-	digests  mirror.BlockDigests // of the block read last
-	recalled bool                // the Shelf's patches are in book
+	digests  *mirror.BlockDigests // of the block read last; nil before the first, since many logs have none
+	recalled bool                 // the Shelf's patches are in book
 	retried  time.Time
 
 	book book
@@ -165,7 +165,10 @@ func (s *Scrubber) seals(ctx context.Context, first, end geo.Block) ([]geo.Seal,
 
 // block reads one block, and does what is to be done about it.
 func (s *Scrubber) block(ctx context.Context, seal geo.Seal) error {
-	bytes, whole, err := s.reader.Check(ctx, seal, &s.digests)
+	if s.digests == nil {
+		s.digests = new(mirror.BlockDigests)
+	}
+	bytes, whole, err := s.reader.Check(ctx, seal, s.digests)
 	var broken *mirror.BlockError
 	switch {
 	case errors.As(err, &broken):

@@ -22,7 +22,8 @@ func (c Configured) All() []configs.Log { return slices.Concat(c.Logs(), c.Made(
 
 // Named finds one of them.
 func (c Configured) Named(name geo.LogName) (log configs.Log, known bool) {
-	for _, logs := range [][]configs.Log{c.Logs(), c.Made()} {
+	for _, list := range []func() []configs.Log{c.Logs, c.Made} {
+		logs := list()
 		for i := range logs {
 			if logs[i].Name == name {
 				return logs[i], true
@@ -82,12 +83,20 @@ func (c Configured) RecordCopies() int {
 // acknowledged. Several brokers have one policy for all logs; and what isn't configured
 // is as safe as the safest log.
 func (c Configured) Flushes(id geo.CommitLog) bool {
+	if !c.SomeFlushed() {
+		return false
+	}
 	log, known := c.Named(id.Log)
-	return c.SomeFlushed() && (c.Broker.Clustered() || !known || log.Flush == configs.FlushSync)
+	return c.Broker.Clustered() || !known || log.Flush == configs.FlushSync
 }
 
 // SomeFlushed tells whether some log is to be on the disk before entries are acknowledged. That is decided when
 // the broker starts.
 func (c Configured) SomeFlushed() bool {
-	return slices.ContainsFunc(c.Config.Logs, func(l configs.Log) bool { return l.Flush == configs.FlushSync })
+	for i := range c.Config.Logs { // without copying them: each log asks each second
+		if c.Config.Logs[i].Flush == configs.FlushSync {
+			return true
+		}
+	}
+	return false
 }

@@ -25,6 +25,8 @@ const (
 	// the session loses some and ends: twice the seals that come at once, or 24
 	// seconds of frames. NATS' client takes 8 bytes for each from the start.
 	queued = 8 << 10
+	// queuedAtSource is the same for a source, which gets nothing but credit.
+	queuedAtSource = 1 << 10
 	// drainPatience bounds how long the last message of a session may take.
 	drainPatience = 500 * time.Millisecond
 )

@@ -41,7 +41,7 @@ type Listener struct {
 
 func (l *Listener) connect() (*nats.Conn, error) {
 	return nats.Connect(l.URL, broker.Secure(l.TLS), nats.Name("geomq sources "+l.Name), nats.UserInfo(l.User, l.Password),
-		nats.FlusherTimeout(writePatience), nats.SyncQueueLen(queued), nats.MaxReconnects(-1), nats.ReconnectWait(200*time.Millisecond), nats.ReconnectBufSize(-1))
+		nats.FlusherTimeout(writePatience), nats.SyncQueueLen(queuedAtSource), nats.MaxReconnects(-1), nats.ReconnectWait(200*time.Millisecond), nats.ReconnectBufSize(-1))
 }
 
 // Run serves sessions until ctx ends, waits for those under way to end, and

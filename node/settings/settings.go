@@ -3,6 +3,7 @@ package settings
 import (
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -37,6 +38,7 @@ type File struct {
 	refused string          // why the newest one is not taken
 	pending []string        // fields of it that wait for the next start
 	undone  string          // what of now the node could not do yet
+	agreed  []admin.Setting // of now; nil until somebody asks
 }
 
 // New is the file by which a node begins.
@@ -67,13 +69,6 @@ func (f *File) Now() (now *configs.Config, changed <-chan struct{}) {
 	return f.now, f.changed
 }
 
-// Since is when the node began to go by Now.
-func (f *File) Since() time.Time {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.since
-}
-
 // Reload has the node go by its file as it is now: cfg, or err where it can't be used. What
 // can't change while the node runs counts from its next start on; the log, an event and the status name
 // it. An error changes nothing.
@@ -93,7 +88,7 @@ func (f *File) Reload(cfg *configs.Config, err error) {
 	}
 	changes := strings.Join(f.file.Changes(next), ", ")
 	f.file, f.refused, f.pending = next, "", next.Changes(cfg)
-	f.now, f.since = f.Regions(next), time.Now()
+	f.now, f.since, f.agreed = f.Regions(next), time.Now(), nil
 	close(f.changed)
 	f.changed = make(chan struct{})
 	text := "has read its configuration again"
@@ -125,6 +120,16 @@ func (f *File) Applied(err error) {
 	if f.undone != "" && f.undone != before {
 		f.Log.Error("the node can't go by all of its configuration yet, trying again", "error", err)
 	}
+}
+
+// Show is what the node runs by, as far as others have to agree with it.
+func (f *File) Show() admin.Configuration {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.agreed == nil {
+		f.agreed = Agreed(f.now)
+	}
+	return admin.Configuration{Region: f.now.Region, Node: f.now.Node, AgeSeconds: time.Since(f.since).Seconds(), Settings: slices.Clone(f.agreed)}
 }
 
 // Agreed are the settings on which nodes have to agree.
