@@ -45,6 +45,7 @@ type Broker struct {
 	// configs is held from reading a stream's configuration to changing it; of a log it covers
 	// the streams beside it.
 	configs jsapi.Locks
+	unsaved sync.Map          // has the logs whose last change failed: the server may go by it, and the disk lack it
 	spoilt  datafolder.Spoilt // what the next server starts without
 	owners  appending.Owners
 

@@ -120,9 +120,9 @@ func (l *CommitLog) Trim(ctx context.Context, first geo.Offset) error {
 // undo each other. What was changed survives a power cut when change returns.
 func (l *CommitLog) change(ctx context.Context, edit func(*server.StreamInfo) (server.StreamConfig, error)) error {
 	defer l.broker.configs.Lock(l.id.Stream())()
-	info, err := l.broker.info(ctx, l.id)
+	info, err := l.broker.api.StreamInfo(ctx, l.id.Stream()) // which is ours to change
 	if err != nil {
-		return err
+		return notInfo(l.id, err)
 	}
 	before := info.Config
 	before.Metadata = maps.Clone(info.Config.Metadata)
@@ -130,11 +130,16 @@ func (l *CommitLog) change(ctx context.Context, edit func(*server.StreamInfo) (s
 	if err != nil {
 		return err
 	}
-	if maps.Equal(before.Metadata, next.Metadata) && streams.Same(&before, &next) {
+	if _, unsaved := l.broker.unsaved.Load(l.id); !unsaved && maps.Equal(before.Metadata, next.Metadata) && streams.Same(&before, &next) {
 		return nil
 	}
+	l.broker.unsaved.Store(l.id, true)
 	if err := l.broker.api.UpdateStream(ctx, next); err != nil {
 		return err
 	}
-	return l.broker.api.SyncConfiguration(l.id.Stream())
+	if err := l.broker.api.SyncConfiguration(l.id.Stream()); err != nil {
+		return err
+	}
+	l.broker.unsaved.Delete(l.id)
+	return nil
 }

@@ -179,14 +179,14 @@ func (b *Broker) Lookup(ctx context.Context, id geo.CommitLog) (*CommitLog, erro
 }
 
 func (b *Broker) info(ctx context.Context, id geo.CommitLog) (*server.StreamInfo, error) {
-	info, err := b.api.StreamInfo(ctx, id.Stream())
+	info, err := b.api.Current(ctx, id.Stream())
 	if err != nil {
 		return nil, notInfo(id, err)
 	}
 	return info, nil
 }
 
-// seenLog is info by the shortest way.
+// seenLog is info with the configuration that is written.
 func (b *Broker) seenLog(ctx context.Context, id geo.CommitLog) (*server.StreamInfo, error) {
 	info, err := b.api.Seen(ctx, id.Stream())
 	if err != nil {

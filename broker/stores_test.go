@@ -2,9 +2,14 @@ package broker
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
 	"reflect"
 	"testing"
 
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/datafolder"
 	"geomq/broker/seals"
 	"geomq/broker/streams"
 	"geomq/geo"
@@ -17,7 +22,7 @@ func TestALogLooksAsTheServerSays(t *testing.T) {
 	l := openReplica(t, b, 1)
 	same := func(when string) {
 		t.Helper()
-		asked, err := b.info(deadline(t), orders)
+		asked, err := b.api.StreamInfo(deadline(t), orders.Stream())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -51,6 +56,62 @@ func TestALogLooksAsTheServerSays(t *testing.T) {
 	b.Close()
 	if e, err := l.Extent(t.Context()); err == nil {
 		t.Errorf("of a broker that is closed, it is %+v", e)
+	}
+}
+
+// TestAChangeThatCantBeWrittenIsSeenAsTheServerHasIt: on a full disk the server goes by a configuration that
+// its store has not taken.
+func TestAChangeThatCantBeWrittenIsSeenAsTheServerHasIt(t *testing.T) {
+	cfg := testConfig(t, "us-east")
+	b := openBroker(t, cfg)
+	l := openOrigin(t, b)
+	unwritable(t, cfg.Data)
+	if _, err := l.Fence(deadline(t)); err == nil {
+		t.Fatal("the fence was written")
+	}
+	asked, err := b.api.StreamInfo(deadline(t), orders.Stream())
+	if err != nil || !streams.IsFenced(&asked.Config) {
+		t.Fatalf("the server has %+v, %v", asked, err)
+	}
+	if fenced, err := l.Fenced(deadline(t)); err != nil || !fenced {
+		t.Errorf("the log is fenced: %t, %v", fenced, err)
+	}
+	if held, err := b.CommitLogs(deadline(t)); err != nil || len(held) != 1 || !held[0].Fenced {
+		t.Errorf("it is listed as %+v, %v", held, err)
+	}
+}
+
+// TestAChangeThatWasNotWrittenIsWrittenWhenItIsMadeAgain, though the server has it already.
+func TestAChangeThatWasNotWrittenIsWrittenWhenItIsMadeAgain(t *testing.T) {
+	cfg := testConfig(t, "eu-west")
+	b := openBroker(t, cfg)
+	l := openReplica(t, b, 1)
+	mend := unwritable(t, cfg.Data)
+	epochs := geo.Epochs{{Number: 1, First: 1}, {Number: 2, PrevEnd: 0, First: 1301}}
+	for try := range 2 {
+		if err := l.SetEpochs(deadline(t), epochs); err == nil {
+			t.Fatalf("try %d has written the epochs", try+1)
+		}
+	}
+	mend()
+	if err := l.SetEpochs(deadline(t), epochs); err != nil {
+		t.Fatal(err)
+	}
+	if e, err := l.Extent(deadline(t)); err != nil || !reflect.DeepEqual(e.Epochs, epochs) {
+		t.Errorf("written are %s, %v", e.Epochs, err)
+	}
+}
+
+// unwritable keeps the server from writing the configuration of orders.
+func unwritable(t *testing.T, data string) (mend func()) {
+	file := filepath.Join(datafolder.Stream(data, orders.Stream()), server.JetStreamMetaFile)
+	if err := errors.Join(os.Remove(file), os.MkdirAll(filepath.Join(file, "in the way"), 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	return func() {
+		if err := os.RemoveAll(file); err != nil {
+			t.Fatal(err)
+		}
 	}
 }
 

@@ -90,38 +90,24 @@ func (v *Inventory) CommitLogs(ctx context.Context) ([]Held, error) {
 	if !v.api.Alone {
 		return v.askLeaders(ctx)
 	}
-	held, seen := v.seen(ctx)
-	if seen {
-		return held, nil
-	}
-	err := v.api.Streams(ctx, func(info *server.StreamInfo) {
-		if h, ok := v.heldBy(info); ok {
-			held = append(held, h)
-		}
-	})
+	logs, err := v.logNames(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list the logs of %s: %w", v.api.Cluster, err)
 	}
-	return held, nil
-}
-
-// seen are the logs of a broker alone as their stores have them, which is quicker than its list;
-// false where one has to be asked for.
-func (v *Inventory) seen(ctx context.Context) (held []Held, all bool) {
-	logs, err := v.logNames(ctx)
-	if err != nil {
-		return nil, false
-	}
+	var held []Held
 	for _, id := range logs {
-		info := v.api.Look(ctx, id.Stream())
-		if info == nil {
-			return nil, false
+		info, err := v.api.Current(ctx, id.Stream())
+		if jsapi.HasCode(err, jsapi.CodeStreamNotFound) || jsapi.HasCode(err, uint16(server.JSStreamOfflineReasonErrF)) {
+			continue // it is gone meanwhile, or the server has not loaded it
+		}
+		if err != nil {
+			return nil, fmt.Errorf("list the logs of %s: %w", v.api.Cluster, err)
 		}
 		if h, ok := v.heldBy(info); ok {
 			held = append(held, h)
 		}
 	}
-	return held, true
+	return held, nil
 }
 
 // heldBy is false where the stream is no log.

@@ -1,6 +1,7 @@
 package jsapi
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -102,6 +103,9 @@ func (a *Client) Call(ctx context.Context, endpoint string, request, response an
 	answer, err := a.ask(ctx, endpoint, body)
 	if err != nil {
 		return fmt.Errorf("ask JetStream (%s): %w", endpoint, err)
+	}
+	if response != nil && !bytes.Contains(answer.Data, []byte(`"error"`)) { // most are read once so
+		return json.Unmarshal(answer.Data, response)
 	}
 	var outcome server.ApiResponse
 	if err := json.Unmarshal(answer.Data, &outcome); err != nil {

@@ -29,7 +29,7 @@ func (a *Client) Store(stream string) server.StreamStore {
 	return store
 }
 
-// Look is what a stream's info would say of its configuration and state; nil where it has
+// Look is a stream's state, and its configuration as far as that is written; nil where it has
 // to be asked for.
 func (a *Client) Look(ctx context.Context, stream string) *server.StreamInfo {
 	store := a.Store(stream)
@@ -44,6 +44,21 @@ func (a *Client) Look(ctx context.Context, stream string) *server.StreamInfo {
 func (a *Client) Seen(ctx context.Context, stream string) (*server.StreamInfo, error) {
 	if info := a.Look(ctx, stream); info != nil {
 		return info, nil
+	}
+	return a.StreamInfo(ctx, stream)
+}
+
+// Current is Seen with the configuration that the stream goes by, though a full disk has kept it from being
+// written. Nothing in it may be changed.
+func (a *Client) Current(ctx context.Context, stream string) (*server.StreamInfo, error) {
+	if s, info := a.Server(), a.Look(ctx, stream); s != nil && info != nil {
+		found, err := private.StreamOf(s, datafolder.AppAccount, stream)
+		if err == nil {
+			info.Config, err = found.Config()
+		}
+		if err == nil {
+			return info, nil
+		}
 	}
 	return a.StreamInfo(ctx, stream)
 }

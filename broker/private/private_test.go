@@ -110,6 +110,9 @@ func TestTheServersStoresAreFound(t *testing.T) {
 	if info := Look(store); info == nil || info.Config.Name != stream || info.State.LastSeq != 1001 || info.State.Msgs != 11 {
 		t.Errorf("the stream looks like %+v: bring stream.go up to date", info)
 	}
+	if cfg, err := found.Config(); err != nil || cfg.Name != stream {
+		t.Errorf("the stream goes by %+v, %v: bring stream.go up to date", cfg, err)
+	}
 	var loaded server.StoreMsg
 	if _, err := store.LoadMsg(1001, &loaded); err != nil {
 		t.Fatal(err)

@@ -46,6 +46,18 @@ func (s Stream) Store() (server.StreamStore, error) {
 	return store, nil
 }
 
+// Config is what the stream goes by. Its store has another one where a change could not be written.
+func (s Stream) Config() (server.StreamConfig, error) {
+	var mu *sync.RWMutex
+	var cfg *server.StreamConfig
+	if err := errors.Join(part(s.at.Elem(), "cfgMu", &mu), part(s.at.Elem(), "cfg", &cfg)); err != nil {
+		return server.StreamConfig{}, err
+	}
+	mu.RLock()
+	defer mu.RUnlock()
+	return *cfg, nil
+}
+
 // StoreOf is the shortest way to what a stream holds: it knows of purges and deletions, checks its
 // records' checksums, and is what consumers are served from. It refuses to read and write
 // once its server has been stopped or the stream removed. See gives what it loads.
