@@ -18,6 +18,8 @@ type Config struct {
 	Program string
 	// Sizes are measured one after the other.
 	Sizes []Size
+	// Heartbeat is link.heartbeat of all nodes; 0: the default.
+	Heartbeat time.Duration
 	// Dir is the folder for all data, which is left as it was found; empty: a temporary one.
 	Dir string
 	// Progress, if set, is told what is going on, a line at a time.
@@ -30,6 +32,9 @@ func (c *Config) validate() error {
 	}
 	if len(c.Sizes) == 0 {
 		return fmt.Errorf("%w: Sizes is empty", ErrConfig)
+	}
+	if c.Heartbeat != 0 && (c.Heartbeat < 100*time.Millisecond || c.Heartbeat > 10*time.Second) {
+		return fmt.Errorf("%w: Heartbeat is %s, must be from 100ms to 10s", ErrConfig, c.Heartbeat)
 	}
 	for _, s := range c.Sizes {
 		switch {

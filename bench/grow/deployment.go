@@ -1,6 +1,7 @@
 package grow
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -25,7 +26,7 @@ type deployment struct {
 	nodes []*children.Node
 }
 
-// lay writes the configurations: the product's defaults but for names and addresses.
+// lay writes the configurations: the product's defaults but for names, addresses and the heartbeat.
 func lay(cfg *Config, size Size) (d *deployment, err error) {
 	d = &deployment{cfg: cfg, size: size}
 	if d.dir, err = os.MkdirTemp(cfg.Dir, "geomq-bench-grow-"); err != nil {
@@ -49,6 +50,7 @@ func lay(cfg *Config, size Size) (d *deployment, err error) {
 			return d, err
 		}
 		c.Listen.Gossip, c.Gossip.Join = gossip[i], gossip
+		c.Link.Heartbeat = cmp.Or(cfg.Heartbeat, c.Link.Heartbeat)
 		c.FillDefaults()
 		n, err := children.NewNode(d.dir, &c)
 		if err != nil {

@@ -2,10 +2,12 @@ package grow
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"os/exec"
 	"slices"
 	"strconv"
@@ -19,8 +21,9 @@ import (
 const (
 	// looks is how often a deployment is asked for its status and its metrics.
 	looks = 5
-	// calm is for how long nothing happens while it is seen what that costs.
-	calm = 3 * time.Second
+	// calm is for how long nothing happens while it is seen what that costs: so long that all
+	// periodic work of a node comes by.
+	calm = 6 * time.Second
 )
 
 // Measure measures every Size. The error is ErrConfig, ErrStuck, ctx's, or the system's;
@@ -55,8 +58,8 @@ func measure(ctx context.Context, cfg *Config, size Size) (p Point, err error) {
 	if p.Start, err = d.start(ctx, d.nodes...); err != nil {
 		return p, err
 	}
-	if u, err := d.usage(ctx); err == nil { // which hardly depends on what else the machine does
-		cfg.say("%s: all was well %s after the start, with %.1f s of processor time", size, p.Start.Round(time.Millisecond), u.processor)
+	if seconds, err := d.processor(ctx); err == nil { // which hardly depends on what else the machine does
+		cfg.say("%s: all was well %s after the start, with %.1f s of processor time", size, p.Start.Round(time.Millisecond), seconds)
 	}
 	if p.Create, err = d.create(ctx); err != nil {
 		return p, err
@@ -75,7 +78,7 @@ func measure(ctx context.Context, cfg *Config, size Size) (p Point, err error) {
 
 // look measures a deployment that has nothing to do.
 func (d *deployment) look(ctx context.Context, p *Point) error {
-	before, err := d.usage(ctx)
+	before, err := d.processor(ctx)
 	if err != nil {
 		return err
 	}
@@ -83,17 +86,20 @@ func (d *deployment) look(ctx context.Context, p *Point) error {
 	if !sleep.For(ctx, calm) {
 		return ctx.Err()
 	}
-	after, err := d.usage(ctx)
+	after, err := d.processor(ctx)
 	if err != nil {
 		return err
 	}
-	p.Idle, p.Memory = (after.processor-before.processor)/time.Since(began).Seconds(), after.memory
-	if p.Status, err = median(func() error {
-		out, err := exec.CommandContext(ctx, d.cfg.Program, "status", "--admin", d.nodes[0].Admin).CombinedOutput()
+	p.Idle = (after - before) / time.Since(began).Seconds()
+	for _, n := range d.nodes {
+		u, err := usageOf(ctx, n)
 		if err != nil {
-			return fmt.Errorf("geomq status: %w:\n%s", err, out)
+			return err
 		}
-		return nil
+		p.Memory = max(p.Memory, u.memory)
+	}
+	if p.Status, err = median(func() error {
+		return children.Until(ctx, children.Patience, d.status) // who is told to ask again does, and waits the longer
 	}); err != nil {
 		return err
 	}
@@ -102,6 +108,17 @@ func (d *deployment) look(ctx context.Context, p *Point) error {
 		return err
 	})
 	return err
+}
+
+// status fails unless geomq status finds nothing amiss.
+func (d *deployment) status(ctx context.Context) error {
+	out, err := exec.CommandContext(ctx, d.cfg.Program, "status", "--admin", d.nodes[0].Admin).CombinedOutput()
+	if err != nil {
+		verdict, _, _ := strings.Cut(string(out), "\nREGION ") // a line for each link follows
+		d.cfg.say("%s: geomq status has to be asked again (%v)", d.size, err)
+		return fmt.Errorf("geomq status: %w:\n%s", err, verdict)
+	}
+	return nil
 }
 
 // median is that of how long work takes.
@@ -118,22 +135,30 @@ func median(work func() error) (time.Duration, error) {
 	return took[looks/2], nil
 }
 
-// usage is what nodes take of the machine: processor time in seconds, all together, and the
-// largest one's memory in bytes.
+// processor is how many seconds of it all nodes have taken. Linux tells; elsewhere their metrics do, whose own
+// cost counts then.
+func (d *deployment) processor(ctx context.Context) (seconds float64, err error) {
+	for _, n := range d.nodes {
+		stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", n.Cmd.Process.Pid))
+		if fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:])); len(fields) > 12 {
+			user, _ := strconv.ParseFloat(fields[11], 64) // in hundredths
+			system, _ := strconv.ParseFloat(fields[12], 64)
+			seconds += (user + system) / 100
+			continue
+		}
+		u, err := usageOf(ctx, n)
+		if err != nil {
+			return 0, err
+		}
+		seconds += u.processor
+	}
+	return seconds, nil
+}
+
+// usage is what a node takes of the machine: processor time in seconds, and memory in bytes.
 type usage struct {
 	processor float64
 	memory    uint64
-}
-
-func (d *deployment) usage(ctx context.Context) (all usage, err error) {
-	for _, n := range d.nodes {
-		u, err := usageOf(ctx, n)
-		if err != nil {
-			return all, err
-		}
-		all.processor, all.memory = all.processor+u.processor, max(all.memory, u.memory)
-	}
-	return all, nil
 }
 
 // usageOf reads it off the node's page of metrics.

@@ -27,8 +27,9 @@ func TestBenchGrowDrawsWhereACurveBends(t *testing.T) {
 func TestBenchGrowRefusesWhatMeasuresNothing(t *testing.T) {
 	for _, c := range []struct{ flag, message string }{
 		{"--json", "--logs, --regions or --groups"}, {"--logs=10,0", "Logs is 0"}, {"--regions=1", "Regions is 1"}, {"--groups=-1", "Groups is -1"},
+		{"--logs=1 --heartbeat=1m", "Heartbeat is 1m0s"},
 	} {
-		r := newCLI(nil).run(t.Context(), "bench", "grow", c.flag)
+		r := newCLI(nil).run(t.Context(), append([]string{"bench", "grow"}, strings.Fields(c.flag)...)...)
 		if r.code != exitUsage {
 			t.Errorf("%s: exit code %d", c.flag, r.code)
 		}
