@@ -11,8 +11,14 @@ import (
 	"geomq/geo/users"
 )
 
-// peerTimeout is how long all other nodes together have to answer.
-const peerTimeout = 2 * time.Second
+const (
+	// peerTimeout is how long all other nodes together have to answer.
+	peerTimeout = 2 * time.Second
+	// For a status they have timeForLog more for each log that is held here, and timeForLogs at most: two
+	// rounds of asking stay below askTimeout.
+	timeForLog  = 2 * time.Millisecond
+	timeForLogs = 4 * time.Second
+)
 
 // Config is what a Server needs. Listen and Backend must be given.
 type Config struct {
@@ -40,7 +46,7 @@ type Config struct {
 	Secrets func() [][]byte
 	// Version is the node's version for the metric geomq_build_info.
 	Version string
-	// PeerTimeout bounds the wait for other nodes; 2 s where it is 0.
+	// PeerTimeout bounds the wait for other nodes; 2 s where it is 0. A status of many logs gets up to 4 s more.
 	PeerTimeout time.Duration
 	// Collectors are further metrics of the node.
 	Collectors []prometheus.Collector

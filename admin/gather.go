@@ -17,8 +17,9 @@ func (s *Server) All(ctx context.Context) Status {
 			others = append(others, n)
 		}
 	}
-	answers := askEach(ctx, s.cfg.PeerTimeout, others, s.ask)
-	answers = append(answers, askEach(ctx, s.cfg.PeerTimeout, hidden(own, peers, answers), s.ask)...)
+	timeout := s.cfg.PeerTimeout + min(time.Duration(len(own.Logs))*timeForLog, timeForLogs)
+	answers := askEach(ctx, timeout, others, s.ask)
+	answers = append(answers, askEach(ctx, timeout, hidden(own, peers, answers), s.ask)...)
 	out := merge(own, peers, answers)
 	out.Verdict = Judge(out)
 	out.countLags() // the verdict goes by what links have heard

@@ -3,9 +3,11 @@ package admin
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -147,6 +149,28 @@ func TestAllRegionsAreAskedAndSilenceBlocksNobody(t *testing.T) {
 	}
 	if text := got.Verdict.Regions[0].Text; text != "SAFE to lose us-east: no, ≤ 2 entries (0.5 s) are nowhere else" {
 		t.Error(text)
+	}
+}
+
+func TestWhoHasManyLogsIsWaitedForLonger(t *testing.T) {
+	europe := orders("eu-west", 7).status
+	europe.API = APIVersion
+	slow := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		<-time.After(100 * time.Millisecond)
+		writeJSON(w, http.StatusOK, europe)
+	}))
+	defer slow.Close()
+	us, eu := orders("us-east", 9), peer("eu-west", "n1")
+	eu.Admin = slow.URL
+	us.peers = []Node{eu}
+	for i := range 1000 {
+		log := us.status.Logs[0]
+		log.Stream = fmt.Sprintf("LOG%d-us-east", i)
+		us.status.Logs = append(us.status.Logs, log)
+	}
+	got := serve(t, us, func(c *Config) { c.PeerTimeout = time.Millisecond }).All(t.Context())
+	if !slices.ContainsFunc(got.Logs, func(l Log) bool { return l.Region == "eu-west" }) {
+		t.Errorf("eu-west is not heard: %q", got.Problems)
 	}
 }
 
