@@ -1,6 +1,9 @@
 package broker
 
 import (
+	"bufio"
+	"net"
+	"strings"
 	"testing"
 	"time"
 
@@ -26,8 +29,14 @@ func TestKeysChangeWhileABrokerRuns(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if client.AuthRequired() {
-		t.Error("clients are told that they have to log in")
+	// What counts is the greeting: nats-server's INFO behind the first PONG says auth_required in any case.
+	raw, err := net.Dial("tcp", client.ConnectedAddr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer raw.Close()
+	if greeting, err := bufio.NewReader(raw).ReadString('\n'); err != nil || strings.Contains(greeting, "auth_required") {
+		t.Errorf("clients are told that they have to log in: %s, %v", greeting, err)
 	}
 	link, err := connect(LinkUser, LinkPassword(old))
 	if err != nil {
