@@ -126,6 +126,15 @@ func TestACrowdOfLinksSparesItsNodeWhileTheHolderIsDead(t *testing.T) {
 		if dials := c.dials.Load(); dials > 900 {
 			t.Errorf("%d dials in 10 s", dials)
 		}
+		waiting := 0
+		for _, link := range c.links {
+			if s := link.Status(); s.State == StateWaiting && s.Cause == CauseLost {
+				waiting++
+			}
+		}
+		if waiting < crowded-leastAdmitted {
+			t.Errorf("only %d links say that they wait for a holder that is lost", waiting)
+		}
 		c.revive("us-east")
 		c.stream(time.Second, "us-east")
 	})

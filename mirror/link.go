@@ -96,8 +96,8 @@ func (l *Link) Run(ctx context.Context) error {
 	return nil
 }
 
-// session runs one session to its end. stood hears where the replica stands.
-func (l *Link) session(ctx context.Context, path *path, stood func(Stand)) End {
+// session runs one session to its end. stood hears where the replica stands, admitted when it dials.
+func (l *Link) session(ctx context.Context, path *path, stood func(Stand), admitted func()) End {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	replica, stand, err := l.stand(ctx)
@@ -116,6 +116,7 @@ func (l *Link) session(ctx context.Context, path *path, stood func(Stand)) End {
 		return End{Cause: CauseDone, Text: "this node is closing"}
 	}
 	defer try.end(false)
+	admitted()
 	tries := l.triesOf(path.holder)
 	tuning, retuned := l.tuned()
 	_, allowance := tuning.Purse.look(&l.payer)

@@ -162,8 +162,12 @@ func (r *linkRun) progress() holders.Progress {
 // open begins a session with a holder.
 func (r *linkRun) open(ctx context.Context, holder geo.Region) {
 	l := r.link
-	if !r.chooser.Halted() { // a try of a halted link is no news until it succeeds
-		l.note(StateConnecting, "", "")
+	connecting := func() { l.note(StateConnecting, "", "") }
+	switch {
+	case r.chooser.Halted(): // its try is no news until it succeeds
+		connecting = func() {}
+	case r.opened.IsZero(): // later ones go on waiting until they are admitted
+		connecting()
 	}
 	l.mu.Lock()
 	if l.status.From != holder {
@@ -178,7 +182,7 @@ func (r *linkRun) open(ctx context.Context, holder geo.Region) {
 	r.path, r.stop, r.opened, r.leaving = path, stop, time.Now(), ""
 	r.group.Go(func() {
 		defer stop()
-		r.ended <- l.session(session, path, func(stand Stand) { r.stood(session, stand) })
+		r.ended <- l.session(session, path, func(stand Stand) { r.stood(session, stand) }, connecting)
 	})
 }
 

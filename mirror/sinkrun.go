@@ -25,7 +25,7 @@ type sinkSession struct {
 	machine *Sink
 	replica Replica
 	open    func(ctx context.Context, hello []byte) (Conn, error) // the way to the holder
-	try     *try // ends with the Welcome
+	try     *try                                                  // ends with the Welcome
 	conn    Conn
 
 	start    time.Time
