@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"geomq/geo"
 )
 
 // All is the Status of all nodes that answer within the peer timeout. Links run
@@ -44,9 +46,23 @@ func (s *Server) ask(ctx context.Context, n Node) answer {
 	if err != nil {
 		return answer{node: n, err: err}
 	}
+	asked := time.Now()
 	status, err := client.Status(ctx, ScopeLocal)
 	if err == nil && status.Region != n.Region {
 		err = &ForeignError{URL: n.Admin, Reason: "it is in region " + string(status.Region) + " where " + string(n.Region) + " was expected"}
 	}
-	return answer{node: n, status: status, err: err}
+	return answer{node: n, status: status, err: err, quiet: err != nil && ctx.Err() != nil && s.quiet(n.Region, asked)}
+}
+
+// quiet tells whether this node has links from a region, none of which has heard of it since a moment.
+func (s *Server) quiet(region geo.Region, since time.Time) (quiet bool) {
+	for _, l := range s.cfg.Backend.Links() {
+		if l.From != region {
+			continue
+		}
+		if quiet = l.LastHeartbeat.Before(since); !quiet {
+			break
+		}
+	}
+	return quiet
 }

@@ -14,6 +14,8 @@ type answer struct {
 	node   Node
 	status Status
 	err    error
+	// quiet says that links of the asking node pull from its region, and have heard nothing since it was asked.
+	quiet bool
 }
 
 // merge makes one Status out of a node's own and the answers of all others. A
@@ -46,7 +48,8 @@ func merge(own Status, peers []Node, answers []answer) Status {
 	out.weighRivals(answers, closed)
 	out.Regions = regionsFrom(own, withAbsent(own, peers, answers), answering)
 	for i := range out.Regions {
-		if r := &out.Regions[i]; r.State == RegionUnreachable && out.hears(r.Name) {
+		if r := &out.Regions[i]; r.State == RegionUnreachable && out.hears(r.Name) &&
+			!slices.ContainsFunc(answers, func(a answer) bool { return a.quiet && a.node.Region == r.Name }) {
 			r.State = RegionSlow
 		}
 	}

@@ -152,6 +152,20 @@ func TestAllRegionsAreAskedAndSilenceBlocksNobody(t *testing.T) {
 	}
 }
 
+// TestAFrozenRegionIsNotSlow: its last heartbeat was young when it was asked, but no other has followed.
+func TestAFrozenRegionIsNotSlow(t *testing.T) {
+	for want, beat := range map[RegionState]time.Duration{RegionUnreachable: -time.Millisecond, RegionSlow: time.Minute} {
+		us, eu := orders("us-east", 9), peer("eu-west", "n1")
+		eu.Admin = black(t)
+		us.peers, us.status.At = []Node{eu}, time.Now()
+		pulled("us-east", 9, 9, ptr(0.0), func(l *Link) { l.From, l.To, l.LastHeartbeat = "eu-west", "us-east", time.Now().Add(beat) })(&us.status)
+		got := serve(t, us, func(c *Config) { c.PeerTimeout = 50 * time.Millisecond }).All(t.Context())
+		if !slices.ContainsFunc(got.Regions, func(r Region) bool { return r.Name == "eu-west" && r.State == want }) {
+			t.Errorf("eu-west is not %s: %+v", want, got.Regions)
+		}
+	}
+}
+
 func TestWhoHasManyLogsIsWaitedForLonger(t *testing.T) {
 	europe := orders("eu-west", 7).status
 	europe.API = APIVersion
