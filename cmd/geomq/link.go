@@ -145,11 +145,26 @@ func ratio(l admin.Link) string {
 	return fmt.Sprintf("%.1f×", float64(l.RawBytes)/float64(l.WireBytes))
 }
 
+// namedNotes is how many links that share a reason get a line each.
+const namedNotes = 5
+
 // linkNotes says why links are not streaming, or not from the origin.
 func linkNotes(out term.Output, st *admin.Status) []string {
+	reason := func(l *admin.Link) [6]string {
+		return [...]string{string(l.Origin), string(l.From), string(l.To), string(l.State), l.NotOrigin, l.Reason}
+	}
+	sharing := map[[6]string]int{}
+	for i := range st.Links {
+		sharing[reason(&st.Links[i])]++
+	}
 	var lines []string
 	for _, l := range sortedLinks(st.Links) {
-		if text := linkNote(st, l); text != "" {
+		text, n := linkNote(st, l), sharing[reason(&l)]
+		if n > namedNotes && text != "" {
+			text = fmt.Sprintf("%s; so it is with %s more logs of %s", text, table.Count(uint64(n-1)), l.Origin)
+			delete(sharing, reason(&l))
+		}
+		if text != "" && n > 0 {
 			lines = append(lines, out.Paint(linkNoteStyle(l), term.Clean(text)))
 		}
 	}
