@@ -283,6 +283,12 @@ func ViewEntry(stream string, e *entry.Entry) EntryView {
 	}
 }
 
+// LogShower is a Backend that can show one log for less than all.
+type LogShower interface {
+	// LocalOf is Local with no other logs than that of a stream, and without links and the rest.
+	LocalOf(stream string) Status
+}
+
 // Backend is what a node gives to its admin server. All methods may be called
 // from many goroutines at once.
 type Backend interface {

@@ -79,8 +79,12 @@ func (c *Client) Close() { c.http.CloseIdleConnections() }
 // Status asks for the node's own view or for that of all nodes. Errors wrap
 // ErrNoAnswer or ErrForeign.
 func (c *Client) Status(ctx context.Context, scope Scope) (Status, error) {
+	return c.status(ctx, url.Values{"scope": {string(scope)}})
+}
+
+func (c *Client) status(ctx context.Context, query url.Values) (Status, error) {
 	var s Status
-	if err := c.read(ctx, apiPath+"status?scope="+url.QueryEscape(string(scope)), &s); err != nil {
+	if err := c.read(ctx, apiPath+"status?"+query.Encode(), &s); err != nil {
 		return Status{}, err
 	}
 	if s.API != APIVersion {

@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"fmt"
+	"net/url"
 	"slices"
 
 	"geomq/geo"
@@ -39,7 +40,7 @@ func (h holder) Digests(ctx context.Context, log geo.CommitLog, r geo.Range, ste
 }
 
 func (h holder) find(ctx context.Context, log geo.CommitLog) (Log, error) {
-	status, err := h.client.Status(ctx, ScopeLocal)
+	status, err := h.client.status(ctx, url.Values{"scope": {string(ScopeLocal)}, "stream": {log.Stream()}}) // an older node tells of all
 	if err != nil {
 		return Log{}, err
 	}

@@ -107,7 +107,7 @@ func (s *Server) serve(part func(Status) any) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		switch scope := Scope(r.URL.Query().Get("scope")); scope {
 		case ScopeLocal, "":
-			writeJSON(w, http.StatusOK, part(s.local()))
+			writeJSON(w, http.StatusOK, part(s.localOf(r.URL.Query().Get("stream"))))
 		case ScopeAll:
 			all := s.All(r.Context())
 			if r.Context().Err() != nil { // others were asked, and not heard out
@@ -144,8 +144,16 @@ func complete(regions []Region) []Region {
 }
 
 // local is this node's own Status, complete.
-func (s *Server) local() Status {
-	st := s.cfg.Backend.Local()
+func (s *Server) local() Status { return s.localOf("") }
+
+// localOf may leave out all but one stream, if that is named.
+func (s *Server) localOf(stream string) Status {
+	var st Status
+	if one, can := s.cfg.Backend.(LogShower); can && stream != "" {
+		st = one.LocalOf(stream)
+	} else {
+		st = s.cfg.Backend.Local()
+	}
 	st.API, st.Scope = APIVersion, ScopeLocal
 	if st.At.IsZero() {
 		st.At = time.Now()

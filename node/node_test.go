@@ -2,8 +2,10 @@ package node_test
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geotest"
@@ -223,6 +226,15 @@ func TestEveryLogReachesEveryRegionAtTheSameOffsets(t *testing.T) {
 		if a.Subject != b.Subject || string(a.Data) != string(b.Data) || !strings.HasPrefix(string(a.Data), "us-east") {
 			t.Errorf("offset %d is %s %q at the origin and %s %q in the replica", offset, a.Subject, a.Data, b.Subject, b.Data)
 		}
+	}
+	answer, err := http.Get(w.nodes["eu-west"].Admin() + "/api/v1/status?stream=ORDERS@us-east")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer answer.Body.Close()
+	var one admin.Status
+	if err := json.NewDecoder(answer.Body).Decode(&one); err != nil || len(one.Logs) != 1 || one.Logs[0].Origin != "us-east" || one.Logs[0].Last != n {
+		t.Errorf("asked for one log, eu-west tells of %+v, %v", one.Logs, err)
 	}
 }
 

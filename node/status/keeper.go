@@ -3,6 +3,7 @@ package status
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"geomq/admin"
@@ -66,6 +67,30 @@ func (k *Keeper) Close() { k.looks.close() }
 
 // Local implements admin.Backend.
 func (k *Keeper) Local() admin.Status {
+	all := k.Held()
+	status, held := k.local(all, k.looks.lookAround(all, k.Records))
+	status.Links = k.Links()
+	k.Others(&status, held)
+	return status
+}
+
+// LocalOf implements admin.LogShower.
+func (k *Keeper) LocalOf(stream string) admin.Status {
+	id, _ := geo.ParseCommitLog(stream) // what is no log's name finds none
+	one := slices.DeleteFunc(slices.Clone(k.Held()), func(l *Log) bool { return l.ID != id })
+	ctx, cancel := context.WithTimeout(k.looks.context(), lookPatience)
+	defer cancel()
+	status, held := k.local(one, func() { lookAtAll(ctx, one) })
+	var others admin.Status
+	if len(status.Logs) == 0 {
+		k.Others(&others, slices.DeleteFunc(held, func(h broker.Held) bool { return h.ID != id }))
+	}
+	status.Retired = others.Retired
+	return status
+}
+
+// local is a Status with some logs, and all that the broker lists. looked returns when they were looked at.
+func (k *Keeper) local(shown []*Log, looked func()) (admin.Status, []broker.Held) {
 	status := admin.Status{At: time.Now(), Region: k.Logs.Region, Node: k.Logs.Node, Regions: k.withAbsent(k.Regions())}
 	limit := patience
 	if k.Broker.Failing() != nil {
@@ -73,13 +98,11 @@ func (k *Keeper) Local() admin.Status {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	looked := k.looks.lookAround(k.Held(), k.Records)
 	held, err := k.Broker.CommitLogs(ctx)
 	looked()
 	if err != nil {
 		status.Problems = append(status.Problems, fmt.Sprintf("region %s: the broker of node %s does not list its logs: %v", k.Logs.Region, k.Logs.Node, err))
 	}
-	status.Logs, status.Links = k.logs(held, err != nil), k.Links()
-	k.Others(&status, held)
-	return status
+	status.Logs = k.logs(shown, held, err != nil)
+	return status, held
 }

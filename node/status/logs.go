@@ -56,14 +56,14 @@ type Tuner interface {
 	Show(link *admin.Link, flow mirror.Flow)
 }
 
-// logs describes all, by what the broker says of those that it lists.
-func (k *Keeper) logs(listed []broker.Held, unknown bool) (all []admin.Log) {
+// logs describes some, by what the broker says of those that it lists.
+func (k *Keeper) logs(shown []*Log, listed []broker.Held, unknown bool) (all []admin.Log) {
 	held := make(map[geo.CommitLog]broker.Held, len(listed))
 	for _, h := range listed {
 		held[h.ID] = h
 	}
 	lost := k.Records.Counts.Counted()
-	for _, l := range k.Held() {
+	for _, l := range shown {
 		log := k.describe(l)
 		if sum, ok := lost[l.ID]; ok {
 			log.Ledger = &admin.LedgerCount{Entries: sum.Entries, Open: sum.Entries - sum.Republished}
