@@ -56,7 +56,7 @@ after Ctrl-C.`,
 	cmd.Flags().IntSliceVar(&f.logs, "logs", nil, "`NUMBERS` of logs, parted by commas")
 	cmd.Flags().IntSliceVar(&f.regions, "regions", nil, "`NUMBERS` of regions")
 	cmd.Flags().IntSliceVar(&f.groups, "groups", nil, "`NUMBERS` of consumer groups")
-	cmd.Flags().DurationVar(&f.Heartbeat, "heartbeat", 0, "link.heartbeat of all nodes, a `TIME` (default 1s)")
+	cmd.Flags().DurationVar(&f.Heartbeat, "heartbeat", 0, "link.heartbeat of all nodes, a `TIME` from 100ms to 10s; 0 is the default, 1s")
 	cmd.Flags().StringVar(&f.Dir, "dir", "", "`DIR` for all data while it runs (default: the system's for temporary files)")
 	cmd.Flags().BoolVar(&f.json, "json", false, "print the figures as one JSON object")
 	return cmd
