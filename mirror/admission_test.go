@@ -17,6 +17,7 @@ type crowd struct {
 	*regions
 	links []*Link
 	dials atomic.Int64
+	lines atomic.Int64 // of warnings
 
 	mu    sync.Mutex
 	takes time.Duration // of the holder's only processor, for each hello
@@ -34,7 +35,7 @@ func inCrowd(t *testing.T, relays []geo.Region, setup, test func(*crowd)) {
 		ctx, stop := context.WithCancel(r.ctx)
 		var running sync.WaitGroup
 		cfg := r.cfg
-		cfg.Dialer, cfg.Admission, cfg.Logger = c, new(Admission), slog.New(slog.DiscardHandler)
+		cfg.Dialer, cfg.Admission, cfg.Logger = c, new(Admission), slog.New(slog.NewTextHandler(c, &slog.HandlerOptions{Level: slog.LevelWarn}))
 		for range crowded {
 			cfg.Replicas = &memCluster{}
 			link := NewLink(cfg)
@@ -51,6 +52,11 @@ func inCrowd(t *testing.T, relays []geo.Region, setup, test func(*crowd)) {
 			t.Errorf("no link runs, but %d try and %d wait for %+v", l.trying, l.waiting.Len(), to)
 		}
 	})
+}
+
+func (c *crowd) Write(line []byte) (int, error) {
+	c.lines.Add(1)
+	return len(line), nil
 }
 
 // Dial has the holder work on a hello even if its sink has given up by then.
@@ -137,6 +143,15 @@ func TestACrowdOfLinksSparesItsNodeWhileTheHolderIsDead(t *testing.T) {
 		}
 		c.revive("us-east")
 		c.stream(time.Second, "us-east")
+	})
+}
+
+func TestACrowdOfLinksWarnsOnceOfACutPath(t *testing.T) {
+	inCrowd(t, nil, func(c *crowd) { c.hole(true) }, func(c *crowd) {
+		time.Sleep(5 * time.Minute)
+		if lines := c.lines.Load(); lines != crowded {
+			t.Errorf("%d links have warned %d times", crowded, lines)
+		}
 	})
 }
 

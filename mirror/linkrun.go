@@ -35,8 +35,8 @@ type linkRun struct {
 	group   sync.WaitGroup
 	silent  map[geo.Region]int // asks in a row without an answer
 
-	path      *path // of the present session, nil between two
-	opened    time.Time
+	path      *path              // of the present session, nil between two
+	opened    time.Time          // when it was admitted; the session sets it, the loop reads it between two
 	stop      context.CancelFunc // ends the present session
 	leaving   holders.Reason
 	streaming bool
@@ -162,12 +162,14 @@ func (r *linkRun) progress() holders.Progress {
 // open begins a session with a holder.
 func (r *linkRun) open(ctx context.Context, holder geo.Region) {
 	l := r.link
-	connecting := func() { l.note(StateConnecting, "", "") }
-	switch {
-	case r.chooser.Halted(): // its try is no news until it succeeds
-		connecting = func() {}
-	case r.opened.IsZero(): // later ones go on waiting until they are admitted
-		connecting()
+	halted := r.chooser.Halted() // a try of a halted link is no news until it succeeds
+	admitted := func() {
+		if r.opened = time.Now(); !halted {
+			l.note(StateConnecting, "", "")
+		}
+	}
+	if r.opened.IsZero() { // later tries go on waiting until they are admitted
+		admitted()
 	}
 	l.mu.Lock()
 	if l.status.From != holder {
@@ -182,7 +184,7 @@ func (r *linkRun) open(ctx context.Context, holder geo.Region) {
 	r.path, r.stop, r.opened, r.leaving = path, stop, time.Now(), ""
 	r.group.Go(func() {
 		defer stop()
-		r.ended <- l.session(session, path, func(stand Stand) { r.stood(session, stand) }, connecting)
+		r.ended <- l.session(session, path, func(stand Stand) { r.stood(session, stand) }, admitted)
 	})
 }
 
