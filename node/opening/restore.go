@@ -103,6 +103,7 @@ func (o *opener) jump(ctx context.Context, last geo.Offset, step opening.PullBac
 func (o *opener) pull(ctx context.Context, step opening.PullBack) *opening.PullFailed {
 	cfg := o.origin.keeper.Link(o.origin.ID, step.From)
 	cfg.NoOrigin, cfg.Until = true, step.Through
+	cfg.Admission = nil // the wait for others would count against the holder
 	link := mirror.NewLink(cfg)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
