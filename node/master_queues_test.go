@@ -40,8 +40,8 @@ func TestAMastersQueuesChange(t *testing.T) {
 		r.await(published)
 	}
 	w.holds(slave, "ORDERS-2@us-east", 2)
-	w.stops[master]()
-	master, _ = w.master()
+	w.succeeds(slave, master)
+	master = slave
 	writer = w.write("orders", master)
 	change(master, 1, "")
 	published = append(published, writer.stop()...)
