@@ -167,7 +167,11 @@ func (s *Server) localOf(stream string) Status {
 		}
 	}
 	st.Unlisted = s.strangers.with(st.Unlisted, st.At)
-	st.Verdict = Judge(st)
+	if stream == "" {
+		st.Verdict = Judge(st)
+	} else { // by one log a region would seem safe to lose
+		st.Verdict = Verdict{Code: worse(0, Uncertain)}
+	}
 	return st
 }
 

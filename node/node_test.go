@@ -236,6 +236,9 @@ func TestEveryLogReachesEveryRegionAtTheSameOffsets(t *testing.T) {
 	if err := json.NewDecoder(answer.Body).Decode(&one); err != nil || len(one.Logs) != 1 || one.Logs[0].Origin != "us-east" || one.Logs[0].Last != n {
 		t.Errorf("asked for one log, eu-west tells of %+v, %v", one.Logs, err)
 	}
+	if v := one.Verdict; v.Code != 2 || len(v.Regions) > 0 {
+		t.Errorf("one log is taken for all: %+v", v)
+	}
 }
 
 func TestARegionThatWasAwayCatchesUp(t *testing.T) {
