@@ -18,6 +18,8 @@ type Config struct {
 	Program string
 	// Sizes are measured one after the other.
 	Sizes []Size
+	// Brokers is how many each region has; 0: one. Several are a cluster that keeps three copies of each log.
+	Brokers int
 	// Heartbeat is link.heartbeat of all nodes; 0: the default.
 	Heartbeat time.Duration
 	// Dir is the folder for all data, which is left as it was found; empty: a temporary one.
@@ -33,8 +35,8 @@ func (c *Config) validate() error {
 	if len(c.Sizes) == 0 {
 		return fmt.Errorf("%w: Sizes is empty", ErrConfig)
 	}
-	if c.Heartbeat != 0 && (c.Heartbeat < 100*time.Millisecond || c.Heartbeat > 10*time.Second) {
-		return fmt.Errorf("%w: Heartbeat is %s, must be from 100ms to 10s", ErrConfig, c.Heartbeat)
+	if c.Brokers < 0 || c.Brokers > 9 {
+		return fmt.Errorf("%w: Brokers is %d, must be from 1 to 9", ErrConfig, c.Brokers)
 	}
 	for _, s := range c.Sizes {
 		switch {

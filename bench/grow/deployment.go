@@ -18,7 +18,7 @@ import (
 	"geomq/geo/sleep"
 )
 
-// deployment is regions of one broker each.
+// deployment is the nodes of all regions.
 type deployment struct {
 	cfg   *Config
 	size  Size
@@ -26,32 +26,42 @@ type deployment struct {
 	nodes []*children.Node
 }
 
-// lay writes the configurations: the product's defaults but for names, addresses and the heartbeat.
+// lay writes the configurations: the product's defaults but for names, addresses, brokers and the heartbeat.
 func lay(cfg *Config, size Size) (d *deployment, err error) {
 	d = &deployment{cfg: cfg, size: size}
 	if d.dir, err = os.MkdirTemp(cfg.Dir, "geomq-bench-grow-"); err != nil {
 		return d, err
 	}
-	regions, gossip := make([]geo.Region, size.Regions), make([]string, size.Regions)
+	brokers := max(1, cfg.Brokers)
+	regions, addresses := make([]geo.Region, size.Regions), make([]configs.Listen, size.Regions*brokers)
 	for i := range regions {
 		regions[i] = geo.Region(fmt.Sprintf("region-%d", i+1))
-		if err := ports.Addresses(&gossip[i]); err != nil {
+	}
+	var gossip, routes []string
+	for i := range addresses {
+		l := &addresses[i]
+		if err := ports.Addresses(&l.NATS, &l.Cluster, &l.Gossip, &l.Admin); err != nil {
 			return d, err
 		}
+		gossip, routes = append(gossip, l.Gossip), append(routes, l.Cluster)
 	}
 	var logs []configs.Log
 	for i := range size.Logs {
 		logs = append(logs, configs.Log{Name: geo.LogName(fmt.Sprintf("LOG%d", i+1)), Topics: []geo.Topic{geo.Topic(topic(i) + ">")}})
 	}
-	for i, region := range regions {
+	for i, listen := range addresses {
 		c := configs.Defaults()
-		c.Region, c.Regions, c.Logs, c.Data = region, regions, logs, filepath.Join(d.dir, string(region))
-		if err := ports.Addresses(&c.Listen.NATS, &c.Listen.Cluster, &c.Listen.Admin); err != nil {
-			return d, err
+		c.Region, c.Regions, c.Logs = regions[i/brokers], regions, logs
+		c.Node = fmt.Sprintf("%s-%d", c.Region, i%brokers+1)
+		c.Data, c.Listen, c.Gossip.Join = filepath.Join(d.dir, c.Node), listen, gossip
+		if brokers > 1 {
+			c.Broker.Brokers, c.Broker.Routes = brokers, routes[i-i%brokers:][:brokers]
 		}
-		c.Listen.Gossip, c.Gossip.Join = gossip[i], gossip
 		c.Link.Heartbeat = cmp.Or(cfg.Heartbeat, c.Link.Heartbeat)
 		c.FillDefaults()
+		if err := c.Validate(); err != nil {
+			return d, fmt.Errorf("%w: %w", ErrConfig, err)
+		}
 		n, err := children.NewNode(d.dir, &c)
 		if err != nil {
 			return d, err

@@ -3,7 +3,7 @@
 // its metrics, and what its nodes take when they have nothing to do.
 //
 // Measure starts the regions of each Size as processes of `geomq server` on loopback, with
-// default settings and one broker each, and removes them again.
+// default settings, and removes them again.
 //
 // Guarantees. A deployment counts as started when every node is ready, every log has its link
 // into every other region, and `geomq status` would end with exit code 0. Nothing is

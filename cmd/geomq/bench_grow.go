@@ -27,10 +27,10 @@ func newBenchGrow(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "grow",
 		Short: "Draw what more logs, regions and consumer groups cost",
-		Long: `grow starts deployments of growing size, one after the other: regions of one
-broker each, as processes of this program on loopback with default settings. It
-draws a curve for each of --logs, --regions and --groups; where one grows, the
-others stay at 2 regions, 1 log and no group. Groups are spread over 20 logs.
+		Long: `grow starts deployments of growing size, one after the other: each broker is a
+process of this program on loopback, with default settings. It draws a curve for
+each of --logs, --regions and --groups; where one grows, the others stay at
+2 regions, 1 log and no group. Groups are spread over 20 logs.
 
   START    all nodes were launched, until every node is ready, every link runs,
            and geomq status finds nothing amiss
@@ -44,6 +44,7 @@ Beside each bar stands how the figure grew since the one before: n^1.0 is in
 proportion, more bends upwards. Processes and data are removed at the end, also
 after Ctrl-C.`,
 		Example: `  geomq bench grow --logs 10,100,400,1000
+  geomq bench grow --logs 1,10,50 --brokers 3
   geomq bench grow --regions 2,4,8,16
   geomq bench grow --groups 10,100,1000 --json`,
 		Args: arguments(),
@@ -56,6 +57,7 @@ after Ctrl-C.`,
 	cmd.Flags().IntSliceVar(&f.logs, "logs", nil, "`NUMBERS` of logs, parted by commas")
 	cmd.Flags().IntSliceVar(&f.regions, "regions", nil, "`NUMBERS` of regions")
 	cmd.Flags().IntSliceVar(&f.groups, "groups", nil, "`NUMBERS` of consumer groups")
+	cmd.Flags().IntVar(&f.Brokers, "brokers", 1, "`NUMBER` of brokers in each region: 1, or 3 to 9 for a cluster with mode: sync")
 	cmd.Flags().DurationVar(&f.Heartbeat, "heartbeat", 0, "link.heartbeat of all nodes, a `TIME` from 100ms to 10s; 0 is the default, 1s")
 	cmd.Flags().StringVar(&f.Dir, "dir", "", "`DIR` for all data while it runs (default: the system's for temporary files)")
 	cmd.Flags().BoolVar(&f.json, "json", false, "print the figures as one JSON object")
