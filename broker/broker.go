@@ -39,6 +39,7 @@ type Broker struct {
 	api    *jsapi.Client
 
 	*holdings // since the first server runs
+	reports   *leads.Reports
 	gate      *gate.Gate
 	isolation *isolation.Isolation
 	infos     access.Infos
@@ -72,7 +73,7 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open broker %s: %w", cfg.Name, err)
 	}
-	b := &Broker{cfg: cfg, lock: lock, inner: cfg.Secret}
+	b := &Broker{cfg: cfg, lock: lock, inner: cfg.Secret, reports: leads.NewReports(cfg.Name)}
 	if len(cfg.Keys) > 0 { // else who has a key that was forgotten could derive it
 		b.inner = []byte(rand.Text())
 	}
@@ -124,17 +125,19 @@ func (b *Broker) start(ctx context.Context) error {
 		return err
 	}
 	b.api = b.engine.API()
-	b.holdings = inventory.Of(b.cfg.Name, b.api, &b.spoilt)
+	b.holdings = inventory.Of(b.cfg.Name, b.api, &b.spoilt, b.reports)
 	b.own = own.New(b.api, b.infos.For, b.cfg.NoOwn)
 	b.own.Take(b.cfg.Shut)
 	b.buckets = buckets.Buckets{API: b.api, Remove: b.removeBeside}
 	if err := errors.Join(b.gate.Serve(b.api.Conn), b.own.Serve(), b.teams.Serve(b.api.Conn, b.own)); err != nil {
 		return fmt.Errorf("%w: serve clients: %w", ErrStart, err)
 	}
-	if !b.cfg.clustered() {
-		if err := b.members.Serve(b.api.Conn); err != nil {
-			return fmt.Errorf("%w: serve members of groups: %w", ErrStart, err)
+	if b.cfg.clustered() {
+		if err := b.reports.Exchange(b.api); err != nil {
+			return fmt.Errorf("%w: hear what other brokers lead: %w", ErrStart, err)
 		}
+	} else if err := b.members.Serve(b.api.Conn); err != nil {
+		return fmt.Errorf("%w: serve members of groups: %w", ErrStart, err)
 	}
 	if err := b.engine.Ready(ctx); err != nil {
 		return err
@@ -242,6 +245,19 @@ func (b *Broker) TakeLead(ctx context.Context, id geo.CommitLog) error {
 	return b.leads().TakeLead(ctx, id)
 }
 
+// Reports are what the cluster's other brokers say of the logs that they lead.
+func (b *Broker) Reports() *leads.Reports { return b.reports }
+
+// KnownLeader names the broker of the cluster that leads a log, with a majority of its copies, as far as
+// that is known without asking.
+func (b *Broker) KnownLeader(id geo.CommitLog) (name string, known bool) {
+	if b.api.Leading(id.Stream()) != nil {
+		return b.cfg.Name, true
+	}
+	report := b.reports.Of(id)
+	return report.Broker, report.Recent()
+}
+
 // Archives are the streams that lie at this broker, as backups take and give them back.
 func (b *Broker) Archives() *archives.Archives {
 	return &archives.Archives{API: b.api, Server: b.server, Teams: b.teams.Names, Connect: b.engine.Connect, Secret: b.cfg.Secret}
@@ -255,6 +271,7 @@ func (b *Broker) leads() *leads.Leads { return leads.Of(b.cfg.Name, b.api) }
 func (b *Broker) Close() error {
 	b.closing.Do(func() {
 		b.members.Close()
+		b.reports.Close()
 		b.engine.End()
 		b.gate.Close()
 		b.engine.Close()

@@ -200,6 +200,43 @@ func TestBrokersOfAClusterStartAgain(t *testing.T) {
 		queuesAtHome(t, brokers, "HEADS", geo.Spread{Queues: 3, Header: "Customer"})
 	})
 	t.Run("a journal while a broker is started again", func(t *testing.T) { journalInACluster(t, brokers) })
+	t.Run("each knows who leads a log, until the majority is gone", func(t *testing.T) { leadsAreReported(t, brokers) })
+}
+
+// leadsAreReported leaves one broker running.
+func leadsAreReported(t *testing.T, brokers []*Broker) {
+	id := geo.CommitLog{Log: "REPORTED", Queue: geo.SoleQueue, Origin: "eu-west"}
+	l, err := brokers[0].OpenReplica(deadline(t), ReplicaConfig{ID: id, Replicas: len(brokers)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	knownToAll := func(leader *Broker, end geo.Offset) {
+		t.Helper()
+		for _, b := range brokers {
+			await(t, func() bool {
+				name, known := b.KnownLeader(id)
+				return known && name == leader.Name() && (b == leader || b.Reports().Of(id).End == end)
+			})
+		}
+	}
+	l = atLeader(t, brokers, l)
+	appendAll(t, l, AppendConfig{}, made(1, 10))
+	knownToAll(l.broker, 10)
+	for first := l.broker; l.broker == first; l = atLeader(t, brokers, l) {
+		depose(first, id)
+	}
+	appendAll(t, l, AppendConfig{Last: 10}, made(11, 15))
+	knownToAll(l.broker, 15)
+
+	for _, b := range brokers {
+		if b != l.broker {
+			b.Close()
+		}
+	}
+	await(t, func() bool { _, known := l.broker.KnownLeader(id); return !known })
+	if !l.broker.server().JetStreamIsStreamLeader(datafolder.AppAccount, id.Stream()) {
+		t.Error("the log was taken for led until its leader had stepped down, which takes seconds")
+	}
 }
 
 // asManyAsAskedFor: one broker answers a request for entries, whichever it is sent to.
@@ -318,7 +355,7 @@ func renewedWhileOpened(t *testing.T, brokers []*Broker) {
 	renewed := make(chan error)
 	go func() { renewed <- l.RenewCopies(deadline(t)) }()
 	await(t, func() bool {
-		info, err := brokers[1].info(deadline(t), cfg.ID)
+		info, err := brokers[1].api.StreamInfo(deadline(t), cfg.ID.Stream())
 		return err == nil && info.Config.Replicas == 1
 	})
 	if _, err := brokers[1].OpenOrigin(deadline(t), cfg); err != nil {
@@ -328,7 +365,7 @@ func renewedWhileOpened(t *testing.T, brokers []*Broker) {
 		t.Fatal(err)
 	}
 	await(t, func() bool {
-		info, err := brokers[1].info(deadline(t), cfg.ID)
+		info, err := brokers[1].api.StreamInfo(deadline(t), cfg.ID.Stream())
 		return err == nil && placement.Settled(info, len(brokers)) == len(brokers)
 	})
 }

@@ -43,6 +43,9 @@ func (l *CommitLog) Role() Role { return l.role }
 
 // Extent tells what the log holds now, as the leader of its stream sees it.
 func (l *CommitLog) Extent(ctx context.Context) (geo.Extent, error) {
+	if info := l.broker.api.Leading(l.id.Stream()); info != nil && ctx.Err() == nil {
+		return streams.Extent(info), nil
+	}
 	info, err := l.broker.seenLog(ctx, l.id)
 	if err != nil {
 		return geo.Extent{}, err

@@ -169,13 +169,34 @@ func (b *Broker) Lookup(ctx context.Context, id geo.CommitLog) (*CommitLog, erro
 	if role != Origin && role != Replica {
 		return nil, fmt.Errorf("look up %s: %w", id, &ConflictError{Stream: id.Stream(), Differences: []string{"it wasn't opened as a log"}})
 	}
-	if err := b.teams.Has(id.Stream()); err != nil {
-		return nil, fmt.Errorf("have teams read %s: %w", id, err)
+	if err := b.showTeams(id); err != nil {
+		return nil, err
 	}
 	b.relax(id)
 	l := &CommitLog{broker: b, id: id, role: role, replicas: info.Config.Replicas}
 	l.compose(info)
 	return l, nil
+}
+
+// Leader names the broker that leads a log; empty while there is none. Another broker's name may be
+// that of a moment ago. The errors are those of Lookup.
+func (b *Broker) Leader(ctx context.Context, id geo.CommitLog) (string, error) {
+	if name, known := b.KnownLeader(id); known {
+		return name, b.showTeams(id)
+	}
+	held, err := b.Lookup(ctx, id)
+	if err != nil {
+		return "", err
+	}
+	return held.Leader(ctx)
+}
+
+// showTeams lets teams read a log at this broker, whichever one has made it.
+func (b *Broker) showTeams(id geo.CommitLog) error {
+	if err := b.teams.Has(id.Stream()); err != nil {
+		return fmt.Errorf("have teams read %s: %w", id, err)
+	}
+	return nil
 }
 
 func (b *Broker) info(ctx context.Context, id geo.CommitLog) (*server.StreamInfo, error) {

@@ -159,9 +159,59 @@ func TestAClusterWhoseNodesHaveTroubles(t *testing.T) {
 func TestLogsOfSeveralBrokers(t *testing.T) {
 	t.Parallel()
 	w, brokers := newCluster(t)
+	eachBrokerKeepsItsNoteAhead(t, w, brokers)
 	aLeadIsLostInTheMiddleOfAnEpoch(t, w, brokers)
 	anOpenLogGetsItsCopiesBack(t, w, brokers)
 	eachBrokerHasOtherRegionsControlLogs(t, w, brokers)
+}
+
+// eachBrokerKeepsItsNoteAhead of a log that another one leads, and at rest none keeps asking JetStream for it.
+func eachBrokerKeepsItsNoteAhead(t *testing.T, w *world, brokers []geo.Region) {
+	t.Helper()
+	js := w.client(brokers[0])
+	w.publish(js, 1)
+	promised := map[geo.Region]geo.Offset{}
+	for _, name := range brokers {
+		geotest.Await(t, startPatience, func(context.Context) error {
+			if promised[name] = w.nodes[name].Promised(orders); promised[name] == 0 {
+				return fmt.Errorf("%s has no note", name)
+			}
+			return nil
+		})
+	}
+	for range 30 { // more than half of a note's headroom
+		for range 999 {
+			if err := js.Conn().Publish("orders.created", nil); err != nil {
+				t.Fatal(err)
+			}
+		}
+		w.publish(js, 1)
+	}
+	for name, before := range promised {
+		geotest.Await(t, startPatience, func(context.Context) error {
+			if w.nodes[name].Promised(orders) <= before {
+				return fmt.Errorf("the note of %s stays at %d", name, before)
+			}
+			return nil
+		})
+	}
+	// Two brokers that asked for the ends of this log and the control log would do so 27 times a second.
+	const span, most = 3 * time.Second, 20
+	geotest.Await(t, startPatience, func(ctx context.Context) error {
+		before, err := js.AccountInfo(ctx)
+		if err != nil {
+			return err
+		}
+		time.Sleep(span) // in which brokers tell each other their counts twice
+		after, err := js.AccountInfo(ctx)
+		if err != nil {
+			return err
+		}
+		if asked := float64(after.API.Total-before.API.Total) / span.Seconds(); asked > most {
+			return fmt.Errorf("at rest JetStream is asked %.0f times a second", asked)
+		}
+		return nil
+	})
 }
 
 // aLeadIsLostInTheMiddleOfAnEpoch: who led the log before had put up its fence and

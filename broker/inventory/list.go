@@ -35,16 +35,17 @@ const (
 
 // Inventory lists what a cluster holds, as one of its brokers knows.
 type Inventory struct {
-	name   string // the broker's
-	api    *jsapi.Client
-	spoilt *datafolder.Spoilt
-	heard  heard // of the cluster's logs
+	name    string // the broker's
+	api     *jsapi.Client
+	spoilt  *datafolder.Spoilt
+	heard   heard // of the cluster's logs
+	reports *leads.Reports
 }
 
 // Of is the Inventory of the broker of a name, asked by its own Client. What it is to start
 // without is added to spoilt.
-func Of(name string, api *jsapi.Client, spoilt *datafolder.Spoilt) *Inventory {
-	return &Inventory{name: name, api: api, spoilt: spoilt}
+func Of(name string, api *jsapi.Client, spoilt *datafolder.Spoilt, reports *leads.Reports) *Inventory {
+	return &Inventory{name: name, api: api, spoilt: spoilt, reports: reports}
 }
 
 // Held is one CommitLog of a cluster at one moment.
@@ -176,6 +177,9 @@ func (v *Inventory) remember(there []geo.CommitLog, infos map[string]*server.Str
 		case now.Role != "" && together(v.raft(now.group)):
 			now.Silent = time.Time{}
 		case now.Silent.IsZero():
+			if reported := v.reports.Of(id).At; reported.After(now.heard) {
+				now.heard = reported
+			}
 			now.Silent = cmp.Or(now.heard, time.Now())
 		}
 		if isLog {

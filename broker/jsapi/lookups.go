@@ -49,8 +49,11 @@ func (a *Client) Seen(ctx context.Context, stream string) (*server.StreamInfo, e
 }
 
 // Current is Seen with the configuration that the stream goes by, though a full disk has kept it from being
-// written. Nothing in it may be changed.
+// written; in a cluster it may be as Leading has it. Nothing in it may be changed.
 func (a *Client) Current(ctx context.Context, stream string) (*server.StreamInfo, error) {
+	if info := a.Leading(stream); info != nil && ctx.Err() == nil {
+		return info, nil
+	}
 	if s, info := a.Server(), a.Look(ctx, stream); s != nil && info != nil {
 		found, err := private.StreamOf(s, datafolder.AppAccount, stream)
 		if err == nil {

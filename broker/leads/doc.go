@@ -1,5 +1,5 @@
 // Package leads moves what a broker leads in its cluster to others: streams, consumers, and the cluster's own
-// state.
+// state. [Reports] tell who leads each log and where it ends, without asking.
 //
 //	l := leads.Of("us-east-1", api)
 //	err := l.HandOver(ctx, fit, told) // before it stops

@@ -61,15 +61,15 @@ func handOvers(leads []lead, from string) []move {
 }
 
 // evening is the move by which a broker gives a lead to one that has at least two
-// fewer; false where there is none.
-func evening(leads []lead, from string) (move, bool) {
+// fewer; false where there is none. fit is asked only about such a one.
+func evening(leads []lead, from string, fit func(string) bool) (move, bool) {
 	held := map[string]int{}
 	for _, one := range leads {
 		held[one.leader]++
 	}
 	for _, one := range leads {
 		for _, to := range one.fit {
-			if one.leader == from && held[to]+2 <= held[from] {
+			if one.leader == from && held[to]+2 <= held[from] && fit(to) {
 				return move{one, to}, true
 			}
 		}
@@ -189,9 +189,11 @@ func (l *Leads) HandOver(ctx context.Context, fit func(broker string) bool, told
 	return l.stillLeads(ctx)
 }
 
+func anybody(string) bool { return true }
+
 // stillLeads returns ErrStillLeads where this broker leads a stream.
 func (l *Leads) stillLeads(ctx context.Context) error {
-	leads, err := l.streamLeads(ctx, func(string) bool { return true })
+	leads, err := l.streamLeads(ctx, anybody)
 	if err != nil {
 		return err
 	}
@@ -210,11 +212,11 @@ func (l *Leads) stillLeads(ctx context.Context) error {
 // EvenOut gives one stream's lead to a broker that leads at least two fewer, and
 // tells whether there was one.
 func (l *Leads) EvenOut(ctx context.Context, fit func(broker string) bool) (moved bool, err error) {
-	leads, err := l.streamLeads(ctx, fit)
+	leads, err := l.streamLeads(ctx, anybody)
 	if err != nil {
 		return false, err
 	}
-	m, uneven := evening(leads, l.name)
+	m, uneven := evening(leads, l.name, fit)
 	if !uneven {
 		return false, nil
 	}

@@ -18,13 +18,16 @@ func TestLeadsAreSpreadEvenly(t *testing.T) {
 	if want := []string{"s1 to c", "s2 to b", "s3 to c"}; !slices.Equal(to, want) {
 		t.Errorf("a hands over %q, want %q", to, want)
 	}
-	if m, uneven := evening(leads, "a"); !uneven || m.group != "s1" || m.to != "b" {
+	if m, uneven := evening(leads, "a", anybody); !uneven || m.group != "s1" || m.to != "b" {
 		t.Errorf("a, which leads four, gives %+v", m)
 	}
-	if m, uneven := evening(leads, "b"); uneven {
+	if m, uneven := evening(leads, "a", func(to string) bool { return to != "b" }); !uneven || m.to != "c" {
+		t.Errorf("a gives %+v, though b is not fit", m)
+	}
+	if m, uneven := evening(leads, "b", func(string) bool { t.Error("others are asked in vain"); return true }); uneven {
 		t.Errorf("b, which leads one, gives %+v", m)
 	}
-	if m, uneven := evening([]lead{{"s1", "a", []string{"b"}}, {"s2", "a", []string{"b"}}, {"s3", "b", []string{"a"}}}, "a"); uneven {
+	if m, uneven := evening([]lead{{"s1", "a", []string{"b"}}, {"s2", "a", []string{"b"}}, {"s3", "b", []string{"a"}}}, "a", anybody); uneven {
 		t.Errorf("with two and one, %+v would go back and forth", m)
 	}
 }

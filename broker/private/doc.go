@@ -13,6 +13,7 @@
 //
 //	What                              File            Otherwise                                    Test
 //	a stream's store, configuration   stream.go       read through a consumer, ask the API         TestTheServersStoresAreFound
+//	all streams, their Raft groups    stream.go       clusters ask the API for each log            TestTheServersStoresAreFound
 //	a message that a store loads      message.go      likewise                                     TestTheServersStoresAreFound
 //	loading messages together         loader.go       one lock for each                            TestTheServersFunctionsAreKnown, TestTheServersStoresAreFound
 //	storing and proposing an entry    writer.go       publish                                      TestTheServersFunctionsAreKnown, TestTheServersStoresAreFound

@@ -113,6 +113,12 @@ func TestTheServersStoresAreFound(t *testing.T) {
 	if cfg, err := found.Config(); err != nil || cfg.Name != stream {
 		t.Errorf("the stream goes by %+v, %v: bring stream.go up to date", cfg, err)
 	}
+	if names, err := Names(s, server.DEFAULT_GLOBAL_ACCOUNT); err != nil || len(names) != 1 || names[0] != stream {
+		t.Errorf("the streams are %q, %v: bring stream.go up to date", names, err)
+	}
+	if raft, err := found.Raft(); err != nil || raft != nil {
+		t.Errorf("a single copy has the Raft group %v, %v: bring stream.go up to date", raft, err)
+	}
 	var loaded server.StoreMsg
 	if _, err := store.LoadMsg(1001, &loaded); err != nil {
 		t.Fatal(err)

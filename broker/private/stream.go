@@ -21,16 +21,50 @@ type Stream struct{ at reflect.Value }
 
 // StreamOf does what the server's lookupStream does, and takes the same locks.
 func StreamOf(s *server.Server, account, name string) (Stream, error) {
-	found, err := s.LookupAccount(account)
-	if err != nil {
-		return Stream{}, err
-	}
-	jetStream, err := lockedField(reflect.ValueOf(found), "js")
+	jetStream, err := jetStreamOf(s, account)
 	if err != nil {
 		return Stream{}, err
 	}
 	stream, err := lockedField(jetStream, "streams", name)
 	return Stream{stream}, err
+}
+
+// Names are those of the streams of which the server has a copy.
+func Names(s *server.Server, account string) (names []string, err error) {
+	jetStream, err := jetStreamOf(s, account)
+	if err != nil {
+		return nil, err
+	}
+	mu, streams := lockOf(jetStream), field(jetStream.Elem(), "streams")
+	if mu == nil || streams.Kind() != reflect.Map {
+		return nil, fmt.Errorf("%w: %s has no lock or no streams", ErrOther, jetStream.Type())
+	}
+	share(mu)
+	defer mu.RUnlock()
+	for _, name := range streams.MapKeys() {
+		names = append(names, name.String())
+	}
+	return names, nil
+}
+
+func jetStreamOf(s *server.Server, account string) (reflect.Value, error) {
+	found, err := s.LookupAccount(account)
+	if err != nil {
+		return reflect.Value{}, err
+	}
+	return lockedField(reflect.ValueOf(found), "js")
+}
+
+// Raft is the server's part in the stream's Raft group; nil for a single copy.
+func (s Stream) Raft() (server.RaftNode, error) {
+	var mu *sync.RWMutex
+	var node *server.RaftNode
+	if err := errors.Join(part(s.at.Elem(), "mu", &mu), part(s.at.Elem(), "node", &node)); err != nil {
+		return nil, err
+	}
+	share(mu)
+	defer mu.RUnlock()
+	return *node, nil
 }
 
 // Store is what holds the stream's messages.

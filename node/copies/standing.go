@@ -87,16 +87,23 @@ func (k *Keeper) Standstills(all []*logs.Log) (errs []error) {
 	if !k.Logs.Broker.Clustered() {
 		return nil
 	}
+	doubtful := map[geo.CommitLog]bool{}
+	for _, log := range all {
+		if log.IsOrigin() && !log.Pinned && log.Opened() {
+			if _, known := k.Broker.KnownLeader(log.ID); !known {
+				doubtful[log.ID] = true
+			}
+		}
+	}
+	if len(doubtful) == 0 {
+		return nil
+	}
 	said, err := k.said.lately(k.Broker)
 	if err != nil {
 		return []error{fmt.Errorf("it is not known whether logs take entries: %w", err)}
 	}
-	open := map[geo.CommitLog]bool{}
-	for _, log := range all {
-		open[log.ID] = log.IsOrigin() && !log.Pinned && log.Opened()
-	}
 	for _, held := range said {
-		if !open[held.ID] {
+		if !doubtful[held.ID] {
 			continue
 		}
 		if why := k.Standstill(held); why != "" {

@@ -6,7 +6,8 @@
 // Wherever the power goes, a log has acknowledged nothing that lies more than Margin beyond
 // the ceiling of its note, as long as a note is on the disk within 0.1 s. watch.go has the
 // sum. A log at rest is not asked for its end while somebody else, as its sealer or the
-// source of a link does, has seen it in the last two seconds.
+// source of a link does, has seen it in the last two seconds. Nor is one whose end another
+// broker of a cluster reports.
 //
 // # Concurrency and failure
 //
@@ -15,5 +16,5 @@
 //
 // # Testing against it
 //
-// Config is three functions.
+// Config is three functions and a channel.
 package ends

@@ -33,13 +33,6 @@ func (t *Tail) See(extent geo.Extent, at time.Time) {
 // Lately is the extent as it was seen last; false where that is more than two seconds ago.
 func (t *Tail) Lately() (geo.Extent, bool) { return t.seen(2 * rest) }
 
-// Latest is the extent as it was seen last, and when.
-func (t *Tail) Latest() (geo.Extent, time.Time) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.extent, t.at
-}
-
 func (t *Tail) seen(age time.Duration) (geo.Extent, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -60,7 +53,7 @@ func (t *Tail) note(end geo.Offset, now time.Time) (grown, rate uint64) {
 	defer t.mu.Unlock()
 	if !t.noted.IsZero() && end > t.end {
 		grown = uint64(end - t.end)
-		rate = uint64(float64(grown) / min(max(now.Sub(t.noted), time.Millisecond), rateSpan).Seconds())
+		rate = uint64(float64(grown) / min(max(now.Sub(t.noted), pulse), rateSpan).Seconds())
 	}
 	t.noted, t.end = now, end
 	return grown, rate

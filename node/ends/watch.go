@@ -10,7 +10,6 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/producers"
-	"geomq/geo/sleep"
 )
 
 // Margin is kept between a new epoch and everything known. Beside a note's
@@ -34,7 +33,8 @@ const Margin = 50_000
 // up to 2 s ago. It grows by 30,000 within the pulse that ends with the number
 // that gives it away. That leaves 36,000, 120 ms, for this reading, the look and
 // the writing of the note. In a cluster, where producers are at other servers too,
-// every pulse is a look: 45,000 in between leave 30,000, 100 ms.
+// every pulse is a look, and a log's leader reports its end to the others as often, who
+// write it down when it comes: 45,000 in between leave 30,000, 100 ms.
 const (
 	pulse        = 100 * time.Millisecond
 	clusterPulse = 150 * time.Millisecond
@@ -45,7 +45,7 @@ const (
 	// Sealers go by it.
 	rest = time.Second
 	// rateSpan is the longest over which a rate is taken: growth that was seen late
-	// may have come in a moment.
+	// may have come in a moment. The shortest is a pulse: reports that were held up come together.
 	rateSpan = rest / 4
 )
 
@@ -55,6 +55,10 @@ type Log struct {
 	Tail *Tail
 	// Extent asks the log's broker; Tail.See hears of the answer.
 	Extent func(context.Context) (geo.Extent, error)
+	// Reported is its end as another broker has just reported it, at ReportedAt. Where that is
+	// zero the log is asked.
+	Reported   geo.Offset
+	ReportedAt time.Time
 	// Share tells others what the log's note says, if that is due. It is called after a look,
 	// one call at a time, and may take seconds. Nil: there is nobody to tell.
 	Share func(context.Context)
@@ -67,6 +71,8 @@ type Config struct {
 	// TakenIn is how many messages all of them have taken in together since the server
 	// started. Nil: nobody can tell, as in a cluster, where clients are at other servers too.
 	TakenIn func() (uint64, error)
+	// News says that a log was reported to have grown. It may be nil.
+	News <-chan struct{}
 	// Note writes down where a log ends, and by how much it grows in a second.
 	Note func(stream string, end geo.Offset, rate uint64) error
 	// Log is told when that fails.
@@ -84,9 +90,21 @@ func Run(ctx context.Context, cfg Config) {
 	}
 	w := watch{cfg: cfg, at: time.Now()}
 	defer w.looking.Wait()
-	for sleep.For(ctx, every) {
-		if why := w.due(cfg.TakenIn()); why != notDue {
-			w.look(ctx, why)
+	next := time.NewTimer(every)
+	defer next.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-cfg.News:
+			if all := w.look(ctx, newsDue); !all {
+				next.Reset(pulse / 10)
+			}
+		case <-next.C:
+			if why := w.due(cfg.TakenIn()); why != notDue {
+				w.look(ctx, why)
+			}
+			next.Reset(every)
 		}
 	}
 }
@@ -98,6 +116,7 @@ const (
 	notDue due = iota
 	restDue
 	motionDue
+	newsDue // of logs that are reported
 )
 
 // watch decides when to look at the ends of logs.
@@ -132,28 +151,38 @@ func (w *watch) due(count uint64, err error) due {
 }
 
 // look writes down where the open logs end. A log whose broker does not answer
-// keeps nobody waiting: it is passed over until that question is through.
-func (w *watch) look(ctx context.Context, why due) {
+// keeps nobody waiting: it is passed over until that question is through, and all is false.
+func (w *watch) look(ctx context.Context, why due) (all bool) {
+	all = true
 	for _, l := range w.cfg.Open() {
 		if extent, ok := l.Tail.Lately(); ok && why == restDue {
-			w.tell(w.note(l, extent))
+			w.tell(w.note(l, extent.Last, time.Now()))
+			continue
+		}
+		if why == newsDue && l.ReportedAt.IsZero() {
 			continue
 		}
 		if !l.Tail.busy.CompareAndSwap(false, true) {
 			w.again.Store(true)
+			all = false
 			continue
 		}
 		w.looking.Go(func() {
 			defer l.Tail.busy.Store(false)
+			if !l.ReportedAt.IsZero() {
+				w.tell(w.note(l, l.Reported, l.ReportedAt))
+				return
+			}
 			extent, err := l.Extent(ctx)
 			if err != nil {
 				w.again.Store(true)
 				return
 			}
-			w.tell(w.note(l, extent))
+			w.tell(w.note(l, extent.Last, time.Now()))
 			w.share(ctx, l)
 		})
 	}
+	return all
 }
 
 // share has others told, while the log is looked at all the same.
@@ -167,12 +196,12 @@ func (w *watch) share(ctx context.Context, l Log) {
 	})
 }
 
-func (w *watch) note(l Log, extent geo.Extent) error {
-	grown, rate := l.Tail.note(extent.Last, time.Now())
+func (w *watch) note(l Log, end geo.Offset, at time.Time) error {
+	grown, rate := l.Tail.note(end, at)
 	if grown > unseen {
 		w.again.Store(true)
 	}
-	return w.cfg.Note(l.ID.Stream(), extent.Last, rate)
+	return w.cfg.Note(l.ID.Stream(), end, rate)
 }
 
 func (w *watch) tell(err error) {

@@ -1,10 +1,14 @@
 package ends
 
 import (
+	"context"
 	"errors"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"geomq/broker/leads"
 	"geomq/geo"
 )
 
@@ -40,12 +44,65 @@ func TestALookIsDueBeforeALogCanOutrunItsNote(t *testing.T) {
 	}
 }
 
+// TestAReportedLogIsNotAsked, as long as its leader reports it. What is reported is noted when it comes.
+func TestAReportedLogIsNotAsked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var mu sync.Mutex // guards the next three
+		log, asked, noted := Log{Tail: new(Tail), Reported: 10, ReportedAt: time.Now()}, 0, geo.Offset(0)
+		log.Extent = func(context.Context) (geo.Extent, error) {
+			mu.Lock()
+			defer mu.Unlock()
+			asked++
+			return geo.Extent{Last: 40}, nil
+		}
+		const writing = 2 * time.Millisecond
+		news := make(chan struct{})
+		go Run(t.Context(), Config{
+			News: news,
+			Open: func() []Log { mu.Lock(); defer mu.Unlock(); return []Log{log} },
+			Note: func(_ string, end geo.Offset, _ uint64) error {
+				time.Sleep(writing)
+				mu.Lock()
+				defer mu.Unlock()
+				noted = end
+				return nil
+			},
+		})
+		report := func(end geo.Offset, at time.Time) {
+			mu.Lock()
+			log.Reported, log.ReportedAt = end, at
+			mu.Unlock()
+			news <- struct{}{}
+			synctest.Wait()
+		}
+		after := func(span time.Duration, end geo.Offset, questions int) {
+			t.Helper()
+			time.Sleep(span)
+			synctest.Wait()
+			mu.Lock()
+			defer mu.Unlock()
+			if noted != end || asked != questions {
+				t.Fatalf("%d is noted after %d questions, not %d after %d", noted, asked, end, questions)
+			}
+		}
+		after(10*clusterPulse+writing, 10, 0)
+		report(20, time.Now())
+		after(writing, 20, 0)
+		report(25, time.Now())
+		report(30, time.Now()) // while the note is written
+		after(clusterPulse/5, 30, 0)
+		report(0, time.Time{}) // of other logs
+		after(writing, 30, 0)
+		after(clusterPulse, 40, 1)
+	})
+}
+
 // TestTheArithmeticOfTheWatch holds the sum in its comment.
 func TestTheArithmeticOfTheWatch(t *testing.T) {
 	const peak, leastHeadroom = 300_000, 50_000
 	allowed := leastHeadroom/2 + Margin
 	grown := func(every time.Duration) int { return int(peak * every / time.Second) }
-	for every, unnoticed := range map[time.Duration]int{pulse: 3 * unseen, clusterPulse: 0} {
+	for every, unnoticed := range map[time.Duration]int{pulse: 3 * unseen, max(clusterPulse, leads.ReportPause): 0} {
 		slack := time.Duration(allowed-unnoticed-grown(every)) * time.Second / peak
 		if slack < 100*time.Millisecond {
 			t.Errorf("with a pulse of %s a look has to be written down within %s", every, slack)
@@ -64,6 +121,10 @@ func TestATailKnowsHowFastItsLogGrows(t *testing.T) {
 	}
 	// Ten seconds later: nobody knows when they came, so they may have come at once.
 	if grown, rate := tail.note(1_060_000, now.Add(10*time.Second)); grown != 30_000 || rate != 120_000 {
+		t.Errorf("grown by %d, %d per second", grown, rate)
+	}
+	// A report that was held up comes right before the next one.
+	if grown, rate := tail.note(1_063_000, now.Add(10*time.Second+time.Millisecond)); grown != 3_000 || rate != 30_000 {
 		t.Errorf("grown by %d, %d per second", grown, rate)
 	}
 	if grown, rate := tail.note(7, now.Add(11*time.Second)); grown != 0 || rate != 0 {

@@ -160,15 +160,12 @@ func (k *Keeper) Share(ctx context.Context) {
 			continue
 		}
 		looked = time.Now()
-		fit := k.fitToLead(ctx)
-		if len(fit) == 0 {
-			continue
-		}
+		fit := sync.OnceValue(func() fitness { return k.fitToLead(ctx) }) // which takes their whole status
 		var err error
-		if drained {
-			err = k.Broker.HandOver(ctx, fit.has, func(int, int) {})
-		} else {
-			_, err = k.Broker.EvenOut(ctx, fit.has)
+		if !drained {
+			_, err = k.Broker.EvenOut(ctx, func(node string) bool { return fit().has(node) })
+		} else if len(fit()) > 0 {
+			err = k.Broker.HandOver(ctx, fit().has, func(int, int) {})
 		}
 		if err != nil && ctx.Err() == nil {
 			k.Log.Debug("could not hand over a lead, trying again", "error", err)

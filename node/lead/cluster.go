@@ -20,13 +20,9 @@ type Cluster struct {
 // Writes implements Lead. The work for a replica that has yet to be created is done by the
 // region's first node that answers. While nothing is known all stays as it is.
 func (c Cluster) Writes(ctx context.Context, log *logs.Log) bool {
-	held, err := log.Store.Broker.Lookup(ctx, log.ID)
+	leader, err := log.Store.Broker.Leader(ctx, log.ID)
 	if errors.Is(err, broker.ErrNoLog) {
 		return c.First() == c.Node
-	}
-	var leader string
-	if err == nil {
-		leader, err = held.Leader(ctx)
 	}
 	if err != nil {
 		return log.Leads.Load()

@@ -11,7 +11,7 @@ import (
 func (k *Keeper) Watch(ctx context.Context) {
 	cfg := ends.Config{Open: k.watched, TakenIn: k.Broker.TakenIn, Note: k.Folder.Notes.Seen, Log: k.Log}
 	if k.clustered() {
-		cfg.TakenIn = nil
+		cfg.TakenIn, cfg.News = nil, k.Broker.Reports().News()
 	}
 	ends.Run(ctx, cfg)
 }
@@ -23,6 +23,9 @@ func (k *Keeper) watched() (open []ends.Log) {
 			continue
 		}
 		log := ends.Log{ID: l.ID, Tail: &l.Tail, Extent: func(ctx context.Context) (geo.Extent, error) { return l.Stored().Extent(ctx) }}
+		if report := k.Broker.Reports().Of(l.ID); report.Recent() && !l.Leads.Load() {
+			log.Reported, log.ReportedAt = report.End, report.At
+		}
 		if l.Pinned && l.Leads.Load() {
 			log.Share = l.shareNote
 		}

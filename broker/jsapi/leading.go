@@ -1,0 +1,78 @@
+package jsapi
+
+import (
+	"iter"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/datafolder"
+	"geomq/broker/private"
+)
+
+// heardLately is how long ago a follower, which answers four times a second, may have done so.
+const heardLately = time.Second
+
+// Leading is what this broker of a cluster would answer about a stream that it leads, and of whose copies
+// it has just heard a majority; nil for all others. It names no followers. While copies are moved or added,
+// it has the placement and the number that are in force, not those that were asked for. Nothing in it
+// may be changed.
+func (a *Client) Leading(stream string) *server.StreamInfo {
+	s := a.Server()
+	if a.Alone || s == nil || !s.JetStreamIsStreamLeader(datafolder.AppAccount, stream) {
+		return nil
+	}
+	found, err := private.StreamOf(s, datafolder.AppAccount, stream)
+	if err != nil {
+		return nil
+	}
+	raft, err := found.Raft()
+	if err != nil || raft != nil && !hasMajority(raft) {
+		return nil
+	}
+	store, err := found.Store()
+	if err != nil {
+		return nil
+	}
+	info := private.Look(store)
+	if info == nil {
+		return nil
+	}
+	info.TimeStamp, info.Cluster = time.Now().UTC(), &server.ClusterInfo{Leader: s.Name()}
+	if info.Config, err = found.Config(); err != nil {
+		return nil
+	}
+	if raft != nil {
+		info.Cluster.LeaderSince = raft.LeaderSince()
+	}
+	if info.Cluster.LeaderSince == nil && (raft != nil || !Led(info)) {
+		return nil
+	}
+	return info
+}
+
+// AllLeading is Leading of each stream that has it.
+func (a *Client) AllLeading() iter.Seq[*server.StreamInfo] {
+	return func(yield func(*server.StreamInfo) bool) {
+		s := a.Server()
+		if s == nil {
+			return
+		}
+		names, _ := private.Names(s, datafolder.AppAccount) // none before JetStream runs
+		for _, name := range names {
+			if info := a.Leading(name); info != nil && !yield(info) {
+				return
+			}
+		}
+	}
+}
+
+func hasMajority(raft server.RaftNode) bool {
+	heard, self := 0, raft.ID()
+	for _, peer := range raft.Peers() {
+		if peer.ID == self || time.Since(peer.Last) < heardLately {
+			heard++
+		}
+	}
+	return heard >= raft.QuorumNeeded()
+}
