@@ -147,6 +147,7 @@ func TestAckedIsWhatClientsDid(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	began := time.Now().Truncate(time.Second)
 	for range 500 {
 		if _, err := js.PublishAsync("orders.a", nil); err != nil {
 			t.Fatal(err)
@@ -164,7 +165,6 @@ func TestAckedIsWhatClientsDid(t *testing.T) {
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, 0))
 	open, last := map[geo.Offset]bool{}, geo.Offset(5)
-	began := time.Now().Truncate(time.Second)
 	for _, m := range member(t, b, origin.ID(), 400) {
 		o := offsetsOf(t, []jetstream.Msg{m})[0]
 		last = max(last, o)
@@ -194,7 +194,7 @@ func TestAckedIsWhatClientsDid(t *testing.T) {
 		return acked.Last == last && slices.Equal(acked.Open, sorted(open))
 	})
 	if acked.Held.Before(began) || acked.Held.After(time.Now()) {
-		t.Errorf("members got entries since %s, and held them at %s", began, acked.Held)
+		t.Errorf("entries were stored since %s, and held at %s", began, acked.Held)
 	}
 	stamp := origin.AckedStamp(billing.Name)
 	if err := origin.ResetConsumer(deadline(t), billing.Name, 100); err != nil {

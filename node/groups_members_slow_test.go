@@ -35,3 +35,23 @@ func TestSlowAnEntryOfNobodyKeepsNoGroup(t *testing.T) {
 	})
 	did.check(t, []geo.Region{"us-east"}, 10, 1)
 }
+
+// TestSlowAMemberWorksLongOnAnOldEntry: the only member in us-east takes an entry that has waited for
+// longer than the ack wait, and is silent for most of it. The members in eu-west get nothing meanwhile.
+func TestSlowAMemberWorksLongOnAnOldEntry(t *testing.T) {
+	t.Parallel()
+	const ackWait = 40 * time.Second
+	w := newWorld(t, nil, "us-east", "eu-west")
+	did := &work{done: map[string][]geo.Region{}}
+	w.sell("us-east", 10)
+	time.Sleep(ackWait)
+	if err := w.create("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: ackWait}); err != nil {
+		t.Fatal(err)
+	}
+	w.halfDone("us-east", "BILLING", did, 2)
+	w.join("eu-west", "BILLING", did)
+	time.Sleep(ackWait - 5*time.Second)
+	if did.count() != 1 {
+		t.Errorf("the work has left a member that is at it: %v", did.done)
+	}
+}

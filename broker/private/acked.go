@@ -26,8 +26,9 @@ var ErrAcked = errors.New("unreadable state of a consumer")
 type Acked struct {
 	Last geo.Offset
 	Open []geo.Offset // delivered and not acknowledged
-	// Held is when one of Open was delivered last, or its member last asked for more time,
-	// to the second. What a member put off beyond the ack wait doesn't count.
+	// Held is when a member last asked for more time for one of Open, or else when the newest of
+	// them was stored: the server writes that down for a delivery. It is to the second, and zero where
+	// none is open but what members put off beyond the ack wait.
 	Held time.Time
 	// GivenUp was delivered as often as it may be. It stays here until AckGivenUp, or
 	// until the log no longer has it.
@@ -126,15 +127,16 @@ func parseAcked(b []byte) (Acked, error) {
 		return Acked{}, fmt.Errorf("%w: it ends too early, or contradicts itself", ErrAcked)
 	}
 	open := make(map[uint64]bool, count)
-	var written, held int64
+	var written int64
+	var held time.Time
 	if count > 0 {
 		written = signed(next())
 	}
 	for range count {
 		seq := floor + next()
 		next()
-		if ago := signed(next()); ago >= 0 {
-			held = max(held, written-ago)
+		if ago := signed(next()); ago >= 0 && written-ago > held.Unix() {
+			held = time.Unix(written-ago, 0)
 		}
 		open[seq] = true
 	}
@@ -151,7 +153,7 @@ func parseAcked(b []byte) (Acked, error) {
 			givenUp[seq] = true
 		}
 	}
-	return Acked{Last: geo.Offset(last), Open: sortedOffsets(open), Held: time.Unix(held, 0), GivenUp: sortedOffsets(givenUp)}, nil
+	return Acked{Last: geo.Offset(last), Open: sortedOffsets(open), Held: held, GivenUp: sortedOffsets(givenUp)}, nil
 }
 
 // signed is a number whose lowest bit is its sign, as encoding/binary writes them.

@@ -33,13 +33,14 @@ type consumer struct {
 }
 
 // held tells whether a member may be at work on an open entry: it has the ack wait for it, and
-// may ask for more time. An entry that is open for longer was left behind.
-func (s *consumer) held(g *group.Definition) bool {
+// may ask for more time. An entry that is open for longer was left behind. When it was delivered is not
+// written down, but no later than the consumer was active.
+func (s *consumer) held(g *group.Definition, active time.Time) bool {
 	wait := g.AckWait
 	if len(g.Backoff) > 0 {
 		wait = max(wait, g.Backoff[0])
 	}
-	return time.Since(s.acked.Held) < wait
+	return !s.acked.Held.IsZero() && min(time.Since(s.acked.Held), time.Since(active)) < wait
 }
 
 // sleeps tells whether a paused consumer can't have changed: members have nothing to finish.

@@ -26,11 +26,15 @@ func TestAnEntryLeftBehindIsNoMember(t *testing.T) {
 		{"at work, with a short first wait", 20 * time.Second, []time.Duration{time.Second, time.Hour}, true},
 	} {
 		state := consumer{acked: broker.Acked{Last: 7, Open: []geo.Offset{7}, Held: time.Now().Add(-c.ago)}}
-		if got := state.held(&group.Definition{AckWait: 30 * time.Second, Backoff: c.backoff}); got != c.want {
+		if got := state.held(&group.Definition{AckWait: 30 * time.Second, Backoff: c.backoff}, time.Time{}); got != c.want {
 			t.Errorf("%s: held is %t", c.name, got)
 		}
+		state.acked.Held = time.Now().Add(-24 * time.Hour)
+		if got := state.held(&group.Definition{AckWait: 30 * time.Second, Backoff: c.backoff}, time.Now().Add(-c.ago)); got != c.want {
+			t.Errorf("%s, with an entry of yesterday: held is %t", c.name, got)
+		}
 	}
-	if (&consumer{}).held(&group.Definition{AckWait: 24 * time.Hour}) {
+	if (&consumer{}).held(&group.Definition{AckWait: 24 * time.Hour}, time.Now()) {
 		t.Error("nothing is open, and held")
 	}
 }

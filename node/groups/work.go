@@ -222,7 +222,7 @@ func (w *work) one(ctx context.Context, g *group.Definition, state *consumer) er
 	}
 	state.forgetBrokenOff()
 	buried := w.bury(ctx, g, state)
-	if c.Waiting > 0 || state.held(g) || time.Since(c.Active) < memberPatience {
+	if c.Waiting > 0 || state.held(g, c.Active) || time.Since(c.Active) < memberPatience {
 		state.members = time.Now()
 	}
 	if !c.Paused {
