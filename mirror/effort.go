@@ -2,7 +2,7 @@ package mirror
 
 import "time"
 
-// A source that is behind packs quickly. Strong packing takes up to twice the work for 7 % fewer
+// A source that is behind packs quickly. Strong packing takes twice the work for 14 % fewer
 // bytes, so it begins when the source has waited for its sink for half of a stretch: the path is
 // what limits then. It ends when the source has hardly waited in one: then its own work is.
 const (

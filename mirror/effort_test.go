@@ -16,7 +16,7 @@ func TestASourcePacksStronglyWhileThePathLimits(t *testing.T) {
 	const ms = time.Millisecond
 	synctest.Test(t, func(t *testing.T) {
 		out := make(chan *Frame)
-		p := packing{codec: zstdShapes, out: out}
+		p := packing{codec: zstdShapes, out: out, packer: Packer{shapes: true}}
 		defer p.packer.Close()
 		for _, c := range []struct {
 			name      string

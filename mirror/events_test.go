@@ -21,7 +21,7 @@ import (
 var events = flag.String("events", os.Getenv("GEOMQ_EVENTS"), "NDJSON file, gzip, of events with a field page")
 
 // wireGoals are bytes per real event.
-var wireGoals = map[packedAs]float64{{zstdStrong, true}: 54, {zstdStream, true}: 58, {zstdStrong, false}: 61, {zstdStream, false}: 68}
+var wireGoals = map[packedAs]float64{{zstdStrong, true}: 54, {zstdStream, true}: 62, {zstdStrong, false}: 61, {zstdStream, false}: 68}
 
 // packedAs is a way to pack frames.
 type packedAs struct {

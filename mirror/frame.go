@@ -146,7 +146,7 @@ func (p *Packer) pack(f *Frame) *Frame {
 func (p *Packer) PackFull(codec Codec) *Frame {
 	f := p.gather(codec)
 	if (codec == zstdStream || codec == zstdStrong) && len(p.raw) <= maxStreamed {
-		if first, ok := p.stream.open(codec); ok {
+		if first, ok := p.stream.open(codec, p.shapes); ok {
 			return p.finish(f, p.packStream(f, first))
 		}
 	}

@@ -71,7 +71,8 @@ type encoders struct {
 }
 
 var (
-	quickly  = newEncoders(zstd.SpeedDefault, quickWindow, maxQuick)
+	quickly  = newEncoders(zstd.SpeedFastest, quickWindow, maxQuick)
+	unshaped = newEncoders(zstd.SpeedDefault, quickWindow, maxQuick) // quick ones for older sinks
 	strongly = newEncoders(zstd.SpeedBetterCompression, strongWindow, maxStrong)
 )
 
@@ -121,14 +122,14 @@ type packStream struct {
 
 // open goes on with the stream, or begins a new one if asked is another codec than before. ok is
 // false where there is no stream and none can begin now.
-func (s *packStream) open(asked Codec) (first, ok bool) {
+func (s *packStream) open(asked Codec, shaped bool) (first, ok bool) {
 	if asked != s.codec {
 		s.end()
 	}
 	if s.encoder != nil {
 		return false, true
 	}
-	return true, s.begin(asked)
+	return true, s.begin(asked, shaped)
 }
 
 // next returns head as it is, and numbers and texts as the next part of the open stream. The result is
@@ -146,13 +147,16 @@ func (s *packStream) next(head, numbers, texts []byte) []byte {
 }
 
 // begin takes a quick encoder where no strong one is to be had.
-func (s *packStream) begin(asked Codec) bool {
+func (s *packStream) begin(asked Codec, shaped bool) bool {
 	s.codec = asked
 	if asked == zstdStrong {
 		s.from, s.encoder = strongly, strongly.take()
 	}
 	if s.encoder == nil {
-		s.from, s.encoder = quickly, quickly.take()
+		if s.from = quickly; !shaped {
+			s.from = unshaped
+		}
+		s.encoder = s.from.take()
 	}
 	if s.encoder == nil {
 		return false

@@ -106,7 +106,7 @@ func TestALinkThatKeepsUpHoldsNoWindow(t *testing.T) {
 			t.Fatalf("frame %d: %v", i, err)
 		}
 	}
-	if p.stream.encoder != nil || u.stream.decoder != nil || quickly.busy.Load() != 0 {
+	if p.stream.encoder != nil || u.stream.decoder != nil || unshaped.busy.Load() != 0 {
 		t.Error("a window is kept")
 	}
 }
@@ -126,7 +126,7 @@ func TestOnlySoManyStreamsAreSentAtOnce(t *testing.T) {
 			t.Fatalf("stream %d: its frame has %s, not %s", i, f.Codec, want)
 		}
 	}
-	if got := [...]int32{strongly.busy.Load(), quickly.busy.Load()}; got != [...]int32{maxStrong, maxQuick} {
+	if got := [...]int32{strongly.busy.Load(), unshaped.busy.Load()}; got != [...]int32{maxStrong, maxQuick} {
 		t.Errorf("of all streams %d are strong and %d quick", got[0], got[1])
 	}
 	packers[0].Close()
