@@ -98,8 +98,8 @@ func TestStrictOrderThroughALossAndBack(t *testing.T) {
 	w.nodes["eu-west"].Decide(decided.Standing{Region: "us-east", State: decided.Down, Term: 1, StandIn: "eu-west"})
 	w.send("eu-west", numbers(21, 40))
 	c := &clerk{rests: 41, goesOn: make(chan struct{})}
-	c.employs(w, "eu-west", "ORDERS@eu-west")
 	w.knowsOf("eu-west", "ORDERS@eu-west", func(p admin.GroupPart) bool { return p.WaitsFor == "ORDERS@us-east" })
+	c.employs(w, "eu-west", "ORDERS@eu-west")
 	c.employs(w, "eu-west", "ORDERS@us-east")
 	c.through(t, 40)
 
