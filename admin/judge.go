@@ -58,6 +58,7 @@ type evidence struct {
 	seconds       *float64     // the age of what the most advanced replica lacks
 	bounded       bool         // seconds are never too few
 	numbered      bool         // it is one of several queues
+	ended         geo.Offset   // where the origin's region knew it to end before it stood still
 	heard         *OriginHeard // the origin's last word to anybody who reports
 }
 
@@ -170,6 +171,9 @@ func (e *evidence) addLog(l *Log) {
 		e.epochs = l.Epochs
 	}
 	if l.State == LogWaiting || l.State == LogConflict {
+		if l.State == LogWaiting && l.Region == l.Origin && !l.Unknown {
+			e.ended = max(e.ended, l.Last)
+		}
 		return // its offsets are not known, or not those of this log
 	}
 	if l.Region == l.Origin {
@@ -248,6 +252,7 @@ func (e *evidence) judge(s Status) LogVerdict {
 // went on after that nobody knows.
 func (e *evidence) estimate(v *LogVerdict) {
 	v.Safe, v.Reason, v.Estimated = Uncertain, reasonNoOrigin, true
+	e.head = max(e.head, e.ended)
 	if e.heard == nil {
 		v.Entries = e.behind()
 		return

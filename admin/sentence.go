@@ -131,7 +131,7 @@ func (rv *RegionVerdict) unheard(now time.Time, reported bool) string {
 	}
 	last := fmt.Sprintf("%s heard last %s ago", who, ago(now.Sub(sum.Heard)))
 	if sum.Entries == 0 {
-		return last + ", when every entry was elsewhere too; what it took in after that is not"
+		return last + ", when every entry was elsewhere too; what it took in after that may be nowhere else"
 	}
 	window := ""
 	if sum.Seconds != nil {

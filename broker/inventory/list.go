@@ -177,8 +177,8 @@ func (v *Inventory) remember(there []geo.CommitLog, infos map[string]*server.Str
 		case now.Role != "" && together(v.raft(now.group)):
 			now.Silent = time.Time{}
 		case now.Silent.IsZero():
-			if reported := v.reports.Of(id).At; reported.After(now.heard) {
-				now.heard = reported
+			if report := v.reports.Of(id); report.At.After(now.heard) {
+				now.heard, now.Extent.Last = report.At, report.End
 			}
 			now.Silent = cmp.Or(now.heard, time.Now())
 		}

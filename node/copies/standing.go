@@ -33,7 +33,7 @@ func (k *Keeper) Standstill(held broker.Held) string {
 	if !unheard(held) && held.Agrees() {
 		return ""
 	}
-	away := k.awayOf(held)
+	away := awayOf(held, k.Broker.Neighbours)
 	switch {
 	case len(away) == 1 && len(held.Copies) == 1:
 		return fmt.Sprintf("broker %s, which alone keeps it, can't be reached: start it again", away[0])
@@ -45,13 +45,12 @@ func (k *Keeper) Standstill(held broker.Held) string {
 	return fmt.Sprintf("no broker has spoken for it for %s", time.Since(held.Silent).Round(time.Second))
 }
 
-// awayOf names the brokers with a copy of a log that can't be reached. One that led the log
-// and is silent may only have lost the others.
-func (k *Keeper) awayOf(held broker.Held) (away []string) {
-	near, err := k.Broker.Neighbours()
+// awayOf names the brokers with a copy of a log that can't be reached. Where nobody speaks for the
+// log, the last word may be from before they went, and who led it may only have lost the others.
+func awayOf(held broker.Held, neighbours func() ([]string, error)) (away []string) {
+	near, err := neighbours()
 	for _, c := range held.Copies {
-		silent := c.Leads && unheard(held)
-		if c.Offline || silent && (len(held.Copies) == 1 || err == nil && !slices.Contains(near, c.Broker)) {
+		if c.Offline || unheard(held) && (c.Leads && len(held.Copies) == 1 || err == nil && !slices.Contains(near, c.Broker)) {
 			away = append(away, c.Broker)
 		}
 	}
@@ -116,7 +115,7 @@ func (k *Keeper) Standstills(all []*logs.Log) (errs []error) {
 // Describe shows what the region's brokers hold of a log.
 func (k *Keeper) Describe(held broker.Held) []admin.Copy {
 	var copies []admin.Copy
-	away := k.awayOf(held)
+	away := awayOf(held, k.Broker.Neighbours)
 	for _, c := range held.Copies {
 		behind := min(c.Behind, uint64(held.Extent.Last))
 		shown := admin.Copy{
@@ -125,9 +124,9 @@ func (k *Keeper) Describe(held broker.Held) []admin.Copy {
 		}
 		if c.Leads && unheard(held) {
 			shown.Master, shown.InSync = len(held.Copies) == 1, false
-			if shown.Offline = slices.Contains(away, c.Broker); shown.Offline {
-				shown.SilentSeconds = time.Since(held.Silent).Seconds()
-			}
+		}
+		if !c.Offline && slices.Contains(away, c.Broker) {
+			shown.Offline, shown.InSync, shown.SilentSeconds = true, false, time.Since(held.Silent).Seconds()
 		}
 		if !c.Leads {
 			shown.TransferredByteInSecond = k.arriving.lately(held, c.Broker)
