@@ -18,7 +18,7 @@ type Config struct {
 	Program string
 	// Sizes are measured one after the other.
 	Sizes []Size
-	// Brokers is how many each region has; 0: one. Several are a cluster that keeps three copies of each log.
+	// Brokers is how many each region has. Several are a cluster that keeps three copies of each log.
 	Brokers int
 	// Heartbeat is link.heartbeat of all nodes; 0: the default.
 	Heartbeat time.Duration
@@ -35,15 +35,15 @@ func (c *Config) validate() error {
 	if len(c.Sizes) == 0 {
 		return fmt.Errorf("%w: Sizes is empty", ErrConfig)
 	}
-	if c.Brokers < 0 || c.Brokers > 9 {
-		return fmt.Errorf("%w: Brokers is %d, must be from 1 to 9", ErrConfig, c.Brokers)
+	if c.Brokers != 1 && (c.Brokers < 3 || c.Brokers > 9) {
+		return fmt.Errorf("%w: Brokers is %d, must be 1, or from 3 to 9", ErrConfig, c.Brokers)
 	}
 	for _, s := range c.Sizes {
 		switch {
 		case s.Regions < 2 || s.Regions > 32:
 			return fmt.Errorf("%w: Regions is %d, must be from 2 to 32", ErrConfig, s.Regions)
-		case s.Logs < 1 || s.Logs > 10_000:
-			return fmt.Errorf("%w: Logs is %d, must be from 1 to 10,000", ErrConfig, s.Logs)
+		case s.Logs < 1 || s.Logs > 1000:
+			return fmt.Errorf("%w: Logs is %d, must be from 1 to 1,000", ErrConfig, s.Logs)
 		case s.Groups < 0 || s.Groups > 10_000:
 			return fmt.Errorf("%w: Groups is %d, must be from 0 to 10,000", ErrConfig, s.Groups)
 		}

@@ -32,7 +32,7 @@ func lay(cfg *Config, size Size) (d *deployment, err error) {
 	if d.dir, err = os.MkdirTemp(cfg.Dir, "geomq-bench-grow-"); err != nil {
 		return d, err
 	}
-	brokers := max(1, cfg.Brokers)
+	brokers := cfg.Brokers
 	regions, addresses := make([]geo.Region, size.Regions), make([]configs.Listen, size.Regions*brokers)
 	for i := range regions {
 		regions[i] = geo.Region(fmt.Sprintf("region-%d", i+1))

@@ -130,9 +130,10 @@ func begin(nc *nats.Conn, subject string, hello []byte, unanswered func()) (mirr
 		c.Close()
 		return nil, fmt.Errorf("ask for a session: %w", err)
 	}
+	url := nc.ConnectedUrlRedacted() // which a closed connection doesn't tell
 	if c.trip, err = nc.RTT(); err != nil {
 		c.Close()
-		return nil, fmt.Errorf("time the way to %s: %w", nc.ConnectedUrlRedacted(), err)
+		return nil, fmt.Errorf("measure the round trip to %s: %w", url, err)
 	}
 	return c, nil
 }
