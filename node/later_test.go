@@ -491,12 +491,16 @@ func TestProducersAreRefusedWhenTooMuchWaits(t *testing.T) {
 	w.postpone(js, "b", "Deliver-After", "1h")
 	m := nats.NewMsg("later.orders.paid.42")
 	m.Header.Set("Deliver-After", "1h")
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
-		if _, err := js.PublishMsg(ctx, m); err == nil || !strings.Contains(err.Error(), "2 messages wait for their time already") {
-			return fmt.Errorf("a third message is answered with %v", err)
+	geotest.Await(t, startPatience, func(ctx context.Context) error { // they count once they are read from their log
+		list, err := w.nodes["us-east"].Orders().Later(ctx, "", 1)
+		if err == nil && list.Waiting != 2 {
+			err = fmt.Errorf("the list is %+v", list)
 		}
-		return nil
+		return err
 	})
+	if _, err := js.PublishMsg(t.Context(), m); err == nil || !strings.Contains(err.Error(), "2 messages wait for their time already") {
+		t.Fatalf("a third message is answered with %v", err)
+	}
 	w.say("us-east", "Drop", place)
 	w.postpone(js, "c", "Deliver-After", "1h")
 }
