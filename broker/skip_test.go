@@ -162,7 +162,7 @@ func TestMain(m *testing.M) {
 	if data := os.Getenv(killedData); data != "" {
 		skipAndHang(data)
 	}
-	sidebyside.Run(m, 8)
+	sidebyside.Run(m, 24)
 }
 
 // killedSteps is what happened to each log before the kill.

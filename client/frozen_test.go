@@ -26,8 +26,10 @@ import (
 // TestMain starts the server's own clock before any test runs in fake time.
 func TestMain(m *testing.M) {
 	ats.Register()
-	sidebyside.Run(m, 12)
+	sidebyside.Run(m, 30)
 }
+
+func TestExamples(t *testing.T) { sidebyside.Examples(t) }
 
 // frozen are regions in fake time, by the port under which they are dialled, any of which
 // can be made to stand still: connections stay open, new ones are taken, nobody answers.

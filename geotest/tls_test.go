@@ -16,11 +16,15 @@ import (
 	"geomq/geo"
 	"geomq/geo/certs"
 	"geomq/geo/control"
+	"geomq/geotest/sidebyside"
 )
 
 // Regions that speak in clear are changed over to TLS, one after the other, while they
 // are written and read: first they let both in, then nobody without a certificate.
 func TestChangingOverToTLS(t *testing.T) {
+	if sidebyside.Apart(t) {
+		return
+	}
 	c := startChange(t, func(*change, *configs.Config) {}, "us-east", "eu-west")
 	c.round(func(cfg *configs.Config) { cfg.TLS = c.tls(string(cfg.Region), true) })
 	c.round(func(cfg *configs.Config) { cfg.TLS.Optional = false })

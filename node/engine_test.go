@@ -11,6 +11,7 @@ import (
 
 	"geomq/admin"
 	"geomq/geo"
+	"geomq/geotest/sidebyside"
 )
 
 // smallFiles lets no file of this process grow beyond size bytes: to the servers,
@@ -39,6 +40,9 @@ func smallFiles(t *testing.T, size uint64) (free func()) {
 // producers get in again, offsets go on behind what was acknowledged, and the
 // links of both sides go on.
 func TestAnEngineThatRefusesWritesIsStartedAgain(t *testing.T) {
+	if sidebyside.Apart(t) {
+		return
+	}
 	w := newWorld(t, nil, "us-east", "eu-west")
 	nc, err := nats.Connect(w.nodes["us-east"].NATS(), nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond))
 	if err != nil {

@@ -13,7 +13,9 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-func TestMain(m *testing.M) { sidebyside.Run(m, 4) }
+func TestMain(m *testing.M) { sidebyside.Run(m, 8) }
+
+func TestExamples(t *testing.T) { sidebyside.Examples(t) }
 
 // A group's work moves when its region is lost, and so does a producer.
 func Example() {

@@ -39,7 +39,7 @@ func TestMain(m *testing.M) {
 	if address := os.Getenv(gatewayEnv); address != "" {
 		os.Exit(beGateway(address))
 	}
-	sidebyside.Run(m, 8)
+	sidebyside.Run(m, 16)
 }
 
 func beServer(file string) int {

@@ -62,6 +62,7 @@ func TestSeedByHostName(t *testing.T) {
 // old life to be alive. All see the new life, newcomers included, who hear of
 // both lives at once and in any order.
 func TestReturnUnderAnotherAddressWhileOldLifeIsBelievedAlive(t *testing.T) {
+	t.Parallel()
 	// Without probes nobody is suspected; suspects are not told to newcomers.
 	open := func(cfg Config) *Members { cfg.Timing.Probe = time.Hour; return start(t, cfg) }
 	a := open(config("us-east"))
@@ -96,6 +97,7 @@ func livesAt(m *Members, n Node) bool {
 
 // The old life is given up by itself, and the new one stays.
 func TestOldLifeVanishesByItself(t *testing.T) {
+	t.Parallel()
 	a := start(t, mortal(config("us-east")))
 	b := start(t, mortal(seeded("eu-west", a.Addr())))
 	awaitLives(t, []*Members{a, b}, a, b)
@@ -107,6 +109,7 @@ func TestOldLifeVanishesByItself(t *testing.T) {
 
 // A killed node that doesn't come back disappears from all views.
 func TestKilledNodeDisappears(t *testing.T) {
+	t.Parallel()
 	a := start(t, mortal(config("us-east")))
 	b := start(t, mortal(seeded("eu-west", a.Addr())))
 	c := start(t, mortal(seeded("ap-south", a.Addr())))
@@ -198,6 +201,7 @@ func TestTwoProcessesOfOneName(t *testing.T) {
 // A process that was killed is no rival of the one that follows it, wherever that is and
 // whatever gossip still believes.
 func TestAFormerLifeIsNoRival(t *testing.T) {
+	t.Parallel()
 	a := start(t, config("us-east"))
 	b := start(t, seeded("eu-west", a.Addr()))
 	awaitLives(t, []*Members{a, b}, a, b)

@@ -42,6 +42,7 @@ func (f *fault) open(t *testing.T, side int, cfg Config) *Members {
 // nodes. When the path is back they find each other, though only one side has
 // seeds, and those are its own.
 func TestPartitionLongerThanMemory(t *testing.T) {
+	t.Parallel()
 	f := &fault{side: make(map[string]int)}
 	a := f.open(t, 0, config("us-east"))
 	b := f.open(t, 0, seeded("us-west", a.Addr()))

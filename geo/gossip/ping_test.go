@@ -13,6 +13,7 @@ var pingKeys = map[string][]byte{"in clear": nil, "with a key": bytes.Repeat([]b
 
 // TestPing: a member and its stand-in answer who means them and has their key, over TCP and UDP.
 func TestPing(t *testing.T) {
+	t.Parallel()
 	for name, key := range pingKeys {
 		t.Run(name, func(t *testing.T) {
 			member := start(t, keyed(config("us-east"), key))

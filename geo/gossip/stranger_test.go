@@ -206,6 +206,7 @@ func TestUnreadableMembersAreLeftOut(t *testing.T) {
 // A node that we could read turns unreadable, as at an upgrade of it alone: it
 // leaves the view until we can read it again.
 func TestMemberThatTurnsUnreadableLeavesTheView(t *testing.T) {
+	t.Parallel()
 	a := start(t, config("us-east"))
 	n := config("eu-west").Self
 	n.Started = n.Started.UTC()

@@ -17,7 +17,7 @@ const (
 	few, most = 8, 40
 	// look is for how long the processors are watched before one more begins: it takes that
 	// long until the one before shows.
-	look = 300 * time.Millisecond
+	look = 150 * time.Millisecond
 	// spare is the part of the processors' time that has to be left over meanwhile.
 	spare = 0.1
 	// usualPriority is what Linux says of a process that is not run by nice.

@@ -76,6 +76,7 @@ func TestNodesReachEachOther(t *testing.T) {
 
 // Whoever advertises an address of somebody else, such as 127.0.0.1, is not reached there.
 func TestAnotherNodeAnswers(t *testing.T) {
+	t.Parallel()
 	a, b := site(t, "a", nil, nil), site(t, "b", nil, nil)
 	wrong := a.Own
 	wrong.Node, wrong.Boot = "c", "boot-of-c"
@@ -95,6 +96,7 @@ func TestAPortIsTaken(t *testing.T) {
 }
 
 func TestWhatKeepsNodesApart(t *testing.T) {
+	t.Parallel()
 	key := bytes.Repeat([]byte{1}, 32)
 	ours, theirs := t.TempDir(), t.TempDir()
 	there := site(t, "there", key, identity(t, theirs, "there", "127.0.0.1"))
