@@ -17,6 +17,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"os"
 	"strconv"
 	"sync"
 	"syscall"
@@ -96,6 +97,7 @@ func Addresses(targets ...*string) error {
 // free listens at a port for a moment. No child process may begin meanwhile: it would have the
 // listener, too, until it runs its own program.
 func free(port int) error {
+	firstChild()
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
 	tcp, err := net.Listen("tcp", at(loopback, port))
@@ -109,5 +111,13 @@ func free(port int) error {
 	}
 	return udp.Close()
 }
+
+// firstChild has package os start the one child that it does not take the lock for: with it os finds
+// out what Linux can do, when a process is first started or looked for.
+var firstChild = sync.OnceFunc(func() {
+	if self, err := os.FindProcess(os.Getpid()); err == nil {
+		_ = self.Release() // a descriptor at most
+	}
+})
 
 func at(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
