@@ -194,13 +194,19 @@ func TestBrokersOfAClusterStartAgain(t *testing.T) {
 	t.Parallel()
 	brokers := openCluster(t)
 	t.Run("leaf nodes", func(t *testing.T) { leafsOfACluster(t, brokers) })
+	t.Run("a journal while a broker is started again", func(t *testing.T) { journalInACluster(t, brokers) })
+	t.Run("each knows who leads a log, until the majority is gone", func(t *testing.T) { leadsAreReported(t, brokers) })
+}
+
+// TestQueuesOfAClusterWhoseBrokersStartAgain has a cluster of its own, so that those stories need not wait.
+func TestQueuesOfAClusterWhoseBrokersStartAgain(t *testing.T) {
+	t.Parallel()
+	brokers := openCluster(t)
 	t.Run("queues with one copy each", func(t *testing.T) { queuesAtHome(t, brokers, "HOMES", geo.Spread{Queues: 3, Key: 2}) })
 	t.Run("readers of a queue that moves", func(t *testing.T) { readersMoveAlong(t, brokers) })
 	t.Run("the same by a header", func(t *testing.T) {
 		queuesAtHome(t, brokers, "HEADS", geo.Spread{Queues: 3, Header: "Customer"})
 	})
-	t.Run("a journal while a broker is started again", func(t *testing.T) { journalInACluster(t, brokers) })
-	t.Run("each knows who leads a log, until the majority is gone", func(t *testing.T) { leadsAreReported(t, brokers) })
 }
 
 // leadsAreReported leaves one broker running.

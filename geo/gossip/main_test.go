@@ -6,4 +6,4 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-func TestMain(m *testing.M) { sidebyside.Run(m, 8) }
+func TestMain(m *testing.M) { sidebyside.Run(m, 16) }
