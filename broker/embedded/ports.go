@@ -104,6 +104,8 @@ func (e *Server) checkPorts() error {
 	if e.cfg.LeafListen != "" {
 		addresses = append(addresses, e.cfg.LeafListen)
 	}
+	syscall.ForkLock.RLock() // a child that began meanwhile would hold the port for a moment longer
+	defer syscall.ForkLock.RUnlock()
 	for _, address := range addresses {
 		listener, err := net.Listen("tcp", address)
 		if errors.Is(err, syscall.EADDRINUSE) {
