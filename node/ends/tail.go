@@ -33,6 +33,13 @@ func (t *Tail) See(extent geo.Extent, at time.Time) {
 // Lately is the extent as it was seen last; false where that is more than two seconds ago.
 func (t *Tail) Lately() (geo.Extent, bool) { return t.seen(2 * rest) }
 
+// Latest is the extent as it was seen last, and when.
+func (t *Tail) Latest() (geo.Extent, time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.extent, t.at
+}
+
 func (t *Tail) seen(age time.Duration) (geo.Extent, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -23,6 +23,10 @@ const (
 	startSpan = 5 * time.Second
 	// lagPatience is how long an answer may take.
 	lagPatience = 2 * time.Second
+	// lagLook is how long what was seen of an own log's end may be told in a cluster, where a
+	// look is a question to the broker that leads the log. Its reports won't do: nobody knows how long
+	// one was under way, and a lag must never be too small.
+	lagLook = 200 * time.Millisecond
 )
 
 // Tell records which links are halted and which pull from another holder
@@ -131,8 +135,10 @@ func (k *Keeper) Ended(ctx context.Context, id geo.CommitLog) (last geo.Offset, 
 	if !c.IsOrigin() {
 		return c.Link.Ended()
 	}
-	if report := c.Store.Broker.Reports().Of(id); report.Recent() {
-		return report.End, report.At, true
+	if tail := c.Store.Tail(id); tail != nil && k.Config.Broker.Brokers > 1 {
+		if extent, seen := tail.Latest(); time.Since(seen) < lagLook {
+			return extent.Last, seen, true
+		}
 	}
 	held := c.Stored()
 	if held.CommitLog == nil {
