@@ -13,6 +13,7 @@ import (
 
 	"geomq/broker/routes"
 	"geomq/geo/certs"
+	"geomq/geo/ports"
 )
 
 // handshakePatience is the server's, in seconds: its own 2 are short for a machine that
@@ -104,17 +105,14 @@ func (e *Server) checkPorts() error {
 	if e.cfg.LeafListen != "" {
 		addresses = append(addresses, e.cfg.LeafListen)
 	}
-	syscall.ForkLock.RLock() // a child that began meanwhile would hold the port for a moment longer
-	defer syscall.ForkLock.RUnlock()
 	for _, address := range addresses {
-		listener, err := net.Listen("tcp", address)
+		err := ports.Try(address)
 		if errors.Is(err, syscall.EADDRINUSE) {
 			return &PortBusyError{Address: address}
 		}
 		if err != nil {
 			return fmt.Errorf("%w: %w", ErrStart, err)
 		}
-		listener.Close()
 	}
 	return nil
 }

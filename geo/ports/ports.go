@@ -15,6 +15,7 @@ package ports
 import (
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -94,22 +95,30 @@ func Addresses(targets ...*string) error {
 	return nil
 }
 
-// free listens at a port for a moment. No child process may begin meanwhile: it would have the
-// listener, too, until it runs its own program.
+// Try says why nobody can listen for TCP at an address, or nil.
+func Try(address string) error {
+	return briefly(func() (io.Closer, error) { return net.Listen("tcp", address) })
+}
+
+// free tries a port of loopback for TCP and UDP.
 func free(port int) error {
+	if err := Try(at(loopback, port)); err != nil {
+		return err
+	}
+	return briefly(func() (io.Closer, error) { return net.ListenPacket("udp", at(loopback, port)) })
+}
+
+// briefly listens for a moment. No child process may begin meanwhile: it would have the
+// listener, too, until it runs its own program.
+func briefly(listen func() (io.Closer, error)) error {
 	firstChild()
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
-	tcp, err := net.Listen("tcp", at(loopback, port))
+	listener, err := listen()
 	if err != nil {
 		return err
 	}
-	tcp.Close()
-	udp, err := net.ListenPacket("udp", at(loopback, port))
-	if err != nil {
-		return err
-	}
-	return udp.Close()
+	return listener.Close()
 }
 
 // firstChild has package os start the one child that it does not take the lock for: with it os finds
