@@ -31,6 +31,7 @@ func postpone(t testing.TB, n int, every time.Duration, o Options) *postponed {
 	for _, region := range r.All() {
 		p.clients[region.Name] = connect(t, region)
 	}
+	joined(t, r, "us-east", "eu-west", "ap-south")
 	p.publish(t, "first", later.DeliverAfter, "0s") // from then on us-east takes them
 	begin := time.Now().Add(3*time.Second + time.Duration(n)*time.Millisecond).Truncate(time.Millisecond)
 	acks := make([]jetstream.PubAckFuture, n)
