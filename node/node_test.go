@@ -19,6 +19,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/geo/gossip"
 	"geomq/geotest"
 	"geomq/geotest/sidebyside"
 	"geomq/node"
@@ -68,11 +69,10 @@ func newWorld(t *testing.T, adjust func(*configs.Config), regions ...geo.Region)
 		cfg := configs.Defaults()
 		cfg.Region, cfg.Regions = region, regions
 		cfg.Data = filepath.Join(data, string(region))
-		gossip := "127.0.0.1:0"
+		cfg.Listen = configs.Listen{NATS: geotest.FreePort(t), Cluster: "127.0.0.1:0", Gossip: "127.0.0.1:0", Admin: "127.0.0.1:0"}
 		if i == 0 {
-			gossip = seed
+			cfg.Listen.Gossip = seed
 		}
-		cfg.Listen = configs.Listen{NATS: geotest.FreePort(t), Cluster: "127.0.0.1:0", Gossip: gossip, Admin: "127.0.0.1:0"}
 		cfg.Gossip.Join = []string{seed}
 		cfg.Link.Heartbeat = heartbeat
 		cfg.Logs = []configs.Log{{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}}}
@@ -112,7 +112,7 @@ func (w *world) launch(region geo.Region) (ended chan error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended, lives := make(chan error, 1), make(chan *node.Node, 9)
 	go func() {
-		ended <- node.Run(ctx, w.cfgs[region], node.Options{Version: "test", Log: testLog}, func(_ context.Context, n *node.Node) { lives <- n })
+		ended <- node.Run(ctx, w.cfgs[region], node.Options{Version: "test", Log: testLog, Timing: gossip.InProcess()}, func(_ context.Context, n *node.Node) { lives <- n })
 	}()
 	w.lives[region] = lives
 	w.stops[region] = func() {

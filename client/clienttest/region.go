@@ -11,6 +11,7 @@ import (
 
 	"geomq/admin"
 	"geomq/configs"
+	"geomq/geo/gossip"
 	"geomq/geo/ports"
 	"geomq/geo/states"
 	"geomq/node"
@@ -74,7 +75,7 @@ func (r *region) start() {
 	r.life = l
 	go func() {
 		defer close(l.ended)
-		l.err = node.Run(ctx, r.cfg, node.Options{Version: "clienttest", Log: r.logger}, func(context.Context, *node.Node) {})
+		l.err = node.Run(ctx, r.cfg, node.Options{Version: "clienttest", Log: r.logger, Timing: gossip.InProcess()}, func(context.Context, *node.Node) {})
 	}()
 }
 
