@@ -122,6 +122,7 @@ func TestEventsAreFilteredAndNoneIsReadTwice(t *testing.T) {
 // TestAQuestionForEventsWaits: it comes back with the first that passes, and with
 // none when its time is over.
 func TestAQuestionForEventsWaits(t *testing.T) {
+	t.Parallel()
 	b := operators("us-east")["us-east"]
 	c := dial(t, serve(t, b).URL())
 	b.happen(event("us-east", 1, "fence", ""))

@@ -13,6 +13,7 @@ import (
 // A gateway that was told of one node goes on with what others tell when that node is
 // gone.
 func TestAGatewayLearnsBrokersFromWhicheverNodeAnswers(t *testing.T) {
+	t.Parallel()
 	east, west := &node{}, &node{}
 	eastServer, westServer := serve(t, east), serve(t, west)
 	nodes := func(decided states.Standing) Status {

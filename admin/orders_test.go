@@ -108,6 +108,7 @@ func TestOrdersBeyondLoopbackNeedInsecure(t *testing.T) {
 }
 
 func TestOrdersThatMeanNothingAreRefused(t *testing.T) {
+	t.Parallel()
 	b := &operator{node: orders("us-east", 5)}
 	s := serve(t, b)
 	for _, c := range []struct{ path, body, part string }{

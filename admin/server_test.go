@@ -86,6 +86,7 @@ func TestAnotherHostsNameIsRefused(t *testing.T) {
 }
 
 func TestAHugeHeaderIsRefused(t *testing.T) {
+	t.Parallel()
 	s := serve(t, orders("us-east", 1))
 	if code, _ := fetch(t, s, "GET", "/healthz?"+strings.Repeat("x", 64<<10), ""); code != 431 {
 		t.Errorf("status %d", code)

@@ -194,6 +194,7 @@ func TestBrokersOfAClusterStartAgain(t *testing.T) {
 	t.Parallel()
 	brokers := openCluster(t)
 	t.Run("leaf nodes", func(t *testing.T) { leafsOfACluster(t, brokers) })
+	t.Run("readers of a queue that moves", func(t *testing.T) { readersMoveAlong(t, brokers) })
 	t.Run("a journal while a broker is started again", func(t *testing.T) { journalInACluster(t, brokers) })
 	t.Run("each knows who leads a log, until the majority is gone", func(t *testing.T) { leadsAreReported(t, brokers) })
 }
@@ -201,12 +202,12 @@ func TestBrokersOfAClusterStartAgain(t *testing.T) {
 // TestQueuesOfAClusterWhoseBrokersStartAgain has a cluster of its own, so that those stories need not wait.
 func TestQueuesOfAClusterWhoseBrokersStartAgain(t *testing.T) {
 	t.Parallel()
-	brokers := openCluster(t)
-	t.Run("queues with one copy each", func(t *testing.T) { queuesAtHome(t, brokers, "HOMES", geo.Spread{Queues: 3, Key: 2}) })
-	t.Run("readers of a queue that moves", func(t *testing.T) { readersMoveAlong(t, brokers) })
-	t.Run("the same by a header", func(t *testing.T) {
-		queuesAtHome(t, brokers, "HEADS", geo.Spread{Queues: 3, Header: "Customer"})
-	})
+	for name, spread := range map[string]geo.Spread{"by a token": {Queues: 3, Key: 2}, "by a header": {Queues: 3, Header: "Customer"}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			queuesAtHome(t, openCluster(t), spread)
+		})
+	}
 }
 
 // leadsAreReported leaves one broker running.

@@ -61,6 +61,7 @@ func offsetsOf(t *testing.T, all []jetstream.Msg) []geo.Offset {
 func failed(_ Consumer, err error) error { return err }
 
 func TestAConsumerOfAGroup(t *testing.T) {
+	t.Parallel()
 	b, _, replica := region(t)
 	if err := failed(replica.MakeConsumer(deadline(t), billing)); err != nil {
 		t.Fatal(err)
@@ -326,6 +327,7 @@ func TestAPositionIsGivenExactly(t *testing.T) {
 // TestWhatIsGivenUpIsNotForgotten: JetStream takes it for done; it must come to the dead
 // letters before anybody else may.
 func TestWhatIsGivenUpIsNotForgotten(t *testing.T) {
+	t.Parallel()
 	b, origin, _ := region(t)
 	twice := billing
 	twice.MaxDeliver = 2

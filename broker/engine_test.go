@@ -15,12 +15,12 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo"
+	"geomq/geotest/sidebyside"
 )
 
 // fullDisk lets no file of this process grow beyond size bytes, which to the
 // server is a disk without room: a write stores a part and fails. The result makes
-// room again. The go command's own record of the files that tests open must fit, too: some
-// megabytes.
+// room again.
 func fullDisk(t *testing.T, size uint64) (free func()) {
 	t.Helper()
 	signal.Ignore(syscall.SIGXFSZ)
@@ -44,6 +44,9 @@ func fullDisk(t *testing.T, size uint64) (free func()) {
 // TestAFullDiskIsNoticedAndARestartGoesOn: JetStream gives producers no answer
 // once a write has failed, for good, whatever room there is.
 func TestAFullDiskIsNoticedAndARestartGoesOn(t *testing.T) {
+	if sidebyside.Apart(t) {
+		return
+	}
 	b := openBroker(t, testConfig(t, "us-east"))
 	l := openOrigin(t, b)
 	js, err := connect(t, b, nats.MaxReconnects(-1), nats.ReconnectWait(10*time.Millisecond)).JetStream(nats.MaxWait(500 * time.Millisecond))
@@ -86,6 +89,9 @@ func TestAFullDiskIsNoticedAndARestartGoesOn(t *testing.T) {
 
 // TestAJournalTellsWhyItDoesNotWrite: who waits for an ack learns of the disk.
 func TestAJournalTellsWhyItDoesNotWrite(t *testing.T) {
+	if sidebyside.Apart(t) {
+		return
+	}
 	b := openBroker(t, testConfig(t, "us-east"))
 	j := openJournal(t, b, JournalConfig{})
 	free := fullDisk(t, 1<<20)
@@ -109,6 +115,7 @@ func TestAJournalTellsWhyItDoesNotWrite(t *testing.T) {
 // TestReadersAndAppendersEndAndGoOn: a restart in the middle of a link's work
 // leaves neither a gap nor a double.
 func TestReadersAndAppendersEndAndGoOn(t *testing.T) {
+	t.Parallel()
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
 	a, err := l.Appender(deadline(t), AppendConfig{})
@@ -179,6 +186,7 @@ func TestARestartUnderAJournalsWriters(t *testing.T) {
 // TestClientsAreServedAfterARestart: the agent answers for the server, with a
 // subscription that has to come back.
 func TestClientsAreServedAfterARestart(t *testing.T) {
+	t.Parallel()
 	b := openBroker(t, testConfig(t, "us-east"))
 	openOrigin(t, b)
 	for range 3 {
@@ -200,6 +208,7 @@ func TestClientsAreServedAfterARestart(t *testing.T) {
 
 // TestAServerThatDoesNotComeBack: the next Restart tries again, Close ends one.
 func TestAServerThatDoesNotComeBack(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
 	store := filepath.Join(cfg.Data, "jetstream")

@@ -15,7 +15,8 @@ import (
 // queuesAtHome has each of three brokers keep a queue, which all clients can write,
 // but not between a start of its broker and its opening; and also while it is moved
 // to another broker.
-func queuesAtHome(t *testing.T, brokers []*Broker, log geo.LogName, s geo.Spread) {
+func queuesAtHome(t *testing.T, brokers []*Broker, s geo.Spread) {
+	const log = "HOMES"
 	topics := []geo.Topic{geo.Topic(log + ".>")}
 	var queues []*CommitLog
 	for i, id := range s.CommitLogs(log, "us-east") {

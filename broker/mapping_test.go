@@ -18,6 +18,7 @@ import (
 // mappings with what geo.Spread says, for subjects that a topic captures and for
 // others.
 func TestEverySubjectHasOneMappingIntoItsQueue(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("a single goroutine has no races")
 	}

@@ -130,6 +130,7 @@ func TestAReplayWhileItsLogIsCompacted(t *testing.T) {
 
 // TestAReplayEndsWithItsLog, and gives nothing of another one of that name.
 func TestAReplayEndsWithItsLog(t *testing.T) {
+	t.Parallel()
 	ends := map[string]func(*Broker) error{
 		"removed":        func(b *Broker) error { return b.Remove(t.Context(), orders) },
 		"server stopped": func(b *Broker) error { return b.Close() },

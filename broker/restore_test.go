@@ -58,6 +58,7 @@ func bare(entries []entry.Entry) []entry.Entry {
 // offset must show the entry that was there before, also to a reader that was
 // open all the time.
 func TestWhatWasPulledBackReadsLikeBefore(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
 	l := openOrigin(t, b)
@@ -132,6 +133,7 @@ func readRest(t *testing.T, r *Reader, to geo.Offset) []entry.Entry {
 // TestPullingBackIsTakenUpAfterACrash: killed in the middle, the origin is opened
 // again and pulls back the rest; what was announced too much is forgotten.
 func TestPullingBackIsTakenUpAfterACrash(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
 	l := openOrigin(t, b)

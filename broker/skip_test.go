@@ -81,6 +81,7 @@ func TestSkippedOffsetsHoldNothing(t *testing.T) {
 
 // TestAReaderPassesOverFillers: a reader that is quicker than the purge.
 func TestAReaderPassesOverFillers(t *testing.T) {
+	t.Parallel()
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	leaveFillers(t, l, 0, 500)
 	r, err := l.Read(deadline(t), 1, 1<<20)

@@ -80,6 +80,7 @@ func TestATornChecksumIsMended(t *testing.T) {
 // TestATornConfigurationComesBackFromItsCopy: the power went while the server wrote
 // over it.
 func TestATornConfigurationComesBackFromItsCopy(t *testing.T) {
+	t.Parallel()
 	for name, done := range map[string]func(string) error{
 		"half of it": cutOff("meta.inf"),
 		"none of it": func(folder string) error {

@@ -13,6 +13,7 @@ import (
 // TestAStreamWithAFileOfAnotherUser: somebody started the node once by hand, as another
 // user. The log is named and left alone, and is whole when its file is given back.
 func TestAStreamWithAFileOfAnotherUser(t *testing.T) {
+	t.Parallel()
 	for _, file := range []string{"msgs/1.blk", "meta.inf"} {
 		t.Run(file, func(t *testing.T) {
 			var path string

@@ -107,6 +107,7 @@ func signer(t *testing.T) (public string, shown nats.Option) {
 // TestUsersComeAndGo: a deployment gets users while clients that know nothing of them are connected. Then these are
 // refused, some users change, and the server is started again.
 func TestUsersComeAndGo(t *testing.T) {
+	t.Parallel()
 	key, byKey := signer(t)
 	_, byOtherKey := signer(t)
 	billing := users.User{Name: "billing", Password: hashed(t, "pay me")}

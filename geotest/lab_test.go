@@ -10,12 +10,13 @@ import (
 	"time"
 
 	"geomq/bench/children"
+	"geomq/geotest/sidebyside"
 )
 
 // TestLab is the fault lab in short: everything at once, for a few seconds.
 // TestSlowLab gives every mix its time.
 func TestLab(t *testing.T) {
-	t.Parallel()
+	sidebyside.Long(t)
 	if testing.Short() {
 		t.Skip("three regions and their faults take their time under the race detector")
 	}

@@ -13,6 +13,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo/later"
+	"geomq/geotest/sidebyside"
 )
 
 // postponed are messages that wait in us-east, one due after the other.
@@ -211,7 +212,7 @@ func (p *postponed) arrivals(ctx context.Context, t testing.TB, at, origin strin
 // TestMessagesWaitThroughTheLossOfTheirRegion: us-east is killed while messages wait there. Who stands in for it sends
 // them in time, also those that are committed only then, and it sends none again when it is back.
 func TestMessagesWaitThroughTheLossOfTheirRegion(t *testing.T) {
-	t.Parallel()
+	sidebyside.Long(t)
 	p := postpone(t, 500, 14*time.Millisecond, Options{})
 	half := p.publish(t, "half", later.DeliverOn, later.OnCommit, later.Producer, "SHOP")
 	p.elsewhere(t, half)

@@ -15,6 +15,7 @@ import (
 
 	"geomq/admin"
 	"geomq/geo/control"
+	"geomq/geotest/sidebyside"
 )
 
 // An origin's machine loses power while its replica has everything. When it is
@@ -22,7 +23,7 @@ import (
 // answer are there in the same millisecond as the port. The tail has to come back from
 // the replica first: else offsets that the replica has shown would get other entries.
 func TestAReplicaAheadOfItsRestartedOrigin(t *testing.T) {
-	t.Parallel()
+	sidebyside.Long(t)
 	seed := seedOf(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, PowerCuts: true})

@@ -319,7 +319,7 @@ func (p *pair) misses(node, dead string) {
 // TestAMasterIsKilled under load: its slave takes over, and what only the dead one had is in
 // its ledger when it is back.
 func TestAMasterIsKilled(t *testing.T) {
-	t.Parallel()
+	sidebyside.Long(t)
 	p := startPair(t, true)
 	master, slave := p.master()
 	p.through(slave)

@@ -11,8 +11,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/admin"
+	"geomq/configs"
 	"geomq/geo"
 	"geomq/geotest"
+	"geomq/geotest/sidebyside"
 )
 
 // bucket makes one by order and returns it as clients in these regions have it.
@@ -187,8 +189,9 @@ func TestABucketGetsAnotherHome(t *testing.T) {
 // TestABucketLosesItsHome: it goes on elsewhere with what is there, and what the old home alone had
 // acknowledged is in its ledger when that is back.
 func TestABucketLosesItsHome(t *testing.T) {
-	t.Parallel()
-	w := newWorld(t, nil, "eu-west", "us-east", "ap-south") // the first one is where the others find each other
+	sidebyside.Long(t)
+	soon := func(c *configs.Config) { c.Failover.DownAfter = 5 * time.Second }
+	w := newWorld(t, soon, "eu-west", "us-east", "ap-south") // the first one is where the others find each other
 	kv := w.bucket("conf", "us-east", "us-east", "eu-west", "ap-south")
 	if _, err := kv["us-east"].Put(t.Context(), "color", []byte("red")); err != nil {
 		t.Fatal(err)

@@ -79,7 +79,7 @@ func (w *world) leader(at geo.Region) (leader geo.Region) {
 // TestAClusterWhoseNodesHaveTroubles: each of them is heard, whoever leads the
 // control log, and a fence for one node's disk does not outlive that node's lead.
 func TestAClusterWhoseNodesHaveTroubles(t *testing.T) {
-	t.Parallel()
+	sidebyside.Long(t)
 	w, brokers := newCluster(t)
 	for _, name := range brokers {
 		w.nodes[name].Event(note("trouble of "+string(name), "trouble of "+string(name)))
@@ -157,7 +157,7 @@ func TestAClusterWhoseNodesHaveTroubles(t *testing.T) {
 
 // TestLogsOfSeveralBrokers shares one cluster among its stories: it takes seconds to start.
 func TestLogsOfSeveralBrokers(t *testing.T) {
-	t.Parallel()
+	sidebyside.Long(t)
 	w, brokers := newCluster(t)
 	eachBrokerKeepsItsNoteAhead(t, w, brokers)
 	aLeadIsLostInTheMiddleOfAnEpoch(t, w, brokers)

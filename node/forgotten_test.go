@@ -13,6 +13,7 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geotest"
+	"geomq/geotest/sidebyside"
 )
 
 // image stops a region, keeps an image of its disk, and starts it again.
@@ -61,7 +62,7 @@ func one(o geo.Offset) geo.Range { return geo.Range{First: o, Last: o} }
 // the log still has, is put back. What was deleted does not come back, and the next
 // deletion is another one than that which was forgotten.
 func TestAnOriginThatForgotADeletion(t *testing.T) {
-	t.Parallel()
+	sidebyside.Long(t)
 	w := newWorld(t, waits(t), "us-east", "eu-west", "ap-south")
 	w.publish(w.client("us-east"), 100)
 	ordered(t, 1)(w.delete(one(3)))
@@ -113,7 +114,7 @@ func TestAnOriginThatForgotADeletion(t *testing.T) {
 // TestARegionThatWasSilentKnowsOfADeletion: the origin has opened without it, and
 // learns of the deletion from it when it is back. Nothing of it halts.
 func TestARegionThatWasSilentKnowsOfADeletion(t *testing.T) {
-	t.Parallel()
+	sidebyside.Long(t)
 	w := newWorld(t, waits(t), "us-east", "eu-west")
 	w.publish(w.client("us-east"), 20)
 	w.holds("eu-west", "ORDERS@us-east", 20)
@@ -157,7 +158,7 @@ func TestARegionThatWasSilentKnowsOfADeletion(t *testing.T) {
 // entry than stands in the log. That is told, the link halts, neither side's records or
 // entries are touched until somebody decides, and a repair ends it.
 func TestDeletionsThatContradictEachOther(t *testing.T) {
-	t.Parallel()
+	sidebyside.Long(t)
 	w := newWorld(t, waits(t), "us-east", "eu-west")
 	w.publish(w.client("us-east"), 20)
 	w.holds("eu-west", "ORDERS@us-east", 20)

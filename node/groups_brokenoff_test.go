@@ -11,12 +11,13 @@ import (
 	"geomq/client"
 	"geomq/geo/group"
 	"geomq/geotest"
+	"geomq/geotest/sidebyside"
 )
 
 // TestDeploymentsMakeNoDeadLetters: a member is told to end while it works, more often than
 // an entry is delivered at most. The entry isn't given up, and one that fails still is.
 func TestDeploymentsMakeNoDeadLetters(t *testing.T) {
-	t.Parallel()
+	sidebyside.Long(t)
 	w := newWorld(t, nil, "us-east", "eu-west")
 	if err := w.create("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 2, AckWait: time.Second}); err != nil {
 		t.Fatal(err)

@@ -16,6 +16,7 @@ import (
 	"geomq/geo/group"
 	decided "geomq/geo/states"
 	"geomq/geotest"
+	"geomq/geotest/sidebyside"
 )
 
 // chores are what members worked on: where each message stood, by its body.
@@ -109,7 +110,7 @@ func worksOn(ctx context.Context, c jetstream.Consumer, work func(jetstream.Msg)
 // finished is left out in both cases, what is only under way there is not, nor is another
 // message under the same id.
 func TestAGroupWorksOncePerKey(t *testing.T) {
-	t.Parallel()
+	sidebyside.Long(t)
 	w := newWorld(t, nil, "us-east", "eu-west")
 	did := &chores{done: map[string][]string{}}
 	if err := w.create("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.created.*", Scope: group.Once, AckWait: 10 * time.Minute}); err != nil {

@@ -18,13 +18,14 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geotest"
+	"geomq/geotest/sidebyside"
 )
 
 // TestMultiMaster has three brokers share the queues of a log and kills one. Its
 // queues wait for it, the others go on and take what has no key; when it is back,
 // everything acknowledged is there, once and in order.
 func TestMultiMaster(t *testing.T) {
-	t.Parallel()
+	sidebyside.Long(t)
 	if testing.Short() {
 		t.Skip("starts processes")
 	}
@@ -212,7 +213,7 @@ func toNode(t *testing.T, cfg *configs.Config) jetstream.JetStream {
 // while they are written: links go on, and nothing acknowledged is lost. Then the log
 // gets one for dead letters.
 func TestQueuesAreEvenedOut(t *testing.T) {
-	t.Parallel()
+	sidebyside.Long(t)
 	w, brokers := newCluster(t, func(c *configs.Config) {
 		c.Logs[0].Mode, c.Logs[0].Queues, c.Logs[0].Key.Token = configs.ModeMultiMaster, 3, 3
 	})

@@ -25,6 +25,7 @@ import (
 	"geomq/geo/later"
 	geostates "geomq/geo/states"
 	"geomq/geotest"
+	"geomq/geotest/sidebyside"
 	waiting "geomq/node/later"
 )
 
@@ -384,7 +385,7 @@ func TestMessagesWaitOnlyInTheRegionsOfTheirLog(t *testing.T) {
 
 // TestMessagesWaitWhileTheirRegionIsDrained, and while it is brought home: each comes once, into the log of either region.
 func TestMessagesWaitWhileTheirRegionIsDrained(t *testing.T) {
-	t.Parallel()
+	sidebyside.Long(t)
 	w := newWorld(t, func(c *configs.Config) { postpones(c); quickFailover(c) }, "us-east", "eu-west")
 	for region := range w.nodes {
 		w.standing(region, geostates.Up, region)

@@ -193,7 +193,7 @@ func (w *world) inSync(master, slave geo.Region) {
 // refusal that does not say that waiting is enough.
 func (w *world) ordersWhileItOpens(slave geo.Region) error {
 	at := w.nodes[slave].Orders()
-	for late := time.Now().Add(startPatience); time.Now().Before(late); {
+	for late := time.Now().Add(startPatience); time.Now().Before(late); <-time.After(200 * time.Microsecond) {
 		_, err := at.Purge(w.t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", Before: 1, DryRun: true}, silent)
 		if err == nil || !errors.Is(err, admin.ErrElsewhere) && !strings.Contains(err.Error(), "opens by itself") {
 			return err

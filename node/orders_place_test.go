@@ -13,6 +13,7 @@ import (
 	"geomq/geo"
 	geostates "geomq/geo/states"
 	"geomq/geotest"
+	"geomq/geotest/sidebyside"
 )
 
 // names waits until a region's node names exactly these regions.
@@ -118,7 +119,7 @@ func TestARegionIsAddedAndTakenOut(t *testing.T) {
 // which its configuration still names. That one comes home, too, when only us-east is left, of
 // which it heard last that it was taken out.
 func TestARegionThatWasTakenOutIsTakenInByItself(t *testing.T) {
-	t.Parallel()
+	sidebyside.Long(t)
 	w := newWorld(t, quickFailover, "us-east", "eu-west", "ap-south")
 	for region := range w.nodes {
 		w.standing(region, geostates.Up, region)

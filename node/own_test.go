@@ -12,12 +12,13 @@ import (
 
 	"geomq/configs"
 	"geomq/geotest"
+	"geomq/geotest/sidebyside"
 )
 
 // TestClientsOwnStreamsShareTheDisk: a bucket takes nothing while the disk is full, nor while clients
 // have more than they may, and a region that lives tells that it is lost with another one.
 func TestClientsOwnStreamsShareTheDisk(t *testing.T) {
-	t.Parallel()
+	sidebyside.Long(t)
 	w := newWorld(t, func(c *configs.Config) { c.Own.MaxBytes = 1 << 20 }, "us-east", "eu-west")
 	js := w.client("us-east")
 	kv, err := js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "conf"})

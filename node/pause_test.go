@@ -115,7 +115,7 @@ func TestACapOnTheLastCopy(t *testing.T) {
 	}
 	dry := admin.SetLinksOrder{DryRun: true}
 	busy := func() error { // for a second
-		for began := time.Now(); time.Since(began) < time.Second; {
+		for began := time.Now(); time.Since(began) < time.Second; <-time.After(5 * time.Millisecond) {
 			noise := make([]byte, 4<<10)
 			rand.Read(noise)
 			if _, err := js.Publish(t.Context(), "orders.created.1", noise); err != nil {

@@ -15,6 +15,7 @@ import (
 	"geomq/configs"
 	"geomq/geo/gateway"
 	"geomq/geotest"
+	"geomq/geotest/sidebyside"
 )
 
 // TestProducersAreRefusedWhileOtherRegionsLackTooMuch, unless an operator lets them
@@ -74,7 +75,7 @@ func TestProducersAreRefusedWhileOtherRegionsLackTooMuch(t *testing.T) {
 // TestProducersAreSlowedWhileOtherRegionsLackTooMuch: what they send through a gateway
 // waits longer and longer, and is taken all the same.
 func TestProducersAreSlowedWhileOtherRegionsLackTooMuch(t *testing.T) {
-	t.Parallel()
+	sidebyside.Long(t)
 	w := newWorld(t, func(c *configs.Config) {
 		c.Listen.Gateway = "127.0.0.1:0"
 		c.Logs[0].MaxUnreplicated = configs.MaxUnreplicated{Entries: 50, Action: configs.ActionSlow}

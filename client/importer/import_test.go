@@ -147,6 +147,7 @@ func TestStopPublishesNothingBehindAMalformedLine(t *testing.T) {
 }
 
 func TestATruncatedGzipIsReportedWhereItBreaksOff(t *testing.T) {
+	t.Parallel()
 	lines := edits(3, 2000)
 	whole := zipped(t, joined(lines))
 	for _, policy := range []Policy{Skip, Stop} {
@@ -234,6 +235,7 @@ func TestASecondRunOfTheSameFileAddsNothing(t *testing.T) {
 
 // Each form keeps the ids that it has always had, and is recognised by the other one's.
 func TestAByteOrderMarkMakesNoOtherFile(t *testing.T) {
+	t.Parallel()
 	plain := joined(edits(12, 100))
 	marked := append(bytes.Clone(byteOrderMark), plain...)
 	for _, forms := range [][][]byte{{plain, marked}, {marked, plain}} {
@@ -255,6 +257,7 @@ func TestAByteOrderMarkMakesNoOtherFile(t *testing.T) {
 // A file that was imported under a wrong topic or key adds nothing under the right one, which
 // is no success.
 func TestLinesThatStandUnderAnotherSubject(t *testing.T) {
+	t.Parallel()
 	_, js, cfg := setup(t, 100*time.Millisecond)
 	const content = "{\"page\":\"a\",\"user\":\"ann\"}\n{\"page\":\"b\",\"user\":\"b\"}\n"
 	cfg.Dedupe, cfg.Input = true, strings.NewReader(content)

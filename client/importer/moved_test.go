@@ -16,6 +16,7 @@ import (
 // The broker comes back at another port in the middle, as one that was moved does: whoever
 // knows the deployment is asked where it is.
 func TestABrokerThatHasMovedIsFoundAgain(t *testing.T) {
+	t.Parallel()
 	b, _, cfg := setup(t, time.Minute)
 	lines := edits(20, 3000)
 	cfg.Input, cfg.Window = bytes.NewReader(joined(lines)), 500
@@ -56,6 +57,7 @@ func TestTheKeyStandsInTheHeaderByWhichALogIsSpread(t *testing.T) {
 // A gateway leads to another region while lines are on their way. What reached the log
 // that is left isn't written into the next one, as far as that region knows of it.
 func TestAGatewayThatChangesRegion(t *testing.T) {
+	t.Parallel()
 	east, home, cfg := setup(t, time.Minute)
 	west := newBroker(t)
 	js := west.connect()
@@ -104,6 +106,7 @@ func entries(t *testing.T, js jetstream.JetStream) int {
 
 // While lines are imported the log gets two queues in place of one.
 func TestALogGetsMoreQueues(t *testing.T) {
+	t.Parallel()
 	_, js, cfg := setup(t, time.Minute)
 	lines := edits(32, 400)
 	cfg.Key, cfg.Input, cfg.Window = "", bytes.NewReader(joined(lines)), 10

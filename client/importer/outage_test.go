@@ -182,6 +182,7 @@ func TestPatienceEndsAndSaysWhereToGoOn(t *testing.T) {
 }
 
 func TestWhileTheLogIsMissingLinesWait(t *testing.T) {
+	t.Parallel()
 	_, js, cfg := setup(t, time.Minute)
 	cfg.Input, cfg.Patience = io.Reader(bytes.NewReader(joined(edits(25, 500)))), 300*time.Millisecond
 	cfg.OnAck = func(line int, _ geo.Offset, _ bool) {

@@ -16,6 +16,7 @@ import (
 // TestLinesThatWerePulledBackAreStillThere: the log lost everything and got it
 // back from another region, in escaped form; a second run must know every line.
 func TestLinesThatWerePulledBackAreStillThere(t *testing.T) {
+	t.Parallel()
 	_, js, cfg := setup(t, 500*time.Millisecond)
 	cfg.Dedupe = true
 	lines := edits(3, 300)

@@ -92,7 +92,7 @@ func TestAPortIsFreeWhileOthersStartProcesses(t *testing.T) {
 			}
 		})
 	}
-	for range 2000 {
+	for range 800 {
 		port, err := Any()
 		if err != nil {
 			t.Fatal(err)

@@ -14,7 +14,7 @@ const (
 	// All is how many parallel tests a package has at most: Deploy says then whose turn it is.
 	All = 1000
 	// few brokers of a package run at once however busy the machine is, and most if it is not.
-	few, most = 8, 40
+	few, most = 8, 56
 	// look is for how long the processors are watched before one more begins: it takes that
 	// long until the one before shows.
 	look = 150 * time.Millisecond
@@ -28,22 +28,36 @@ const (
 var turns = struct {
 	sync.Mutex
 	next    *sync.Cond
-	waiting []int // how many brokers each of them wants to start
+	long    map[testing.TB]bool
+	waiting []int // their ranks
 	looking bool  // one of them waits for the machine
 	running int   // brokers
-}{}
+}{long: map[testing.TB]bool{}}
 
 func init() { turns.next = sync.NewCond(&turns.Mutex) }
 
+// Long is t.Parallel for a test that waits for ten seconds or more. It begins before the others, which would else
+// be over while it still waits.
+func Long(t *testing.T) {
+	turns.Lock()
+	turns.long[t] = true
+	turns.Unlock()
+	t.Parallel()
+}
+
 // Deploy waits until the machine has time for a test's deployment of so many brokers, and counts them
 // until the test ends. Many run at once where they wait for timers, and few where others need the machine: there
-// brokers would miss their deadlines. Those of most brokers go first, since they take longest.
+// brokers would miss their deadlines. Long ones go first, and then those of most brokers.
 func Deploy(t testing.TB, brokers int) {
 	t.Helper()
 	turns.Lock()
 	defer turns.Unlock()
-	turns.waiting = append(turns.waiting, brokers)
-	for turns.looking || brokers < slices.Max(turns.waiting) {
+	rank := brokers
+	if turns.long[t] {
+		rank += most
+	}
+	turns.waiting = append(turns.waiting, rank)
+	for turns.looking || rank < slices.Max(turns.waiting) {
 		turns.next.Wait()
 	}
 	turns.looking = true
@@ -56,7 +70,7 @@ func Deploy(t testing.TB, brokers int) {
 		}
 	}
 	turns.looking = false
-	i := slices.Index(turns.waiting, brokers)
+	i := slices.Index(turns.waiting, rank)
 	turns.waiting = slices.Delete(turns.waiting, i, i+1)
 	turns.running += brokers
 	turns.next.Broadcast()
