@@ -24,12 +24,14 @@ import (
 	"geomq/geo/certs"
 	"geomq/geo/users"
 	"geomq/geotest"
+	"geomq/geotest/sidebyside"
 )
 
 // clusterConfigs are those of three brokers of one region, each told of the others.
 func clusterConfigs(t *testing.T) []Config {
 	t.Helper()
 	const size = 3
+	sidebyside.Deploy(t, size) // who is starved loses elections
 	var routes []string
 	for range size {
 		routes = append(routes, geotest.FreePort(t)) // no connection takes it while a broker is closed

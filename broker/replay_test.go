@@ -14,6 +14,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/producers"
+	"geomq/geotest/sidebyside"
 )
 
 // replayed opens a Replay that reads from the store first.
@@ -203,7 +204,9 @@ func TestAReplayThatIsClosed(t *testing.T) {
 // TestAReplayReadsTheStoreWhileProducersAreBusy, once they have outrun its Reader, and becomes a
 // Reader, which has a consumer, again when they rest.
 func TestAReplayReadsTheStoreWhileProducersAreBusy(t *testing.T) {
-	t.Parallel()
+	if sidebyside.Apart(t) { // producers are busy or calm for a whole process
+		return
+	}
 	b := openBroker(t, testConfig(t, "us-east"))
 	l := openOrigin(t, b)
 	consumers := func() int {

@@ -14,7 +14,6 @@ import (
 // is there when the broker is started again, and no index has the server make a hole of what
 // was about to be written. Trimming writes the index each time.
 func TestAKillTakesNothingThatWasSeen(t *testing.T) {
-	t.Parallel()
 	cfg := testConfig(t, "eu-west")
 	l := openReplica(t, openBroker(t, cfg), 1)
 	a, err := l.Appender(deadline(t), AppendConfig{})
