@@ -46,10 +46,10 @@ func queuesAtHome(t *testing.T, brokers []*Broker, s geo.Spread) {
 		if err := b.Spread(log, topics, s); err != nil {
 			t.Fatal(err)
 		}
-		near, err := b.Neighbours()
-		if err != nil || len(near) != 3 || near[2] != "us-east-3" {
-			t.Fatalf("the neighbours of %s are %v, %v", b.Name(), near, err)
-		}
+		await(t, func() bool { // two of three are enough for a cluster to begin
+			near, err := b.Neighbours()
+			return err == nil && len(near) == 3 && near[2] == "us-east-3"
+		})
 		clients[i] = connect(t, b, nats.IgnoreDiscoveredServers(), nats.ReconnectWait(50*time.Millisecond))
 	}
 	// publish goes to the queue that broker to keeps, from a client of another one.

@@ -209,12 +209,17 @@ func TestAReplayReadsTheStoreWhileProducersAreBusy(t *testing.T) {
 	}
 	b := openBroker(t, testConfig(t, "us-east"))
 	l := openOrigin(t, b)
-	consumers := func() int {
-		info, err := b.api.StreamInfo(deadline(t), orders.Stream())
-		if err != nil {
-			t.Fatal(err)
+	js, err := connect(t, b).JetStream()
+	if err != nil {
+		t.Fatal(err)
+	}
+	consumers := func() (reading int) { // that of a closed Reader may stay until it expires, and falls behind
+		for info := range js.Consumers(orders.Stream()) {
+			if info.NumPending == 0 {
+				reading++
+			}
 		}
-		return info.State.Consumers
+		return reading
 	}
 	r, err := l.Replay(deadline(t), 1, 1<<20)
 	if err != nil {

@@ -431,7 +431,7 @@ func TestAHolderThatStallsIsLeftForAnother(t *testing.T) {
 
 // avoidedFor is for how long still the link leaves its origin alone.
 func avoidedFor(r *regions) time.Duration {
-	return time.Until(r.link.Status().Holders[0].AvoidedUntil) + 3*time.Second
+	return max(time.Until(r.link.Status().Holders[0].AvoidedUntil), 0) + 3*time.Second
 }
 
 func TestARelayWithAnOlderTableIsPassedOver(t *testing.T) {
