@@ -11,7 +11,6 @@ import (
 
 	"geomq/admin"
 	"geomq/configs"
-	"geomq/geo/gossip"
 	"geomq/geo/ports"
 	"geomq/geo/states"
 	"geomq/node"
@@ -75,7 +74,7 @@ func (r *region) start() {
 	r.life = l
 	go func() {
 		defer close(l.ended)
-		l.err = node.Run(ctx, r.cfg, node.Options{Version: "clienttest", Log: r.logger, Timing: gossip.InProcess()}, func(context.Context, *node.Node) {})
+		l.err = node.Run(ctx, r.cfg, node.Options{Version: "clienttest", Log: r.logger}, func(context.Context, *node.Node) {})
 	}()
 }
 
