@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -91,7 +90,7 @@ func TestRegionsAreLostWithMessagesUnderWay(t *testing.T) {
 
 // A region that stands still costs five seconds at most here, too, though nobody waits for an answer.
 func TestARegionStandsStillWithMessagesUnderWay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
 		f := newFrozen(t, "ORDERS@us-east", "ORDERS@eu-west")
 		p := producer(t, ProducerConfig{URL: frozenRegions, Options: []nats.Option{nats.SetCustomDialer(f)}})
 		for n := range 1000 {
@@ -226,7 +225,7 @@ func TestOrderIsKeptBehindARefusedMessage(t *testing.T) {
 
 // TestWhoProducesTooMuchWaits until there is room, or its time is over.
 func TestWhoProducesTooMuchWaits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
 		f := newFrozen(t, "ORDERS@us-east")
 		p := producer(t, ProducerConfig{URL: "nats://127.0.0.1:1", UnderWay: 3, Options: []nats.Option{nats.SetCustomDialer(f)}})
 		produce := func() error {
@@ -256,7 +255,7 @@ func TestWhoProducesTooMuchWaits(t *testing.T) {
 
 // TestAClosedProducerHasToldAll that became of its messages: it waits for them, but not for ever.
 func TestAClosedProducerHasToldAll(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
 		f := newFrozen(t, "ORDERS@us-east")
 		for _, still := range []bool{false, true} {
 			p := producer(t, ProducerConfig{URL: "nats://127.0.0.1:1", Options: []nats.Option{nats.SetCustomDialer(f)}})

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -15,7 +14,7 @@ import (
 // TestBatchesGoOnBehindTheirCursor, so that a program which leaves its loop gets each entry in one batch. What comes alone
 // isn't kept waiting, also after the region stood still.
 func TestBatchesGoOnBehindTheirCursor(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
 		f := newFrozen(t, "ORDERS@us-east")
 		publish := func(first, last int) {
 			f.js(1, func(js jetstream.JetStream) {

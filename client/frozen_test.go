@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -147,7 +148,7 @@ func (f *frozen) carry(port string, from, to net.Conn, out bool) {
 
 // A region that stands still costs those who produce there five seconds at most.
 func TestARegionStandsStillWhileManyProduce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { produceThrough(newFrozen(t, "ORDERS@us-east", "ORDERS@eu-west"), 2000) })
+	inFakeTime(t, func(t *testing.T) { produceThrough(newFrozen(t, "ORDERS@us-east", "ORDERS@eu-west"), 2000) })
 }
 
 // So does one whose buffers are full, so that even writing to it stands still. Fake time
@@ -186,7 +187,7 @@ func produceThrough(f *frozen, messages int) {
 // Nor do deadlines that are shorter than it takes to notice, or than an address may take to
 // connect, though nobody waits between two messages.
 func TestARegionStandsStillWhileLittleIsProduced(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
 		f := newFrozen(t, "ORDERS@us-east", "ORDERS@us-west", "ORDERS@eu-west")
 		var log bytes.Buffer
 		p := producer(t, ProducerConfig{
@@ -217,7 +218,7 @@ func TestARegionStandsStillWhileLittleIsProduced(t *testing.T) {
 
 // What is read, and worked on, goes on as soon.
 func TestARegionStandsStillWhileManyRead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
 		f := newFrozen(t, "ORDERS@us-east", "ORDERS@eu-west")
 		read, worked := make(chan Received, 100), make(chan Received, 100)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -271,7 +272,7 @@ func TestARegionStandsStillWhileManyRead(t *testing.T) {
 
 // A deadline holds while a region that stands still is connected to.
 func TestADeadlineHoldsWhileConnecting(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
 		f := newFrozen(t, "ORDERS@us-east")
 		f.stand(1, true)
 		options := []nats.Option{nats.SetCustomDialer(f)}
@@ -305,7 +306,7 @@ func TestADeadlineHoldsWhileConnecting(t *testing.T) {
 
 // A message that takes long on a narrow path isn't taken for a region that stands still.
 func TestALargeMessageOnANarrowPath(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
 		f := newFrozen(t, "ORDERS@us-east", "ORDERS@eu-west")
 		p := producer(t, ProducerConfig{URL: frozenRegions, Options: []nats.Option{nats.SetCustomDialer(f)}})
 		f.stand(1, true)
@@ -320,7 +321,7 @@ func TestALargeMessageOnANarrowPath(t *testing.T) {
 // Work that is under way when its program is deployed anew is finished, so that no number of
 // deployments makes a dead letter of it; what takes too long is broken off.
 func TestADeploymentLetsWorkFinish(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
 		f := newFrozen(t, "ORDERS@us-east")
 		var group jetstream.Consumer
 		f.js(1, func(js jetstream.JetStream) {
@@ -369,7 +370,7 @@ func TestADeploymentLetsWorkFinish(t *testing.T) {
 // Long work doesn't keep a member from going on when its region is lost; and an entry that
 // comes again meanwhile, by another connection, isn't begun twice.
 func TestLongWorkGoesOnWithoutItsConnection(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
 		f := newFrozen(t, "ORDERS@us-east")
 		publish := func(body string) {
 			f.js(1, func(js jetstream.JetStream) {
@@ -420,4 +421,13 @@ func TestLongWorkGoesOnWithoutItsConnection(t *testing.T) {
 			}
 		})
 	})
+}
+
+// inFakeTime is synctest.Test. It empties nats.go's pool of timers afterwards, which takes two
+// collections: one of fake time ends the process where a later test gets it.
+func inFakeTime(t *testing.T, test func(*testing.T)) {
+	t.Helper()
+	defer runtime.GC()
+	defer runtime.GC()
+	synctest.Test(t, test)
 }
