@@ -92,7 +92,7 @@ func TestAPortIsFreeWhileOthersStartProcesses(t *testing.T) {
 			}
 		})
 	}
-	for range 800 {
+	for range 2000 {
 		port, err := Any()
 		if err != nil {
 			t.Fatal(err)
