@@ -69,3 +69,25 @@ func TestReaderStopsAtWhatIsNoEntry(t *testing.T) {
 	}
 	sameEntries(t, got, made(1, 3))
 }
+
+// TestAClosedReaderLeavesNoConsumer, also when entries are still on their way to it.
+func TestAClosedReaderLeavesNoConsumer(t *testing.T) {
+	t.Parallel()
+	b := openBroker(t, testConfig(t, "us-east"))
+	l := openOrigin(t, b)
+	produce(t, l, unkeyed(1, 5000))
+	for range 30 {
+		r, err := l.Read(deadline(t), 1, 1<<20)
+		if err == nil {
+			_, err = r.Next(deadline(t))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Close()
+	}
+	await(t, func() bool {
+		info, err := b.api.StreamInfo(deadline(t), orders.Stream())
+		return err == nil && info.State.Consumers == 0
+	})
+}

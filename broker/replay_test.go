@@ -209,17 +209,12 @@ func TestAReplayReadsTheStoreWhileProducersAreBusy(t *testing.T) {
 	}
 	b := openBroker(t, testConfig(t, "us-east"))
 	l := openOrigin(t, b)
-	js, err := connect(t, b).JetStream()
-	if err != nil {
-		t.Fatal(err)
-	}
-	consumers := func() (reading int) { // that of a closed Reader may stay until it expires, and falls behind
-		for info := range js.Consumers(orders.Stream()) {
-			if info.NumPending == 0 {
-				reading++
-			}
+	consumers := func() int {
+		info, err := b.api.StreamInfo(deadline(t), orders.Stream())
+		if err != nil {
+			t.Fatal(err)
 		}
-		return reading
+		return info.State.Consumers
 	}
 	r, err := l.Replay(deadline(t), 1, 1<<20)
 	if err != nil {

@@ -95,6 +95,7 @@ func newReader(ctx context.Context, log Log, from geo.Offset, window int) (*Read
 	}
 	conn, err := log.Dial(ctx, "geomq reader "+log.ID.Stream())
 	if err != nil {
+		removeConsumer(log, consumer.Name)
 		return nil, err
 	}
 	r := &Reader{
@@ -115,6 +116,7 @@ func newReader(ctx context.Context, log Log, from geo.Offset, window int) (*Read
 	}
 	if err != nil {
 		conn.Close()
+		removeConsumer(log, consumer.Name)
 		return nil, err
 	}
 	return r, nil
@@ -132,6 +134,12 @@ func createConsumer(ctx context.Context, log Log, from geo.Offset) (*server.Cons
 		return nil, err
 	}
 	return response.ConsumerInfo, nil
+}
+
+// removeConsumer waits for no answer: one that stays behind expires by itself. It does not go by the Reader's own
+// connection: where that ends with entries under way, the server drops what it has yet to read.
+func removeConsumer(log Log, name string) {
+	_ = log.API.Conn.Publish(jsapi.EndpointSubject("CONSUMER.DELETE."+log.ID.Stream()+"."+name), nil)
 }
 
 func (r *Reader) begin() error {
@@ -246,10 +254,9 @@ func (r *Reader) Close() error {
 		r.mu.Lock()
 		r.fail(jsapi.ErrClosed)
 		r.watchdog.Stop()
-		// Best effort: a consumer that stays behind expires by itself.
-		_ = r.conn.Publish("$JS.API.CONSUMER.DELETE."+r.log.ID.Stream()+"."+r.consumer, "", nil, nil)
 		r.mu.Unlock()
 		r.conn.Close()
+		removeConsumer(r.log, r.consumer)
 	})
 	return nil
 }
