@@ -45,10 +45,7 @@ func (j *judge) step(e states.Event) {
 	k := j.keeper
 	j.mu.Lock()
 	actions := j.machine.Step(j.clock.Now(), e)
-	table := j.machine.Table()
-	for _, region := range k.Config.Regions {
-		k.Decisions.Take(table[region])
-	}
+	j.show()
 	j.mu.Unlock()
 	k.tellGate()
 	for _, a := range actions {
@@ -60,6 +57,14 @@ func (j *judge) step(e states.Event) {
 		case states.Join:
 			go k.join(a.Standing) // it may ask the broker
 		}
+	}
+}
+
+// show has the node know what the machine does. Needs the lock.
+func (j *judge) show() {
+	table := j.machine.Table()
+	for _, region := range j.keeper.Config.Regions {
+		j.keeper.Decisions.Take(table[region])
 	}
 }
 

@@ -62,3 +62,20 @@ func TestACopyThatAnOrderHasRestIsToldApart(t *testing.T) {
 		t.Errorf("%+v", own)
 	}
 }
+
+// TestNoRegionIsUpBeforeItHasJoined, also in a node's first moment: who waits for that would lose one that nobody stands in for.
+func TestNoRegionIsUpBeforeItHasJoined(t *testing.T) {
+	file := configs.Defaults()
+	file.Region, file.Regions, file.Data = "us-east", []geo.Region{"us-east", "eu-west"}, t.TempDir()
+	file.FillDefaults()
+	register, err := places.Open(&file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	k := New(Deps{Config: register.Begin(), Decisions: &Decisions{}, Places: register})
+	for _, region := range file.Regions {
+		if s := k.Decisions.Of(region); s.State != states.Joining {
+			t.Error(s)
+		}
+	}
+}

@@ -126,6 +126,7 @@ func New(deps Deps) *Keeper {
 	k := &Keeper{Deps: deps, deciders: map[geo.Region]*decider{}, read: map[geo.Region]geo.Offset{}}
 	boot := clock.Boot()
 	k.judge = newJudge(k, boot)
+	k.judge.show() // else all regions count as up until the first tick
 	k.records = &records{keeper: k, read: map[vote.Target]geo.Offset{}}
 	k.voter = votes.New(vote.Party(k.Config.Region), k.records, boot, k.Log)
 	// Who votes on a region that was taken out changes along: it may be added again when
