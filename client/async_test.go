@@ -118,18 +118,21 @@ func TestARegionStandsStillWithMessagesUnderWay(t *testing.T) {
 // Messages that a log refuses for a moment go again, and those with the same key wait behind them. What no log takes
 // keeps nothing else from going.
 func TestRefusedMessagesKeepNobodyElse(t *testing.T) {
-	t.Parallel()
-	b := newBroker(t)
-	r := b.region()
-	r.origin("ORDERS@us-east", "orders.>")
-	r.refusing("busy.7", busy)
+	inFakeTime(t, func(t *testing.T) {
+		f := newFrozen(t, "ORDERS@us-east")
+		p := producer(t, ProducerConfig{URL: "nats://127.0.0.1:1", AckTimeout: 150 * time.Millisecond, Options: []nats.Option{nats.SetCustomDialer(f)}})
+		f.js(1, func(js jetstream.JetStream) { refusedKeepNobodyElse(t, &region{t, js.Conn(), js}, p) })
+	})
+}
+
+func refusedKeepNobodyElse(t *testing.T, r *region, p *Producer) {
+	r.refusing("busy.7", busy, busy) // the first try again is at once
 	r.refusing("soon.x", busy, inProcess, busy)
 	r.refusing("never.x", headerful)
-	p := producer(t, ProducerConfig{URL: b.url(), AckTimeout: 150 * time.Millisecond})
 	var told []string
 	produce := func(subject, key, body string) {
 		t.Helper()
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), betweenTries)
 		t.Cleanup(cancel)
 		m := Message{Subject: subject, Body: []byte(body)}
 		if key != "" {

@@ -58,7 +58,9 @@ func TestBatchesGoOnBehindTheirCursor(t *testing.T) {
 		}
 		time.AfterFunc(5*time.Second, func() { f.stand(1, true) })
 		time.AfterFunc(15*time.Second, func() { f.stand(1, false) })
-		time.AfterFunc(time.Minute, func() { publish(201, 201) })
+		published := make(chan struct{})
+		defer func() { <-published }() // the entry may be read before it is acknowledged
+		time.AfterFunc(time.Minute, func() { defer close(published); publish(201, 201) })
 		began := time.Now()
 		work(201)
 		if took := time.Since(began); took > 61*time.Second {

@@ -121,6 +121,20 @@ func TestALostAcknowledgement(t *testing.T) {
 
 func second[T any](_ T, err error) error { return err }
 
+// betweenTries is a time limit that ends, in fake time, while no try is under way: of that one nobody would know.
+const betweenTries = 5*sessionPause + sessionPause/2
+
+func TestAProducerFindsNoLog(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
+		p := producer(t, ProducerConfig{URL: "nats://127.0.0.1:1", Options: []nats.Option{nats.SetCustomDialer(newFrozen(t, "ORDERS@us-east"))}})
+		ctx, cancel := context.WithTimeout(t.Context(), betweenTries)
+		defer cancel()
+		if _, err := p.Produce(ctx, Message{Subject: "invoices.x"}); !errors.Is(err, ErrNoLog) || errors.Is(err, ErrNoAck) {
+			t.Error(err)
+		}
+	})
+}
+
 func TestWhatAProducerGivesUp(t *testing.T) {
 	t.Parallel()
 	home, _ := twoRegions(t)
@@ -130,7 +144,6 @@ func TestWhatAProducerGivesUp(t *testing.T) {
 		want    error
 	}{
 		"a wildcard": {Message{Subject: "orders.*"}, ErrSubject},
-		"no log":     {Message{Subject: "invoices.x"}, ErrNoLog},
 		"too large":  {Message{Subject: "orders.x", Body: make([]byte, 2<<20)}, nats.ErrMaxPayload},
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
