@@ -30,7 +30,7 @@ func TestWhateverHappensTheRulesHold(t *testing.T) {
 			p.rate = 1
 			p.trip = time.Duration(rapid.IntRange(1, 25).Draw(t, "trip")) * step
 		}
-		truth := &truth{w: w}
+		truth := &truth{w: w, behind: map[geo.Region]time.Duration{}}
 		w.check = truth.check
 		w.start()
 		for range rapid.IntRange(1, 25).Draw(t, "misfortunes") {
@@ -127,11 +127,10 @@ func (tr *truth) flow() string {
 // lead: the link is not with a relay while another is known to be far ahead.
 func (tr *truth) lead() string {
 	w := tr.w
-	if from := w.from(); from != tr.with || from == "" || tr.behind == nil {
-		tr.with, tr.behind = from, map[geo.Region]time.Duration{}
-	}
+	moved := w.from() != tr.with
+	tr.with = w.from()
 	for _, p := range w.places[1:] {
-		if tr.with == "" || tr.with == "us" || !tr.able(p) || w.c.find(p.name).isAvoided(w.now) || p.last < w.at(tr.with).last+BehindEntries {
+		if moved || tr.with == "" || tr.with == "us" || !tr.able(p) || w.c.find(p.name).isAvoided(w.now) || p.last < w.at(tr.with).last+BehindEntries {
 			tr.behind[p.name] = w.now
 		}
 		if since := w.now - tr.behind[p.name]; since > toLeave {
