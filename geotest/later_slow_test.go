@@ -17,7 +17,8 @@ import (
 func TestSlowMessagesWaitInARegionThatIsCutOff(t *testing.T) {
 	p := postpone(t, 500, 14*time.Millisecond, Options{CutGossip: true})
 	p.isolate(t, "us-east")
-	t.Logf("the last one came %s late", p.come(t))
+	late, _ := p.come(t, time.Now())
+	t.Logf("the last one came %s late", late)
 	p.rejoin(t, "us-east")
 	p.atHome(t)
 	t.Logf("%d messages stand in two logs", p.twice(t))
@@ -34,7 +35,7 @@ func TestSlowMessagesWaitThroughAnOldDisk(t *testing.T) {
 	p.Kill(t, "us-east")
 	p.PutBack(t, "us-east", image)
 	p.Restart(t, "us-east")
-	p.come(t)
+	p.come(t, time.Time{})
 	p.atHome(t)
 	if twice := p.twice(t); twice > 10 { // us-east may have sent a few, and told nobody
 		t.Errorf("%d messages stand in two logs", twice)
@@ -58,7 +59,8 @@ func BenchmarkMessagesWait(b *testing.B) {
 			}
 		}
 		p.Kill(b, "us-east")
-		b.ReportMetric(p.come(b).Seconds(), "s-last")
+		last, _ := p.come(b, time.Now())
+		b.ReportMetric(last.Seconds(), "s-last")
 		b.ReportMetric(median(late).Seconds()*1000, "ms-half")
 	}
 }

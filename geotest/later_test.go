@@ -115,19 +115,25 @@ func (p *postponed) publish(t testing.TB, id string, headers ...string) (offset 
 }
 
 // come waits until each message stands in some region's log, as another region than us-east has it, and returns how late
-// the last one was.
-func (p *postponed) come(t testing.TB) (late time.Duration) {
+// the last one was. What was due before us-east was lost may stand in its log alone, and is missing then.
+func (p *postponed) come(t testing.TB, lost time.Time) (late time.Duration, missing []string) {
 	t.Helper()
+	wanted := 0
+	for _, due := range p.due {
+		if due.After(lost) {
+			wanted++
+		}
+	}
 	Await(t, time.Minute, func(ctx context.Context) error {
 		all := 0
 		for origin := range p.clients {
 			all += p.count(ctx, "eu-west", origin)
 		}
-		if all < len(p.due) {
+		if all < wanted {
 			return fmt.Errorf("%d of %d messages have come", all, len(p.due))
 		}
 		came := map[string]bool{}
-		late = 0
+		late, missing = 0, nil
 		for origin := range p.clients {
 			for id, at := range p.arrivals(ctx, t, "eu-west", origin) {
 				if due, one := p.due[id]; one {
@@ -135,12 +141,16 @@ func (p *postponed) come(t testing.TB) (late time.Duration) {
 				}
 			}
 		}
-		if len(came) < len(p.due) {
-			return fmt.Errorf("%d of %d messages have come", len(came), len(p.due))
+		for id, due := range p.due {
+			if !came[id] && due.After(lost) {
+				return fmt.Errorf("%d of %d messages have come", len(came), len(p.due))
+			} else if !came[id] {
+				missing = append(missing, id)
+			}
 		}
 		return nil
 	})
-	return late
+	return late, missing
 }
 
 // atHome waits until us-east sends its messages again, which knows then what was sent before.
@@ -210,14 +220,15 @@ func (p *postponed) arrivals(ctx context.Context, t testing.TB, at, origin strin
 }
 
 // TestMessagesWaitThroughTheLossOfTheirRegion: us-east is killed while messages wait there. Who stands in for it sends
-// them in time, also those that are committed only then, and it sends none again when it is back.
+// them in time, also those that are committed only then, and it sends none again when it is back. What it had just sent
+// may be in no other region until then, like anything that was just published.
 func TestMessagesWaitThroughTheLossOfTheirRegion(t *testing.T) {
 	sidebyside.Long(t)
 	p := postpone(t, 500, 14*time.Millisecond, Options{})
 	half := p.publish(t, "half", later.DeliverOn, later.OnCommit, later.Producer, "SHOP")
 	p.elsewhere(t, half)
-	killed := time.Now()
 	p.Kill(t, "us-east")
+	killed := time.Now()
 	commit := nats.NewMsg("later.orders.paid")
 	commit.Header.Set(later.SayCommit, fmt.Sprintf("ORDERS-LATER@us-east/%d", half))
 	Await(t, time.Minute, func(ctx context.Context) error {
@@ -232,10 +243,16 @@ func TestMessagesWaitThroughTheLossOfTheirRegion(t *testing.T) {
 		return nil
 	})
 	p.due["half"] = time.Now()
-	late := p.come(t)
+	late, missing := p.come(t, killed)
 	t.Logf("the last one came %s late, %s behind the kill", late, time.Since(killed))
 	p.Restart(t, "us-east")
 	p.atHome(t)
+	sent := p.arrivals(t.Context(), t, "us-east", "us-east")
+	for _, id := range missing {
+		if at, has := sent[id]; !has || at.After(killed) {
+			t.Errorf("%s did not come while us-east was lost, which had not sent it before", id)
+		}
+	}
 	if twice := p.twice(t); twice > 10 { // us-east may have sent a few, and told nobody
 		t.Errorf("%d messages stand in two logs", twice)
 	}
