@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -198,7 +199,9 @@ func rawLeaf(t testing.TB, b *Broker, identity *certs.Identity, more string) (co
 // TestRulesHoldForLeafNodes: what a client can't do, one behind a leaf node can't, by whatever way.
 func TestRulesHoldForLeafNodes(t *testing.T) {
 	t.Parallel()
-	b := openBroker(t, leafConfig(t, "us-east"))
+	cfg := leafConfig(t, "us-east")
+	cfg.Log = slog.New(slog.NewTextHandler(t.Output(), nil)) // says why a leaf node was cut off
+	b := openBroker(t, cfg)
 	origin := openOrigin(t, b)
 	replica, err := b.OpenReplica(deadline(t), ReplicaConfig{ID: foreign})
 	if err != nil {

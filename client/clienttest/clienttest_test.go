@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"geomq/client"
 	"geomq/client/clienttest"
@@ -24,7 +26,8 @@ func Example() {
 		panic(err)
 	}
 	defer d.Close()
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
 	producer, err := client.NewProducer(ctx, client.ProducerConfig{URL: d.URL()})
 	if err != nil {
 		panic(err)
@@ -42,14 +45,14 @@ func Example() {
 	d.Lose("us-east")
 	order("pears")
 
-	billed := make(chan string)
-	go client.Work(ctx, client.WorkConfig{URL: d.URL(), Group: "BILLING"}, func(_ context.Context, order client.Received) error {
-		billed <- string(order.Body)
+	var billed atomic.Int32
+	_ = client.Work(ctx, client.WorkConfig{URL: d.URL(), Group: "BILLING"}, func(_ context.Context, order client.Received) error {
+		fmt.Println("billed", string(order.Body))
+		if billed.Add(1) == 2 {
+			cancel()
+		}
 		return nil
 	})
-	fmt.Println("billed", <-billed)
-	fmt.Println("billed", <-billed)
-	cancel()
 	// Unordered output:
 	// apples are in ORDERS@us-east <nil>
 	// pears are in ORDERS@eu-west <nil>
