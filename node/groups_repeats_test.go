@@ -2,7 +2,6 @@ package node_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"testing"
@@ -86,22 +85,19 @@ func (w *world) employ(region geo.Region, stream string, did *chores, leaves str
 	})
 }
 
-// worksOn gives a member all that comes until ctx ends, by one subscription: what came too late for
-// a fetch would be under way for all of AckWait.
+// worksOn gives a member all that comes until ctx ends, by one subscription. What came too late for a fetch would be
+// under way for all of AckWait; so would what an iterator drops, which asks twice after a late heartbeat.
 func worksOn(ctx context.Context, c jetstream.Consumer, work func(jetstream.Msg)) {
 	for ctx.Err() == nil {
-		all, err := c.Messages(jetstream.PullMaxMessages(20), jetstream.PullExpiry(2*time.Second))
+		all, err := c.Consume(work, jetstream.PullMaxMessages(20), jetstream.PullExpiry(2*time.Second))
 		if err != nil {
 			<-time.After(50 * time.Millisecond)
 			continue
 		}
-		for !errors.Is(err, jetstream.ErrMsgIteratorClosed) && ctx.Err() == nil {
-			var m jetstream.Msg
-			if m, err = all.Next(jetstream.NextContext(ctx)); err == nil { // else the region is away
-				work(m)
-			}
-		}
-		all.Stop()
+		closed := all.Closed()
+		stop := context.AfterFunc(ctx, all.Stop)
+		<-closed
+		stop()
 	}
 }
 
