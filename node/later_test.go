@@ -417,7 +417,7 @@ func TestMessagesWaitWhileTheirRegionIsDrained(t *testing.T) {
 	if _, err := orders.DrainRegion(t.Context(), admin.DrainRegionOrder{Region: "us-east"}, silent); err != nil {
 		t.Fatal(err)
 	}
-	comes(len(w.came("us-east")) + n/10)
+	comes(min(len(w.came("us-east"))+n/10, n)) // a slow drain leaves none
 	geotest.Await(t, startPatience, func(context.Context) error {
 		_, err := orders.Failback(t.Context(), admin.FailbackOrder{Region: "us-east"}, silent)
 		return err
