@@ -209,6 +209,15 @@ func (w *world) follow(at geo.Region, log geo.LogName) *reader {
 	return r
 }
 
+func (r *reader) began(context.Context) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.seen) == 0 {
+		return fmt.Errorf("%s shows nothing", r.at)
+	}
+	return nil
+}
+
 // await returns when the reader has got all of these, which were acknowledged one after the
 // other: those of a key in that order.
 func (r *reader) await(numbers []int) {

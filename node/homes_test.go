@@ -17,6 +17,7 @@ import (
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/geo/sleep"
 	"geomq/geotest"
 	"geomq/geotest/sidebyside"
 )
@@ -140,6 +141,25 @@ func TestMultiMaster(t *testing.T) {
 	changesThroughAKill(t, processes, cfgs, dead)
 }
 
+// listsEnd, though the broker of the last stream stands still: readers and members begin with a list.
+func listsEnd(t *testing.T, js jetstream.JetStream) {
+	t.Helper()
+	for try := 1; ; try++ { // nobody answers during an election
+		ctx, cancel := context.WithTimeout(t.Context(), 6*time.Second)
+		list, listed := js.ListStreams(ctx), 0
+		for range list.Info() {
+			listed++
+		}
+		if cancel(); list.Err() == nil {
+			return
+		}
+		if listed > 0 || try == 10 {
+			t.Fatalf("behind %d streams: %v", listed, list.Err())
+		}
+		sleep.For(t.Context(), time.Second)
+	}
+}
+
 // changesThroughAKill has the log get two queues instead of six, and stops a broker that keeps
 // none of the two before it has closed its own. The others wait for it and say so, also when it
 // is dead; then nothing acknowledged is lost or out of order.
@@ -153,8 +173,10 @@ func changesThroughAKill(t *testing.T, processes map[string]*geotest.Process, cf
 	}
 	writer, reader := w.write("orders", names...), w.follow(names[0], "ORDERS")
 	writer.more(50)
+	geotest.Await(t, startPatience, reader.began)
 	processes[dead].Pause() // so that it can't do its part before it is killed
 	ordered := geotest.Start(t, queuesOrder(w.cfgs[names[0]], 2)...)
+	listsEnd(t, toNode(t, w.cfgs[names[1]]))
 	said := func(text string) {
 		t.Helper()
 		geotest.Await(t, startPatience, func(context.Context) error {

@@ -5,8 +5,11 @@ import (
 	"encoding/json"
 	"maps"
 	"regexp"
+	"strconv"
 	"strings"
 	"sync/atomic"
+
+	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/gate"
 	"geomq/broker/jsapi"
@@ -62,10 +65,27 @@ const infoEndpoint = "STREAM.INFO."
 
 // For is what a client gets of an endpoint's answer.
 func (i *Infos) For(endpoint string, answer []byte) []byte {
-	answer = withoutMirrors(withoutTokens(answer))
+	answer = withAnEnd(withoutMirrors(withoutTokens(answer)))
 	if about := i.about.Load(); about != nil {
 		answer = withMore(answer, (*about)(strings.TrimPrefix(endpoint, infoEndpoint)))
 	}
+	return answer
+}
+
+// withAnEnd takes streams for which nobody answers out of the total of a list's last page. Clients ask until they have
+// counted that many: for ever, while a broker stands still that keeps the last one.
+func withAnEnd(answer []byte) []byte {
+	var page struct {
+		server.ApiPaged
+		Streams []json.RawMessage
+	}
+	var list map[string]json.RawMessage
+	if !bytes.Contains(answer, []byte(`"missing"`)) || json.Unmarshal(answer, &page) != nil || page.Streams == nil ||
+		!jsapi.IsLast(page.ApiPaged) || json.Unmarshal(answer, &list) != nil {
+		return answer
+	}
+	list["total"] = strconv.AppendInt(nil, int64(page.Offset+len(page.Streams)), 10)
+	answer, _ = json.Marshal(list) // it was JSON: can't fail
 	return answer
 }
 

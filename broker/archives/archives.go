@@ -279,7 +279,7 @@ func (a *Archives) told(ctx context.Context, _ server.StreamStore, team, name st
 			}
 			all = append(all, server.SnapshotConsumerState{ConsumerConfig: info.Config, ConsumerState: state})
 		}
-		if offset += len(page.Consumers); len(page.Consumers) == 0 || offset >= page.Total {
+		if offset += len(page.Consumers); len(page.Consumers) == 0 || jsapi.IsLast(page.ApiPaged) {
 			return all, nil
 		}
 	}

@@ -99,7 +99,7 @@ func (l *Log) Consumers(ctx context.Context) (map[string]Consumer, error) {
 			}
 		}
 		offset += len(page.Consumers)
-		if len(page.Consumers) == 0 || offset >= page.Total {
+		if len(page.Consumers) == 0 || jsapi.IsLast(page.ApiPaged) {
 			return found, nil
 		}
 	}

@@ -248,11 +248,15 @@ func (a *Client) pages(ctx context.Context, each func(*server.JSApiStreamListRes
 		}
 		each(&page)
 		offset += len(page.Streams)
-		if len(page.Streams) == 0 || offset >= page.Total {
+		if len(page.Streams) == 0 || IsLast(page.ApiPaged) {
 			return nil
 		}
 	}
 }
+
+// IsLast tells whether a page ends its list. Counting doesn't tell: what nobody answers for is part of the total, and
+// of no page. Who asks for the rest waits 4 s again, and gets some twice.
+func IsLast(page server.ApiPaged) bool { return page.Offset+page.Limit >= page.Total }
 
 // Names are those of every stream of the account.
 func (a *Client) Names(ctx context.Context) (names []string, err error) {

@@ -142,7 +142,7 @@ func (l *Leads) consumerLeads(ctx context.Context, fit func(string) bool) ([]lea
 			for _, info := range page.Consumers {
 				leads = append(leads, newLead("CONSUMER.LEADER.STEPDOWN."+stream+"."+info.Name, info.Cluster, fit))
 			}
-			if offset += len(page.Consumers); len(page.Consumers) == 0 || offset >= page.Total {
+			if offset += len(page.Consumers); len(page.Consumers) == 0 || jsapi.IsLast(page.ApiPaged) {
 				break
 			}
 		}

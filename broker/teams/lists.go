@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/jsapi"
 )
 
 // A team's list of streams has its own ones, and behind them those of the logs that it may read.
@@ -49,7 +51,7 @@ func (all *list) collect(ask asks, endpoint string, request map[string]any, keep
 			all.Consumers = appended(all.Consumers, keep(one))
 		}
 		here := len(page.Streams) + len(page.Consumers)
-		if offset += here; here == 0 || offset >= page.Total {
+		if offset += here; here == 0 || jsapi.IsLast(page.ApiPaged) {
 			return nil
 		}
 	}
