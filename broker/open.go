@@ -165,8 +165,8 @@ func (b *Broker) Lookup(ctx context.Context, id geo.CommitLog) (*CommitLog, erro
 	if err != nil {
 		return nil, err
 	}
-	role := Role(info.Config.Metadata[jsapi.MetaRole])
-	if role != Origin && role != Replica {
+	role, isLog := streams.RoleOf(&info.Config)
+	if !isLog {
 		return nil, fmt.Errorf("look up %s: %w", id, &ConflictError{Stream: id.Stream(), Differences: []string{"it wasn't opened as a log"}})
 	}
 	if err := b.showTeams(id); err != nil {

@@ -113,9 +113,9 @@ func (v *Inventory) CommitLogs(ctx context.Context) ([]Held, error) {
 
 // heldBy is false where the stream is no log.
 func (v *Inventory) heldBy(info *server.StreamInfo) (Held, bool) {
-	role := streams.Role(info.Config.Metadata[jsapi.MetaRole])
+	role, isLog := streams.RoleOf(&info.Config)
 	id, err := geo.ParseCommitLog(info.Config.Name)
-	if err != nil || role != streams.Origin && role != streams.Replica {
+	if err != nil || !isLog {
 		return Held{}, false
 	}
 	spread, _ := streams.SpreadOf(&info.Config) // one that can't be read is refused when the log is opened

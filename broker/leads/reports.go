@@ -81,7 +81,7 @@ func (r *Reports) Exchange(api *jsapi.Client) error {
 func (r *Reports) own(api *jsapi.Client) []byte {
 	m := message{Broker: r.name, Ends: map[string]geo.Offset{}}
 	for info := range api.AllLeading() {
-		if role := streams.Role(info.Config.Metadata[jsapi.MetaRole]); role == streams.Origin || role == streams.Replica {
+		if _, isLog := streams.RoleOf(&info.Config); isLog {
 			m.Ends[info.Config.Name] = geo.Offset(info.State.LastSeq)
 		}
 	}

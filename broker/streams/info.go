@@ -54,3 +54,9 @@ func SpreadOf(c *server.StreamConfig) (geo.Spread, error) {
 	}
 	return geo.ParseSpread(text)
 }
+
+// RoleOf is false for a stream that is no CommitLog.
+func RoleOf(c *server.StreamConfig) (role Role, ok bool) {
+	role = Role(c.Metadata[jsapi.MetaRole])
+	return role, role == Origin || role == Replica
+}
