@@ -12,7 +12,6 @@ import (
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geo/gossip"
 	"geomq/geo/ports"
 	"geomq/geo/sleep"
 	"geomq/node"
@@ -145,7 +144,7 @@ type runningNode struct {
 
 // startNode returns when the node is ready.
 func startNode(ctx context.Context, cfg *configs.Config) (*runningNode, error) {
-	n, err := node.New(cfg, node.Options{Version: "bench", Timing: gossip.InProcess()})
+	n, err := node.New(cfg, node.Options{Version: "bench"})
 	if err != nil {
 		return nil, err
 	}

@@ -94,7 +94,7 @@ func Loopback() Timing {
 	}
 }
 
-// InProcess is for tests and measurements whose nodes come and go all the time: one that
+// InProcess is for tests whose nodes come and go all the time: one that
 // leaves stays for several rounds of gossip to say so.
 func InProcess() Timing {
 	t := Loopback()
