@@ -91,14 +91,19 @@ const (
 // What is refused for a moment is sent again; whoever gives up on a message that is in
 // process is told that it may be stored.
 func TestRefusalsThatPassBy(t *testing.T) {
-	t.Parallel()
-	b := newBroker(t)
-	r := b.region()
+	inFakeTime(t, func(t *testing.T) {
+		f := newFrozen(t, "ORDERS@us-east")
+		f.js(1, func(js jetstream.JetStream) { refusalsPassBy(t, &region{t, js.Conn(), js}, nats.SetCustomDialer(f)) })
+	})
+}
+
+func refusalsPassBy(t *testing.T, r *region, options ...nats.Option) {
+	const url, patience = "nats://127.0.0.1:1", 3*passingPause + passingPause/2
 	r.refusing("soon.x", busy, inProcess, busy)
 	r.refusing("busy.x", slices.Repeat([]string{busy}, 1000)...)
 	r.refusing("doubt.x", slices.Repeat([]string{inProcess}, 1000)...)
 	r.refusing("never.x", headerful, headerful, busy)
-	p := producer(t, ProducerConfig{URL: b.url(), AckTimeout: 150 * time.Millisecond})
+	p := producer(t, ProducerConfig{URL: url, AckTimeout: patience, Options: options})
 	for subject, c := range map[string]struct{ failed, doubt bool }{
 		"soon.x": {}, "busy.x": {failed: true}, "doubt.x": {failed: true, doubt: true}, "never.x": {failed: true},
 	} {
@@ -108,10 +113,9 @@ func TestRefusalsThatPassBy(t *testing.T) {
 		if subject == "never.x" && ctx.Err() != nil {
 			t.Error("a message is sent again that no log takes")
 		}
-		published := Publish(t.Context(), PublishConfig{URL: b.url(), Subject: subject, AckTimeout: 150 * time.Millisecond}, func(Ack) error { return nil })
+		published := Publish(t.Context(), PublishConfig{URL: url, Subject: subject, AckTimeout: patience, Options: options}, func(Ack) error { return nil })
 		for how, err := range map[string]error{"Produce": produced, "Publish": published} {
-			// The last word of a busy log may be one that didn't come in time.
-			if subject != "busy.x" && errors.Is(err, ErrNoAck) != c.doubt || (err != nil) != c.failed {
+			if errors.Is(err, ErrNoAck) != c.doubt || (err != nil) != c.failed {
 				t.Errorf("%s to %s: %v", how, subject, err)
 			}
 		}
