@@ -154,6 +154,12 @@ func TestASourceExplainsEveryJump(t *testing.T) {
 // TestASinkLeavesOutOnlyWhatItCanProve sends a sink holes of any size at any
 // place.
 func TestASinkLeavesOutOnlyWhatItCanProve(t *testing.T) {
+	for range 10 { // few stories come as far as a second epoch
+		sinkLeavesOut(t)
+	}
+}
+
+func sinkLeavesOut(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := drawLog(t, false)
 		s := NewSink(SinkConfig{Session: 7, Log: ordersLog, Credit: 1 << 20, Heartbeat: time.Second, Answer: time.Hour})
