@@ -15,9 +15,9 @@ import (
 	"geomq/node/regions/places"
 )
 
-// TestADrainedRegionIsClosedAtAllItsNodes: those that did not carry the order out learn of it from
-// the control log, and opened their logs again when they had not seen the region being drained.
-func TestADrainedRegionIsClosedAtAllItsNodes(t *testing.T) {
+// placesOfTwo is what us-east knows of itself and eu-west.
+func placesOfTwo(t *testing.T) *places.Register {
+	t.Helper()
 	file := configs.Defaults()
 	file.Region, file.Regions, file.Data = "us-east", []geo.Region{"us-east", "eu-west"}, t.TempDir()
 	file.FillDefaults()
@@ -25,6 +25,13 @@ func TestADrainedRegionIsClosedAtAllItsNodes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return register
+}
+
+// TestADrainedRegionIsClosedAtAllItsNodes: those that did not carry the order out learn of it from
+// the control log, and opened their logs again when they had not seen the region being drained.
+func TestADrainedRegionIsClosedAtAllItsNodes(t *testing.T) {
+	register := placesOfTwo(t)
 	k := &Keeper{
 		Deps:     Deps{Config: register.Begin(), Decisions: &Decisions{}, Places: register, Gate: gate.New(), Started: time.Now()},
 		deciders: map[geo.Region]*decider{"us-east": {}, "eu-west": {}},
@@ -65,15 +72,9 @@ func TestACopyThatAnOrderHasRestIsToldApart(t *testing.T) {
 
 // TestNoRegionIsUpBeforeItHasJoined, also in a node's first moment: who waits for that would lose one that nobody stands in for.
 func TestNoRegionIsUpBeforeItHasJoined(t *testing.T) {
-	file := configs.Defaults()
-	file.Region, file.Regions, file.Data = "us-east", []geo.Region{"us-east", "eu-west"}, t.TempDir()
-	file.FillDefaults()
-	register, err := places.Open(&file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	register := placesOfTwo(t)
 	k := New(Deps{Config: register.Begin(), Decisions: &Decisions{}, Places: register})
-	for _, region := range file.Regions {
+	for _, region := range k.Config.Regions {
 		if s := k.Decisions.Of(region); s.State != states.Joining {
 			t.Error(s)
 		}
