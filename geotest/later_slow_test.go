@@ -17,7 +17,7 @@ import (
 func TestSlowMessagesWaitInARegionThatIsCutOff(t *testing.T) {
 	p := postpone(t, 500, 14*time.Millisecond, Options{CutGossip: true})
 	p.isolate(t, "us-east")
-	late, _ := p.come(t, time.Now())
+	late, _ := p.come(t, time.Time{})
 	t.Logf("the last one came %s late", late)
 	p.rejoin(t, "us-east")
 	p.atHome(t)
@@ -59,7 +59,7 @@ func BenchmarkMessagesWait(b *testing.B) {
 			}
 		}
 		p.Kill(b, "us-east")
-		last, _ := p.come(b, time.Now())
+		last, _ := p.come(b, time.Time{})
 		b.ReportMetric(last.Seconds(), "s-last")
 		b.ReportMetric(median(late).Seconds()*1000, "ms-half")
 	}
