@@ -24,9 +24,9 @@ const (
 	noPrograms = 8
 	// prefix begins the names of a process's folders; its number follows.
 	prefix = "geomq-test-"
-	// garbage lets heaps, which are small in tests, grow five times as large before they
-	// are searched for garbage.
-	garbage = 400
+	// garbage lets heaps, which are small in tests, grow three times as large before they
+	// are searched for garbage. More costs more in fresh memory than it saves.
+	garbage = 200
 )
 
 // disk is where temporary files lay before Run.

@@ -28,11 +28,11 @@ const (
 var turns = struct {
 	sync.Mutex
 	next    *sync.Cond
-	long    map[testing.TB]bool
-	waiting []int // their ranks
-	looking bool  // one of them waits for the machine
-	running int   // brokers
-}{long: map[testing.TB]bool{}}
+	long    map[string]bool // by name: a test that is kept keeps all that any test has started
+	waiting []int           // their ranks
+	looking bool            // one of them waits for the machine
+	running int             // brokers
+}{long: map[string]bool{}}
 
 func init() { turns.next = sync.NewCond(&turns.Mutex) }
 
@@ -40,7 +40,7 @@ func init() { turns.next = sync.NewCond(&turns.Mutex) }
 // be over while it still waits.
 func Long(t *testing.T) {
 	turns.Lock()
-	turns.long[t] = true
+	turns.long[t.Name()] = true
 	turns.Unlock()
 	t.Parallel()
 }
@@ -53,7 +53,7 @@ func Deploy(t testing.TB, brokers int) {
 	turns.Lock()
 	defer turns.Unlock()
 	rank := brokers
-	if turns.long[t] {
+	if turns.long[t.Name()] {
 		rank += most
 	}
 	turns.waiting = append(turns.waiting, rank)
