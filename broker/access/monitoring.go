@@ -14,17 +14,16 @@ type page struct {
 	may   []string
 }
 
-var pages = map[string]page{
-	"/varz":    {(*server.Server).HandleVarz, nil},
-	"/connz":   {(*server.Server).HandleConnz, []string{"sort", "limit", "offset", "cid", "state", "acc"}},
-	"/leafz":   {(*server.Server).HandleLeafz, []string{"acc"}},
-	"/routez":  {(*server.Server).HandleRoutez, nil},
-	"/jsz":     {(*server.Server).HandleJsz, []string{"acc", "accounts", "streams", "offset", "limit", "leader-only", "stream-leader-only"}},
-	"/healthz": {(*server.Server).HandleHealthz, []string{"js-enabled-only", "js-server-only", "js-meta-only", "details"}},
-}
-
 // Monitoring answers as the monitoring port of the server that runs would, but for what nobody is to know.
 func Monitoring(running func() *server.Server) http.Handler {
+	pages := map[string]page{
+		"/varz":    {(*server.Server).HandleVarz, nil},
+		"/connz":   {(*server.Server).HandleConnz, []string{"sort", "limit", "offset", "cid", "state", "acc"}},
+		"/leafz":   {(*server.Server).HandleLeafz, []string{"acc"}},
+		"/routez":  {(*server.Server).HandleRoutez, nil},
+		"/jsz":     {(*server.Server).HandleJsz, []string{"acc", "accounts", "streams", "offset", "limit", "leader-only", "stream-leader-only"}},
+		"/healthz": {(*server.Server).HandleHealthz, []string{"js-enabled-only", "js-server-only", "js-meta-only", "details"}},
+	}
 	mux := http.NewServeMux()
 	for path, p := range pages {
 		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
