@@ -107,12 +107,10 @@ func (l *Log) Missing(ctx context.Context, r geo.Range) (geo.Ranges, error) {
 
 // listMissing asks for every absent offset of the stream.
 func (l *Log) listMissing(ctx context.Context, r geo.Range) (geo.Ranges, error) {
-	var response server.JSApiStreamInfoResponse
-	request := server.JSApiStreamInfoRequest{DeletedDetails: true}
-	if err := l.cfg.API.Call(ctx, "STREAM.INFO."+l.cfg.ID.Stream(), request, &response); err != nil {
+	absent, err := l.cfg.API.Absent(ctx, l.cfg.ID.Stream())
+	if err != nil {
 		return nil, err
 	}
-	absent := response.State.Deleted
 	slices.Sort(absent)
 	var missing geo.Ranges
 	for _, sequence := range absent {
