@@ -24,7 +24,6 @@ import (
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geo/gossip"
 	"geomq/geo/group"
 	"geomq/geo/saved"
 	"geomq/geo/users"
@@ -60,7 +59,7 @@ func launch(t *testing.T, cfg *configs.Config) *region {
 		log = slog.New(slog.NewTextHandler(os.Stderr, nil))
 	}
 	go func() {
-		r.ended <- node.Run(ctx, cfg, node.Options{Version: "test", Log: log, Timing: gossip.InProcess()}, func(_ context.Context, n *node.Node) { r.lives <- n })
+		r.ended <- node.Run(ctx, cfg, node.Options{Version: "test", Log: log}, func(_ context.Context, n *node.Node) { r.lives <- n })
 	}()
 	r.stop = sync.OnceFunc(func() {
 		if r.js != nil {

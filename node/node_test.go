@@ -19,7 +19,6 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geo/gossip"
 	"geomq/geotest"
 	"geomq/geotest/sidebyside"
 	"geomq/node"
@@ -112,7 +111,7 @@ func (w *world) launch(region geo.Region) (ended chan error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended, lives := make(chan error, 1), make(chan *node.Node, 9)
 	go func() {
-		ended <- node.Run(ctx, w.cfgs[region], node.Options{Version: "test", Log: testLog, Timing: gossip.InProcess()}, func(_ context.Context, n *node.Node) { lives <- n })
+		ended <- node.Run(ctx, w.cfgs[region], node.Options{Version: "test", Log: testLog}, func(_ context.Context, n *node.Node) { lives <- n })
 	}()
 	w.lives[region] = lives
 	w.stops[region] = func() {

@@ -94,14 +94,6 @@ func Loopback() Timing {
 	}
 }
 
-// InProcess is for tests whose nodes come and go all the time: one that
-// leaves stays for several rounds of gossip to say so.
-func InProcess() Timing {
-	t := Loopback()
-	t.Gossip = 40 * time.Millisecond
-	return t
-}
-
 // prepare fills in what was left out and says what is wrong with the rest; the
 // error wraps ErrConfig and names every problem.
 func (c *Config) prepare() error {

@@ -14,6 +14,9 @@ import (
 	"geomq/geo"
 )
 
+// mostTold is how many nodes hear a goodbye from who leaves; they pass it on.
+const mostTold = 8
+
 // Members is one node's part in the gossip and its view of all nodes.
 type Members struct {
 	cfg  Config
@@ -172,9 +175,24 @@ func (m *Members) Leave(timeout time.Duration) error {
 	}
 	m.left = true
 	m.stop()
-	// Zero would mean to memberlist to wait without end.
-	if err := m.list.Leave(max(timeout, time.Nanosecond)); err != nil {
-		return fmt.Errorf("%w within %s: %w", ErrLeave, timeout, err)
+	// From here on memberlist says that we have left. It would wait for four rounds of gossip; an
+	// exchange says the same at once, and is answered.
+	_ = m.list.Leave(time.Nanosecond) // which is over
+	others := m.some(mostTold)
+	told := make(chan struct{}, len(others))
+	for _, addr := range others {
+		m.running.Go(func() {
+			_, _ = m.list.Join([]string{addr.String()}) // who refuses has gone, too
+			told <- struct{}{}
+		})
+	}
+	late := time.After(timeout)
+	for range others {
+		select {
+		case <-told:
+		case <-late:
+			return fmt.Errorf("%w within %s", ErrLeave, timeout)
+		}
 	}
 	return nil
 }

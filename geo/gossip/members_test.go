@@ -138,6 +138,35 @@ func TestLeaveIsSeenAtOnce(t *testing.T) {
 	}
 }
 
+// A node that stops doesn't stay for the next rounds of gossip, which are seconds between sites.
+func TestLeaveWaitsForNoRoundOfGossip(t *testing.T) {
+	a := start(t, config("us-east"))
+	quiet := seeded("eu-west", a.Addr())
+	quiet.Timing.Gossip = time.Hour
+	b := start(t, quiet)
+	awaitLives(t, []*Members{a, b}, a, b)
+	if err := errors.Join(b.Leave(patience), b.Close()); err != nil {
+		t.Fatal(err)
+	}
+	awaitLives(t, []*Members{a}, a)
+}
+
+// One who is not heard leaves all the same, and says so.
+func TestLeaveOfWhoIsNotAnswered(t *testing.T) {
+	a := start(t, config("us-east"))
+	b := start(t, seeded("eu-west", a.Addr()))
+	awaitLives(t, []*Members{a, b}, a, b)
+	closeAll(t, a)
+	silent, err := net.Listen("tcp", a.Addr())
+	if err != nil {
+		t.Skip("its port is taken:", err)
+	}
+	defer silent.Close()
+	if err := b.Leave(50 * time.Millisecond); !errors.Is(err, ErrLeave) {
+		t.Errorf("it leaves with %v", err)
+	}
+}
+
 // One who has nobody to say goodbye to doesn't wait.
 func TestLeaveAlone(t *testing.T) {
 	a := start(t, config("us-east"))

@@ -14,14 +14,14 @@ import (
 func (m *Members) keepSyncing(ctx context.Context) {
 	defer m.running.Done()
 	for sleep.For(ctx, jitter(m.cfg.Timing.Sync, rand.Float64())) {
-		if addr, ok := m.anybody(); ok {
+		for _, addr := range m.some(1) {
 			_, _ = m.list.Join([]string{addr.String()}) // probes find out who is silent
 		}
 	}
 }
 
-// anybody is where one of the other members is that haven't been given up.
-func (m *Members) anybody() (netip.AddrPort, bool) {
+// some are where at most n of the other members are that haven't been given up, drawn by chance.
+func (m *Members) some(n int) []netip.AddrPort {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var all []netip.AddrPort
@@ -30,8 +30,6 @@ func (m *Members) anybody() (netip.AddrPort, bool) {
 			all = append(all, addr)
 		}
 	}
-	if len(all) == 0 {
-		return netip.AddrPort{}, false
-	}
-	return all[rand.IntN(len(all))], true
+	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	return all[:min(len(all), n)]
 }
