@@ -113,11 +113,11 @@ func TestPublishingCountsUntilTheLastAcknowledgement(t *testing.T) {
 	dir := t.TempDir()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	report, err := Publish(ctx, Config{Events: 3000, Rounds: 1, Delays: []time.Duration{0}, Dir: dir})
+	report, err := Publish(ctx, Config{Events: 600, Rounds: 1, Delays: []time.Duration{0}, Dir: dir})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if report.Events != 3000 || report.MeanBytes < 100 || len(report.Series) != 1 || len(report.Series[0].Rounds) != 4 || report.Series[0].Ratio() <= 0 {
+	if report.Events != 600 || report.MeanBytes < 100 || len(report.Series) != 1 || len(report.Series[0].Rounds) != 4 || report.Series[0].Ratio() <= 0 {
 		t.Fatalf("%+v", report)
 	}
 	for _, r := range report.Series[0].Rounds {

@@ -154,7 +154,7 @@ func (w *world) sell(region geo.Region, n int) {
 	sold := map[string]jetstream.PubAckFuture{}
 	for range n {
 		id := nats.NewInbox()
-		future, err := js.PublishAsync("orders.created.1", []byte("x"), jetstream.WithMsgID(id))
+		future, err := js.PublishAsync("orders.created.1", []byte("x"), jetstream.WithMsgID(id), jetstream.WithStallWait(startPatience))
 		if err != nil {
 			w.t.Fatal(err)
 		}

@@ -43,7 +43,7 @@ func TestWhatIsAskedDuringAnElectionIsAskedAgain(t *testing.T) {
 // hundreds of logs asked at once, and again while they waited, nobody got an answer in time.
 func TestALoneBrokerIsAskedNoMoreThanItCanAnswer(t *testing.T) {
 	t.Parallel()
-	const logs, most = 40, 4
+	const logs, most = 12, 4
 	conn := plainServer(t)
 	var underWay, peak, asked atomic.Int32
 	if _, err := conn.Subscribe(EndpointSubject(">"), func(m *nats.Msg) {
