@@ -23,7 +23,8 @@ var allowed = map[string][]string{
 	"node":       {"geo", "dedupe", "mirror", "broker", "configs", "admin"},
 	"bench":      {"geo", "admin", "broker", "configs", "client", "node"},
 	"cmd":        {"geo", "mirror", "configs", "admin", "client", "node", "bench", "backup"},
-	"geotest":    {"geo", "admin", "client", "bench", "configs"},
+	"geotest":    {"geo", "bench"},
+	"chaos":      {"geo", "admin", "client", "bench", "configs", "geotest"},
 	"deploy":     {},
 }
 
@@ -49,13 +50,13 @@ const private = "geomq/broker/private"
 // foreign names libraries that only one package may know.
 var foreign = map[string][]string{
 	"github.com/nats-io/nats-server":   {"broker"},
-	"github.com/nats-io/nats.go":       {"broker", "client", "node", "geotest", "bench"},
+	"github.com/nats-io/nats.go":       {"broker", "client", "node", "chaos", "bench"},
 	"github.com/hashicorp/memberlist":  {"geo"},
 	"github.com/minio/minio-go":        {"backup"},
 	"gopkg.in/ini":                     {"backup"},
 	"go.yaml.in/yaml":                  {"configs"},
 	"github.com/spf13/cobra":           {"cmd"},
-	"github.com/klauspost/compress":    {"mirror", "client", "geotest", "broker"},
+	"github.com/klauspost/compress":    {"mirror", "client", "chaos", "broker"},
 	"github.com/prometheus/client":     {"admin"},
 	"github.com/nats-io/nats.go/micro": {},
 }

@@ -3,6 +3,7 @@ package geotest
 import (
 	"testing"
 
+	"geomq/bench/proxy"
 	"geomq/geo/ports"
 )
 
@@ -15,4 +16,16 @@ func FreePort(t testing.TB) string {
 		t.Fatal(err)
 	}
 	return address
+}
+
+// StartProxy listens on loopback and passes everything on to target, until the
+// test ends.
+func StartProxy(t testing.TB, target string) *proxy.Proxy {
+	t.Helper()
+	p, err := proxy.Listen(target)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { p.Close() })
+	return p
 }

@@ -53,10 +53,11 @@ type Process struct{ *children.Process }
 // Start runs geomq with args. The process is killed when the test ends.
 func Start(t testing.TB, args ...string) *Process {
 	t.Helper()
-	return start(t, exec.Command(Binary(t), args...))
+	return StartCommand(t, exec.Command(Binary(t), args...))
 }
 
-func start(t testing.TB, cmd *exec.Cmd) *Process {
+// StartCommand runs any program until the test ends.
+func StartCommand(t testing.TB, cmd *exec.Cmd) *Process {
 	t.Helper()
 	p, err := children.Run(cmd)
 	if err != nil {

@@ -127,11 +127,14 @@ func (s *session) autopsy() string {
 	return string(text)
 }
 
+// region says where one of `geomq dev` is reached.
+type region struct{ NATS, Admin string }
+
 // follow waits until the `geomq dev` that was just started with its data in
 // folder data answers, tells the shell where, and returns its regions.
-func (s *session) follow(t *testing.T, data string) []geotest.Region {
+func (s *session) follow(t *testing.T, data string) []region {
 	t.Helper()
-	var dev struct{ Regions []geotest.Region }
+	var dev struct{ Regions []region }
 	late := time.Now().Add(patience)
 	for {
 		text, err := os.ReadFile(filepath.Join(s.folder, data, "dev.json"))

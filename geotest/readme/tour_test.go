@@ -10,8 +10,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"geomq/geotest"
 )
 
 var (
@@ -43,7 +41,7 @@ func (s *session) tour(t *testing.T, document string, least int) {
 	if len(blocks) < least {
 		t.Fatalf("there are only %d console blocks", len(blocks))
 	}
-	var regions []geotest.Region
+	var regions []region
 	for _, b := range blocks {
 		for _, step := range steps(b) {
 			if strings.HasPrefix(step.command, "go build") {
@@ -79,7 +77,7 @@ func (s *session) keep(t *testing.T, step step) {
 
 // inModule writes the Go program of the document that begins with the file's name, or else the first one, to
 // that file, with the ports that the regions have, and returns the command that runs it.
-func (s *session) inModule(t *testing.T, document, file string, regions []geotest.Region) string {
+func (s *session) inModule(t *testing.T, document, file string, regions []region) string {
 	t.Helper()
 	programs := blocksIn(document, "go")
 	named := slices.IndexFunc(programs, func(b block) bool { return b.lines[0] == "// "+file })

@@ -1,0 +1,38 @@
+//go:build slow
+
+package chaos
+
+import (
+	"testing"
+
+	"geomq/geotest"
+)
+
+// TestSlowNodesGoBackOneByOne: who doesn't like a new version takes the one before again, one node after the other,
+// while producers and a group work. As long as nothing new was switched on that loses nothing, and the way forward
+// stays open, too.
+func TestSlowNodesGoBackOneByOne(t *testing.T) { goesBack(t, 1) }
+
+// TestSlowBrokersGoBackOneByOne does so with three brokers in a region.
+func TestSlowBrokersGoBackOneByOne(t *testing.T) { goesBack(t, 3) }
+
+func goesBack(t *testing.T, brokers int) {
+	before := releases[len(releases)-1]
+	old := released(t, before.commit)
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": brokers}})
+	load := StartWorkload(t, r, 300, seedOf(t))
+	work := atWork(t, r)
+	var away []spell
+	for _, run := range []program{runs(old, before.later), geotest.Start} {
+		for _, s := range r.sites {
+			away = append(away, r.change(t, load, s, run))
+			for _, program := range []string{old, geotest.Binary(t)} {
+				commandsAnswer(t, program, s.Admin)
+			}
+		}
+	}
+	if account := settled(t, r, load); account.Nowhere.Len() > 0 || account.Ledger > 0 {
+		t.Errorf("of what was acknowledged %d are nowhere and %d in a ledger", account.Nowhere.Len(), account.Ledger)
+	}
+	work.judge(t, away...)
+}

@@ -1,0 +1,81 @@
+//go:build slow
+
+package chaos
+
+import (
+	"context"
+	"crypto/rand"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/configs"
+	"geomq/geotest"
+)
+
+// Producers send 5,000 KB/s through a gateway, and the link carries 2,000. With `action:
+// slow` they come to write as much as that, and nothing is refused.
+func TestSlowProducersWriteWhatLinksCarry(t *testing.T) {
+	const limit, carried = 20_000, 2000 // a message has 1 KB
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: func(c *configs.Config) {
+		c.Logs[0].MaxUnreplicated = configs.MaxUnreplicated{Entries: limit, Regions: 1, Action: configs.ActionSlow}
+	}})
+	w := StartWorkload(t, r, 10, seedOf(t), "eu-west")
+	r.Rate(t, "us-east", "eu-west", carried*1000)
+	c := behindAGateway(t, r, "us-east")
+	var senders sync.WaitGroup
+	quit := make(chan struct{})
+	for range 20 {
+		senders.Go(func() { c.flood(t, 250, quit) })
+	}
+	defer senders.Wait()
+	defer close(quit)
+	lacks := func() (written, lacks uint64) {
+		geotest.Await(t, 10*time.Second, func(ctx context.Context) error {
+			copied, err := w.end(ctx, "eu-west", "us-east")
+			if err == nil {
+				written, err = w.end(ctx, "us-east", "us-east")
+			}
+			lacks = written - min(copied, written)
+			return err
+		})
+		return written, lacks
+	}
+	most, half := uint64(0), uint64(0)
+	for second := range 50 {
+		after(t, time.Second)
+		written, lacks := lacks()
+		t.Logf("%2d s: %d written, %d of them not in eu-west", second+1, written, lacks)
+		if second < 25 {
+			half = written
+			continue
+		}
+		if most = max(most, lacks); second == 49 && written-half < 25*carried/2 {
+			t.Errorf("in 25 s only %d were written", written-half)
+		}
+	}
+	if most > limit {
+		t.Errorf("eu-west lacked up to %d, %d are allowed", most, limit)
+	}
+}
+
+// flood publishes so many messages a second, one after the other, that can't be
+// compressed. None may fail.
+func (c traveller) flood(t *testing.T, rate int, quit <-chan struct{}) {
+	for ticker := time.NewTicker(time.Second / time.Duration(rate)); ; {
+		select {
+		case <-quit:
+			ticker.Stop()
+			return
+		case <-ticker.C:
+		}
+		body := make([]byte, 1000)
+		_, _ = rand.Read(body) // it never fails
+		if _, err := c.js.Publish(t.Context(), "orders.x", body, jetstream.WithRetryAttempts(0)); err != nil {
+			t.Errorf("a message was refused: %v", err)
+			return
+		}
+	}
+}

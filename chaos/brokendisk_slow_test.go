@@ -1,0 +1,162 @@
+//go:build slow && linux
+
+package chaos
+
+import (
+	"context"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"geomq/configs"
+	"geomq/geotest"
+)
+
+// The disk under one broker of three, which leads the log, takes nothing more: not a
+// byte is free. The others go on, and so does the broker once there is room.
+func TestSlowABrokersDiskIsFull(t *testing.T) {
+	diskBreaks(t, func(t *testing.T, d *volume) (mended func()) {
+		ballast := filepath.Join(d.folder, "ballast")
+		d.fill(t, ballast)
+		return func() {
+			if err := os.Remove(ballast); err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
+}
+
+// The kernel takes the disk under the leading broker for damaged, and lets nobody write
+// to it (EROFS) until a person has looked at it and mounted it again.
+func TestSlowABrokersDiskIsReadOnly(t *testing.T) {
+	diskBreaks(t, func(t *testing.T, d *volume) (mended func()) {
+		d.abort(t)
+		return nil
+	})
+}
+
+// diskBreaks breaks the disk of the broker that leads a log of three, while messages are
+// published. Where nothing mends the disk under the running broker, it is killed, its disk
+// mounted again, and it starts with what that holds.
+func diskBreaks(t *testing.T, how func(*testing.T, *volume) (mended func())) {
+	r := cluster(t, configs.FlushAsync, false)
+	load := StartWorkload(t, r, 400, seedOf(t), "us-east")
+	reached(t, load, "us-east", "us-east", 1000)
+	broken := r.Master(t, "us-east")
+	r.Kill(t, broken)
+	r.Wipe(t, broken)
+	disk := newVolume(t, r.site(t, broken).data)
+	r.Restart(t, broken)
+	leads(t, r, load, broken)
+	for _, name := range r.Nodes("us-east") {
+		if out, code := geotest.Run(t, "broker", "drain", name, "--undo", "--yes", "--admin", r.admin("us-east")); name != broken && code != 0 {
+			t.Fatalf("exit code %d\n%s", code, out)
+		}
+	}
+	t.Cleanup(func() {
+		if t.Failed() {
+			for _, name := range r.Nodes("us-east") {
+				t.Logf("output of %s:\n%s", name, r.Output(t, name))
+			}
+		}
+	})
+
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	load.Histories["us-east"].Sent("") // by the observer, whose messages have no key
+	timers, o := watchTimers(), observe(ctx, t, r, "us-east")
+	mended := how(t, disk)
+	for range 10 { // longer than it takes to notice, to hand over and to try again
+		after(t, time.Second)
+		progress(t, load)
+	}
+	stop()
+	o.judge(t, timers)
+	if out, code := geotest.Run(t, "status", "--admin", r.admin("us-east")); code == 0 || !strings.Contains(out, broken) {
+		t.Errorf("status ends with %d and does not name %s:\n%s", code, broken, out)
+	}
+	if mended != nil {
+		mended()
+	} else {
+		r.Kill(t, broken)
+		disk.remount(t)
+		r.Restart(t, broken)
+	}
+	leadsAndTellsAll(t, r, load, broken)
+	if n := strings.Count(r.Output(t, broken), "the broker has to be started again"); n > 20 {
+		t.Errorf("the broker was started again %d times", n)
+	}
+}
+
+// volume is a small file system of its own under a folder.
+type volume struct{ image, folder string }
+
+func newVolume(t *testing.T, folder string) *volume {
+	t.Helper()
+	if os.Geteuid() != 0 {
+		t.Skip("only root may mount a file system")
+	}
+	v := &volume{image: filepath.Join(t.TempDir(), "disk"), folder: folder}
+	if err := errors.Join(os.WriteFile(v.image, nil, 0o600), os.Truncate(v.image, 512<<20), os.MkdirAll(folder, 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	runTool(t, "mkfs.ext4", "-q", "-m", "0", "-E", "root_owner=0:0", v.image)
+	v.mount(t)
+	t.Cleanup(func() { _ = exec.Command("umount", "-l", folder).Run() }) // a process may still hold it
+	return v
+}
+
+func (v *volume) mount(t *testing.T) {
+	t.Helper()
+	runTool(t, "mount", "-o", "loop,errors=remount-ro", v.image, v.folder)
+}
+
+func (v *volume) remount(t *testing.T) {
+	t.Helper()
+	runTool(t, "umount", v.folder)
+	runTool(t, "fsck.ext4", "-y", v.image)
+	v.mount(t)
+}
+
+// abort has the kernel do what it does after an error of the device.
+func (v *volume) abort(t *testing.T) {
+	t.Helper()
+	_ = exec.Command("mount", "-o", "remount,abort", v.folder).Run() // it says that it failed when it did as told
+	if err := os.WriteFile(filepath.Join(v.folder, "probe"), nil, 0o600); !errors.Is(err, syscall.EROFS) {
+		t.Fatalf("the disk is not read-only: %v", err)
+	}
+}
+
+// fill leaves no room at all, whatever files there are already.
+func (v *volume) fill(t *testing.T, ballast string) {
+	t.Helper()
+	file, err := os.Create(ballast)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	for chunk := make([]byte, 1<<20); len(chunk) > 0; {
+		if _, err := file.Write(chunk); errors.Is(err, syscall.ENOSPC) {
+			chunk = chunk[:len(chunk)/2]
+		} else if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func runTool(t *testing.T, name string, args ...string) {
+	t.Helper()
+	out, err := exec.Command(name, args...).CombinedOutput()
+	var exit *exec.ExitError
+	if name == "fsck.ext4" && errors.As(err, &exit) && exit.ExitCode() == 1 { // errors were corrected
+		return
+	}
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", name, err, out)
+	}
+}

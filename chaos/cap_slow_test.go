@@ -1,0 +1,73 @@
+//go:build slow
+
+package chaos
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"math"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/admin"
+	"geomq/geotest"
+)
+
+// TestSlowACapOnALongPath: 80 ms and 100 Mbit/s apart, eu-west is allowed a megabyte a second of
+// what us-east writes much faster. All bytes on the path count. What explains the lag is the cap
+// first, and the path when that becomes narrow.
+func TestSlowACapOnALongPath(t *testing.T) {
+	const allowed = 1e6
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
+	r.AwaitLink(t, time.Minute, "eu-west", "us-east", "streaming", func(l admin.Link) bool { return l.State == admin.LinkStreaming })
+	r.Rate(t, "us-east", "eu-west", 12_500_000)
+	path := r.path(t, "eu-west", "us-east").Open(80 * time.Millisecond)
+	r.orders(t, "us-east", "link", "set", "us-east:eu-west", "--max-rate", "1MB/s", "--reason", "a test", "--yes")
+	pour(t, r, 30_000)
+	after(t, time.Second)
+	before, began := path.Bytes(), time.Now()
+	after(t, 10*time.Second)
+	if rate := float64(path.Bytes()-before) / time.Since(began).Seconds(); math.Abs(rate-allowed) > allowed/20 {
+		t.Errorf("%.0f bytes a second crossed the path, %.0f may", rate, allowed)
+	}
+	r.heldBack(t, admin.HeldByCap)
+	r.orders(t, "eu-west", "link", "unset", "us-east:eu-west", "--yes")
+	r.heldBack(t, admin.HeldByNothing)
+	r.Rate(t, "us-east", "eu-west", 200_000)
+	pour(t, r, 8000) // all of it may be under way at once
+	r.heldBack(t, admin.HeldByPath)
+}
+
+// pour publishes n messages of 1 KB in us-east that can't be compressed.
+func pour(t *testing.T, r *Regions, n int) {
+	t.Helper()
+	js := connect(t, r.All()[0])
+	for i := range n {
+		body := make([]byte, 1000)
+		_, _ = rand.Read(body) // it never fails
+		if _, err := js.PublishAsync("orders.x", body, jetstream.WithStallWait(time.Minute)); err != nil {
+			t.Fatalf("message %d: %v", i, err)
+		}
+	}
+	select {
+	case <-js.PublishAsyncComplete():
+	case <-time.After(time.Minute):
+		t.Fatal("not all messages are acknowledged")
+	}
+}
+
+// heldBack waits until one thing explains how far eu-west is behind.
+func (r *Regions) heldBack(t *testing.T, by admin.Holding) {
+	t.Helper()
+	geotest.Await(t, 40*time.Second, func(context.Context) error {
+		var e admin.Explanation
+		if err := r.view(t, "us-east", &e, "link", "explain", "us-east:eu-west"); err != nil || e.By != by {
+			return fmt.Errorf("%v: it is to be held back by %s: %+v", err, by, e)
+		}
+		t.Logf("%+v", e)
+		return nil
+	})
+}

@@ -1,0 +1,60 @@
+//go:build slow
+
+package chaos
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"geomq/configs"
+)
+
+func TestSlowMastersAreKilled(t *testing.T) {
+	for _, flush := range []configs.Flush{configs.FlushAsync, configs.FlushSync} {
+		t.Run(string(flush), func(t *testing.T) { mastersAreKilled(t, flush, 50) })
+	}
+}
+
+// A region of three brokers goes on within three seconds each time that its master is
+// killed, or only stands still.
+func TestSlowFailoverIsWithinItsBound(t *testing.T) {
+	for _, how := range []string{"--stop=false", "--stop"} {
+		timers := watchTimers()
+		var took []time.Duration
+		for _, row := range benchHA(t, "--mode", "sync", "--kills", "3", "--burst", "1s", how) {
+			t.Logf("%s: %+v", how, row)
+			if len(row.Each) != 3 || row.Lost > 0 {
+				t.Errorf("%s: with flush %s there were %d first acks, and %d messages are lost", how, row.Flush, len(row.Each), row.Lost)
+			}
+			for _, seconds := range row.Each {
+				took = append(took, time.Duration(seconds*float64(time.Second)))
+			}
+		}
+		timers.keeps(t, 3*time.Second, took...)
+	}
+}
+
+// The machine of a log's master loses power, while the other two brokers go on.
+func TestSlowAMastersMachineLosesPower(t *testing.T) {
+	seed := seedOf(t)
+	rng := rand.New(rand.NewPCG(seed, 0))
+	r := cluster(t, configs.FlushAsync, true)
+	load := StartWorkload(t, r, 400, seed, "us-east")
+	for range 2 {
+		after(t, 2*time.Second)
+		master := r.Master(t, "us-east")
+		r.PowerCut(t, rng, master)
+		progress(t, load)
+		r.Restart(t, master)
+	}
+	if account := settled(t, r, load); account.Nowhere.Len() > 0 {
+		t.Errorf("%d acknowledged entries are nowhere", account.Nowhere.Len())
+	}
+}
+
+// All machines of a region lose power. With `flush: sync` nothing that was
+// acknowledged is lost.
+func TestSlowAllMachinesOfAFlushedRegionLosePower(t *testing.T) {
+	allMachinesLosePower(t, configs.FlushSync)
+}

@@ -1,0 +1,68 @@
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"geomq/configs"
+	"geomq/geotest"
+)
+
+// cluster is us-east with three brokers, and eu-west with one.
+func cluster(t *testing.T, flush configs.Flush, powerCuts bool) *Regions {
+	t.Helper()
+	return StartRegions(t, Options{
+		Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": 3}, PowerCuts: powerCuts,
+		Configure: func(c *configs.Config) {
+			if c.Region == "us-east" {
+				c.Logs[0].Flush = flush
+			}
+		},
+	})
+}
+
+// The broker that leads a log of three dies, again and again, while messages are
+// published and another region follows. TestSlowMastersAreKilled does so fifty
+// times with either flush.
+func TestMastersAreKilled(t *testing.T) {
+	t.Parallel()
+	mastersAreKilled(t, configs.FlushAsync, 2)
+}
+
+func mastersAreKilled(t *testing.T, flush configs.Flush, kills int) {
+	seed := seedOf(t)
+	rng := rand.New(rand.NewPCG(seed, 0))
+	r := cluster(t, flush, false)
+	load := StartWorkload(t, r, 400, seed, "us-east")
+	fastest := time.Hour
+	for range kills {
+		after(t, time.Duration(rng.Int64N(int64(time.Second))))
+		master := r.Master(t, "us-east")
+		r.Kill(t, master)
+		killed := time.Now()
+		progress(t, load)
+		fastest = min(fastest, time.Since(killed))
+		r.Restart(t, master)
+	}
+	if fastest > 3*time.Second { // by the server's own times it is 2 to 9
+		t.Errorf("the log never went on sooner than %s after its master had died", fastest)
+	}
+	if account := settled(t, r, load); account.Nowhere.Len() > 0 || account.Ledger > 0 {
+		t.Errorf("of what was acknowledged %d are nowhere and %d in a ledger", account.Nowhere.Len(), account.Ledger)
+	}
+}
+
+// progress waits until something more is acknowledged.
+func progress(t *testing.T, load *Workload) {
+	t.Helper()
+	before := load.AckCount()
+	geotest.Await(t, time.Minute, func(context.Context) error {
+		if n := load.AckCount(); n == before {
+			return fmt.Errorf("still %d acknowledged", n)
+		}
+		return nil
+	})
+}

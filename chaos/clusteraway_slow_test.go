@@ -1,0 +1,46 @@
+//go:build slow
+
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"geomq/configs"
+	"geomq/geotest"
+)
+
+// All machines of a region lose power, and one of three doesn't come back for a long time. The
+// others go on without it, and it is one of three copies again when it is there.
+func TestSlowAMachineStaysAwayAfterAPowerCut(t *testing.T) {
+	t.Parallel()
+	seed := seedOf(t)
+	r := cluster(t, configs.FlushAsync, true)
+	load := StartWorkload(t, r, 400, seed, "us-east")
+	reached(t, load, "eu-west", "us-east", 1500)
+	after(t, 2*recall) // what the brokers wrote when the cluster began is on the disks
+	nodes := r.Nodes("us-east")
+	since := r.PowerCut(t, rand.New(rand.NewPCG(seed, 0)), nodes...)
+	load.Harmed("us-east", since)
+	for _, name := range nodes[:2] {
+		r.Launch(t, name)
+	}
+	for _, name := range nodes[:2] {
+		r.site(t, name).awaitReady(t)
+	}
+	load.Harmed("us-east", since) // see allMachinesLosePower
+	progress(t, load)
+	r.Launch(t, nodes[2])
+	r.site(t, nodes[2]).awaitReady(t)
+	settled(t, r, load)
+	geotest.Await(t, time.Minute, func(ctx context.Context) error {
+		log, err := load.clients["us-east"].Stream(ctx, stream("us-east"))
+		if err == nil && len(log.CachedInfo().Cluster.Replicas) != 2 {
+			err = fmt.Errorf("the log has other copies than it should: %+v", log.CachedInfo().Cluster)
+		}
+		return err
+	})
+}

@@ -1,0 +1,47 @@
+//go:build slow
+
+package chaos
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"geomq/configs"
+)
+
+// Two of three machines lose power at once, while the third lacks what these two had
+// acknowledged, and stays up. The other region has it. The log has to come back from there,
+// and goes on where no offset was given.
+func TestSlowTwoMachinesOfThreeLosePower(t *testing.T) {
+	t.Parallel()
+	seed := seedOf(t)
+	r := cluster(t, configs.FlushAsync, true)
+	load := StartWorkload(t, r, 400, seed, "us-east")
+	reached(t, load, "eu-west", "us-east", 500)
+	master, door := r.Master(t, "us-east"), load.clients["us-east"].Conn().ConnectedUrl()
+	lost := r.Nodes("us-east")
+	at := slices.IndexFunc(lost, func(name string) bool { return name != master && r.site(t, name).NATS != door })
+	behind := lost[at]
+	lost = slices.Delete(lost, at, at+1)
+	r.Stop(t, behind)
+	end, err := load.end(t.Context(), "eu-west", "us-east")
+	if err != nil {
+		t.Fatal(err)
+	}
+	reached(t, load, "eu-west", "us-east", end+5000) // longer than a power cut reaches back
+	since := r.PowerCut(t, rand.New(rand.NewPCG(seed, 0)), lost...)
+	load.Harmed("us-east", since)
+	r.Continue(t, behind)
+	after(t, time.Second)
+	for _, name := range lost {
+		r.Launch(t, name)
+	}
+	for _, name := range lost {
+		r.site(t, name).awaitReady(t)
+	}
+	load.Harmed("us-east", since) // what a broker showed before the log was opened may have been on its disk alone
+	progress(t, load)
+	settled(t, r, load)
+}

@@ -1,0 +1,98 @@
+//go:build slow
+
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"geomq/admin"
+	"geomq/geo/control"
+	"geomq/geotest"
+)
+
+// TestSlowWhatBothSidesOfACutWorkedOnIsCounted: a group has a lot to do in us-east when that
+// is cut off. Its members go on, and so do those of its stand-in, with the same entries.
+// When the work is home, everybody knows how many were done twice.
+func TestSlowWhatBothSidesOfACutWorkedOnIsCounted(t *testing.T) {
+	r := StartRegions(t, Options{CutGossip: true})
+	l := startLabour(t, r, 30*time.Second)
+	region, log := l.regions[0], stream(l.regions[0].Name)
+	js := connect(t, region)
+	const entries = 2000
+	for n := range entries {
+		if _, err := js.Publish(t.Context(), "orders.created", fmt.Append(nil, n)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	elsewhere := connect(t, l.regions[1])
+	geotest.Await(t, 20*time.Second, func(ctx context.Context) error {
+		held, err := elsewhere.Stream(ctx, log)
+		if err == nil && held.CachedInfo().State.LastSeq < entries {
+			err = errors.New("eu-west lacks some")
+		}
+		return err
+	})
+	l.takes.Store(int64(8 * time.Millisecond))
+	l.hire(t, r)
+	l.await(t, 200, region.Name, time.Time{})
+	cut := time.Now()
+	r.isolate(t, region.Name)
+	l.taken(t, region.Name, cut)
+	geotest.Await(t, time.Minute, func(ctx context.Context) error { return l.idle(ctx, log) })
+	geotest.Await(t, time.Minute, func(context.Context) error {
+		if n := l.of(log, region.Name, time.Time{}); n < entries {
+			return fmt.Errorf("us-east has worked on %d alone", n)
+		}
+		return nil
+	})
+	r.rejoin(t, region.Name)
+	geotest.Await(t, 2*time.Minute, func(ctx context.Context) error { return l.atHome(ctx, region) })
+	least, most := l.onBothSides(log, region.Name)
+	var part admin.GroupPart
+	geotest.Await(t, 20*time.Second, func(ctx context.Context) (err error) {
+		if part, err = l.part(ctx, log); err == nil && (part.Twice < least || part.Twice > most) {
+			err = fmt.Errorf("%d entries were worked on twice, it is said, and %d to %d were", part.Twice, least, most)
+		}
+		return err
+	})
+	t.Logf("of %d entries %d were worked on twice, by the members' word %d to %d", entries, part.Twice, least, most)
+	if least < 100 {
+		t.Errorf("only %d entries were worked on by both sides, which is too few to judge by", least)
+	}
+	geotest.Await(t, 20*time.Second, func(ctx context.Context) error {
+		page, err := l.node.Events(ctx, admin.EventQuery{Kinds: []string{string(control.GroupTwice)}, Limit: 10})
+		if err == nil && len(page.Events) != 1 {
+			err = fmt.Errorf("%d events tell of it", len(page.Events))
+		}
+		return err
+	})
+}
+
+// onBothSides is how many entries of a log members in a region and in others have worked on:
+// those that both are known to have acknowledged, and those that they may have.
+func (l *labour) onBothSides(log, region string) (least, most uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for at, deliveries := range l.done {
+		var here, there, ackedHere, ackedThere bool
+		for _, s := range deliveries {
+			home, acked := s.region == region, !s.acked.IsZero()
+			here, there = here || home, there || !home
+			ackedHere, ackedThere = ackedHere || home && acked, ackedThere || !home && acked
+		}
+		if at.stream != log {
+			continue
+		}
+		if here && there {
+			most++
+		}
+		if ackedHere && ackedThere {
+			least++
+		}
+	}
+	return least, most
+}

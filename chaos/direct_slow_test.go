@@ -1,0 +1,82 @@
+//go:build slow
+
+package chaos
+
+import (
+	"context"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/geotest"
+)
+
+// silentFor is how long a client without a gateway stays with a silent broker at most, by the
+// guide's settings; then it has a second to get through elsewhere.
+const silentFor = 15 * time.Second
+
+// goSettings are those of the guide's table, to the letter.
+const goSettings = `nats.PingInterval(5*time.Second), nats.MaxPingsOutstanding(2), nats.MaxReconnects(-1), nats.DontRandomize()`
+
+// TestSlowClientsWithoutAGatewayLeaveASilentRegion: they have the settings that the guide's
+// table tells, and know the brokers of two regions. Theirs falls silent, with all connections
+// open.
+func TestSlowClientsWithoutAGatewayLeaveASilentRegion(t *testing.T) {
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
+	brokers := r.All()[0].NATS + "," + r.All()[1].NATS
+	leaves := func(t *testing.T, elsewhere func(since time.Time) time.Duration) {
+		r.Stop(t, "us-east")
+		took := elsewhere(time.Now())
+		r.Continue(t, "us-east")
+		if t.Logf("it published elsewhere after %s", took); took > silentFor+time.Second {
+			t.Errorf("that is more than %s and a second", silentFor)
+		}
+	}
+	t.Run("nats.go", func(t *testing.T) {
+		if told := settingsFor(t, "nats.go"); told != goSettings {
+			t.Fatalf("the guide tells clients in Go to use %s, and tested is %s", told, goSettings)
+		}
+		nc, err := nats.Connect(brokers, nats.PingInterval(5*time.Second), nats.MaxPingsOutstanding(2), nats.MaxReconnects(-1), nats.DontRandomize())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer nc.Close()
+		js, err := jetstream.New(nc)
+		if err != nil {
+			t.Fatal(err)
+		}
+		client := traveller{js}
+		client.until(t, "us-east")
+		leaves(t, func(since time.Time) time.Duration {
+			geotest.Await(t, time.Minute, func(ctx context.Context) error { return client.elsewhere(ctx, "us-east") })
+			return time.Since(since)
+		})
+	})
+	t.Run("nats.js", func(t *testing.T) {
+		needsNATSJS(t)
+		app := runNATSJS(t, "us-east", watchAll(t, r), nil, settingsFor(t, "nats.js"), brokers, "us-east", "20", "")
+		app.until(t, time.Now(), func(log string) bool { return log == stream("us-east") })
+		leaves(t, func(since time.Time) time.Duration {
+			return app.until(t, since, func(log string) bool { return log == stream("eu-west") })
+		})
+	})
+}
+
+// settingsFor is what the guide's table tells clients of a library to use.
+func settingsFor(t *testing.T, library string) string {
+	t.Helper()
+	guide, err := os.ReadFile("../docs/guide.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, row, found := strings.Cut(string(guide), "`"+library+"` | `")
+	settings, _, ended := strings.Cut(row, "` |")
+	if !found || !ended {
+		t.Fatalf("the guide has no settings for %s", library)
+	}
+	return settings
+}

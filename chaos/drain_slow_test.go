@@ -1,0 +1,85 @@
+//go:build slow
+
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"geomq/geotest"
+)
+
+// TestSlowDrainsRepeatNothing: us-east is drained while its members are busy and behind,
+// once with all regions there, and once while ap-south is lost, which has to be named.
+// Its stand-in does the rest. Nothing comes twice that was acknowledged before.
+func TestSlowDrainsRepeatNothing(t *testing.T) {
+	r := StartRegions(t, Options{Configure: soonHome})
+	joined(t, r, "us-east", "eu-west", "ap-south")
+	l := boundedLabour(t, r, 30*time.Second, 200)
+	l.hire(t, r)
+	w := StartWorkload(t, r, 200, 1)
+
+	l.drain(t, r)
+	l.bringHome(t, r)
+
+	killed := time.Now()
+	r.Kill(t, "ap-south")
+	l.taken(t, "ap-south", killed)
+	lost := spell{from: killed.Add(-lately), to: time.Now()}
+	out, code := geotest.Run(t, "region", "drain", "us-east", "--yes", "--admin", r.admins())
+	if code != 5 || !strings.Contains(out, "--without ap-south") {
+		t.Errorf("a drain that can't reach ap-south ends with %d:\n%s", code, out)
+	}
+	l.drain(t, r, "--without", "ap-south")
+	r.Restart(t, "ap-south")
+	l.bringHome(t, r)
+
+	settled(t, r, w)
+	entries, twice, err := l.account(t.Context(), homePatience)
+	if err != nil {
+		t.Error(err)
+	}
+	if err := l.repeated(twice, []spell{lost}); err != nil {
+		t.Error(err)
+	}
+	logs := map[string]int{}
+	for _, at := range twice {
+		logs[at.stream]++
+	}
+	t.Logf("%d entries, of which some were worked on twice: %v", entries, logs)
+}
+
+// drain has us-east hand its work over in the middle of it.
+func (l *labour) drain(t *testing.T, r *Regions, more ...string) {
+	t.Helper()
+	log := stream("us-east")
+	l.fallBehind(t, "us-east", 500)
+	out, code := geotest.Run(t, append([]string{"region", "drain", "us-east", "--yes", "--admin", r.admins()}, more...)...)
+	drained := time.Now()
+	if code != 0 {
+		t.Fatalf("the drain ends with %d:\n%s", code, out)
+	}
+	l.taken(t, "us-east", drained)
+	l.takes.Store(0)
+	geotest.Await(t, time.Minute, func(ctx context.Context) error { return l.idle(ctx, log) })
+	rest := l.of(log, "eu-west", drained)
+	if rest == 0 {
+		t.Error("the stand-in found nothing to do, so nothing was tested")
+	}
+	t.Logf("drained %v: eu-west did %d entries of us-east", more, rest)
+}
+
+// bringHome ends the drain of us-east, and waits until each region does its own work.
+func (l *labour) bringHome(t *testing.T, r *Regions) {
+	t.Helper()
+	geotest.Await(t, homePatience, func(context.Context) error {
+		if out, code := geotest.Run(t, "failback", "us-east", "--yes", "--admin", r.admins()); code != 0 {
+			return fmt.Errorf("failback ends with %d:\n%s", code, out)
+		}
+		return nil
+	})
+	geotest.Await(t, homePatience, func(ctx context.Context) error { return l.atHome(ctx, l.regions...) })
+}

@@ -1,0 +1,200 @@
+//go:build slow
+
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/admin"
+	"geomq/configs"
+	"geomq/geotest"
+)
+
+// example builds a program of the folder examples.
+func example(t *testing.T, name string) string {
+	t.Helper()
+	program := filepath.Join(t.TempDir(), name)
+	if out, err := exec.Command("go", "build", "-C", "../examples", "-o", program, "./"+name).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return program
+}
+
+// billing starts regions with the group that the examples work for, and returns their addresses.
+func billing(t *testing.T) (r *Regions, urls string) {
+	t.Helper()
+	r = StartRegions(t, Options{Configure: func(c *configs.Config) { c.Failover.HomeAfter = 2 * time.Second }})
+	joined(t, r, "us-east", "eu-west", "ap-south")
+	if out, code := geotest.Run(t, "group", "create", "BILLING", "--topic", "orders.created.*", "--max-deliver", "20", "--ack-wait", "5s", "--yes", "--admin", r.admins()); code != 0 {
+		t.Fatal(out)
+	}
+	var all []string
+	for _, region := range r.All() {
+		all = append(all, region.NATS)
+	}
+	return r, strings.Join(all, ",")
+}
+
+// prints waits until a program has written something so many times.
+func prints(t *testing.T, p *geotest.Process, times int, pattern string) {
+	t.Helper()
+	wanted := regexp.MustCompile(pattern)
+	geotest.Await(t, 4*time.Minute, func(context.Context) error {
+		out := p.Output()
+		if n := len(wanted.FindAllString(out, times)); n < times {
+			return fmt.Errorf("it has said %q %d times, not %d, and lately:\n%s", pattern, n, times, out[max(len(out)-3000, 0):])
+		}
+		return nil
+	})
+}
+
+// TestSlowOrdersAreStoredOnceAndBilled: while examples/orders takes 30,000 orders its region is killed, comes back, and then
+// stands still for 40 s. Each order is once in the database, and is billed or a dead letter.
+func TestSlowOrdersAreStoredOnceAndBilled(t *testing.T) {
+	t.Parallel()
+	program := example(t, "orders")
+	r, urls := billing(t)
+	app := geotest.StartCommand(t, exec.Command(program, urls, filepath.Join(t.TempDir(), "orders.db"), "30000"))
+	prints(t, app, 1, `(?m)^\d{4} orders, `)
+	r.Kill(t, "us-east")
+	prints(t, app, 3, "moved from=us-east to=eu-west") // producer, reader and member
+	r.AwaitStanding(t, time.Minute, "us-east", "eu-west", "eu-west")
+	r.Restart(t, "us-east")
+	prints(t, app, 1, "moved from=eu-west to=us-east")
+	r.Stop(t, "us-east")
+	after(t, 40*time.Second)
+	r.Continue(t, "us-east")
+	prints(t, app, 4, "moved from=us-east to=eu-west")
+	prints(t, app, 1, `(?m)^30000 orders, 0 twice, 29970 billed, [1-9]`)
+	eu, err := admin.NewClient(r.admin("eu-west"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer eu.Close()
+	geotest.Await(t, 2*time.Minute, func(ctx context.Context) error { // the copies that us-east brings back change nothing
+		groups, err := eu.Groups(ctx)
+		if err != nil || slices.ContainsFunc(groups[0].Parts, func(p admin.GroupPart) bool { return p.Left > 0 }) {
+			return fmt.Errorf("work is left: %+v, %w", groups, err)
+		}
+		letters, err := eu.DeadLetters(ctx, "BILLING", 1000)
+		reasons := map[string]bool{}
+		for _, l := range letters {
+			reasons[l.Reason] = true
+		}
+		if err == nil && len(reasons) != 30 {
+			err = fmt.Errorf("30 orders can't be billed, and these are given up: %+v", letters)
+		}
+		return err
+	})
+	prints(t, app, strings.Count(app.Output(), "30000 orders, 0 twice")+2, "30000 orders, 0 twice, ")
+}
+
+// TestSlowTheTourInJavaScript: examples/plain/tour.mjs places and bills 200 orders, and its region is killed meanwhile.
+func TestSlowTheTourInJavaScript(t *testing.T) {
+	t.Parallel()
+	needsNATSJS(t)
+	r, urls := billing(t)
+	folder := t.TempDir()
+	modules, _ := filepath.Abs("natsjs/node_modules") // fails only without a working folder
+	if err := errors.Join(os.CopyFS(folder, os.DirFS("../examples/plain")), os.Symlink(modules, filepath.Join(folder, "node_modules"))); err != nil {
+		t.Fatal(err)
+	}
+	app := geotest.StartCommand(t, exec.Command("node", filepath.Join(folder, "tour.mjs"), urls, "200"))
+	prints(t, app, 40, "placed .* in ORDERS@us-east")
+	r.Kill(t, "us-east")
+	prints(t, app, 200, "placed ")
+	geotest.Await(t, time.Minute, func(context.Context) error {
+		out := app.Output()
+		for n, placed := range regexp.MustCompile(`placed (\S+)`).FindAllStringSubmatch(out, -1) {
+			end := "billed "
+			if n%50 == 49 {
+				end = "given up "
+			}
+			if !strings.Contains(out, end+placed[1]) {
+				return fmt.Errorf("order %d, %s, is not %s", n+1, placed[1], end)
+			}
+		}
+		return nil
+	})
+}
+
+// TestSlowAnOrderAndItsMessageNeverPart: examples/shop writes orders into SQLite and publishes a message for each. It is killed
+// ten times, and its region once. In the end there is a message for each order that was paid, and no other one.
+func TestSlowAnOrderAndItsMessageNeverPart(t *testing.T) {
+	folder, program := t.TempDir(), example(t, "shop")
+	r := StartRegions(t, Options{Configure: postpones})
+	p := &postponed{Regions: r, clients: map[string]jetstream.JetStream{}}
+	var urls []string
+	for _, region := range r.All() {
+		p.clients[region.Name], urls = connect(t, region), append(urls, region.NATS)
+	}
+	opens := func(orders int) *geotest.Process {
+		return geotest.StartCommand(t, exec.Command(program, strings.Join(urls, ","), filepath.Join(folder, "shop.db"), fmt.Sprint(orders)))
+	}
+	messages := func(ctx context.Context) map[string]bool {
+		all := map[string]bool{}
+		for origin := range p.clients {
+			for id := range p.arrivals(ctx, t, "eu-west", origin) {
+				all[id] = true
+			}
+		}
+		return all
+	}
+	for life := range 10 {
+		before := len(messages(t.Context()))
+		s := opens(1_000_000)
+		geotest.Await(t, time.Minute, func(ctx context.Context) error {
+			if n := len(messages(ctx)); n < before+20 {
+				return fmt.Errorf("%d messages have come in life %d, behind %d", n-before, life, before)
+			}
+			return nil
+		})
+		if life == 4 {
+			r.Kill(t, "us-east")
+		}
+		s.Kill()
+	}
+	r.Restart(t, "us-east")
+	opens(0)
+	eu, err := admin.NewClient(r.admin("eu-west"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	geotest.Await(t, 3*time.Minute, func(ctx context.Context) error {
+		list, err := eu.Later(ctx, "", 1)
+		if err == nil && list.Waiting > 0 {
+			err = fmt.Errorf("%d messages wait", list.Waiting)
+		}
+		return err
+	})
+	geotest.Await(t, time.Minute, func(ctx context.Context) error {
+		reply, err := p.clients["us-east"].Conn().RequestWithContext(ctx, "shop.orders", nil)
+		if err != nil {
+			return err
+		}
+		came := messages(ctx)
+		t.Logf("%d messages", len(came))
+		for _, id := range strings.Fields(string(reply.Data)) {
+			if !came[id] {
+				err = errors.Join(err, fmt.Errorf("order %s was paid, and has no message", id))
+			}
+			delete(came, id)
+		}
+		for id := range came {
+			err = errors.Join(err, fmt.Errorf("message %s is there without an order that was paid", id))
+		}
+		return err
+	})
+}

@@ -1,0 +1,93 @@
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/geotest"
+)
+
+// An application whose gateway was told of one node loses its region, goes on in
+// another one, and is taken home when the region is back. The client knows nothing of
+// all that.
+func TestClientsOfALostRegionGoOnElsewhereAndComeHome(t *testing.T) {
+	t.Parallel()
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
+	c := behindAGateway(t, r, "us-east")
+	c.until(t, "us-east")
+	r.Kill(t, "us-east")
+	t.Logf("us-east was killed; eu-west acknowledged %s later", c.until(t, "eu-west"))
+	r.Launch(t, "us-east")
+	t.Logf("us-east was started; it acknowledged %s later", c.until(t, "us-east"))
+}
+
+// A traveller publishes through a gateway of its own, and knows nothing of regions.
+type traveller struct{ js jetstream.JetStream }
+
+// behindAGateway is a client whose gateway stands in a region and was told of one node.
+func behindAGateway(t *testing.T, r *Regions, region string) traveller {
+	t.Helper()
+	nc, err := nats.Connect("nats://"+startGateway(t, r, region), nats.MaxReconnects(-1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(nc.Close)
+	js, err := jetstream.New(nc)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return traveller{js}
+}
+
+// startGateway runs a gateway that stands in a region and was told of one node, and
+// returns its address when it takes clients. It takes them home soon.
+func startGateway(t *testing.T, r *Regions, region string) string {
+	t.Helper()
+	return configuredGateway(t, r, region, "home_after: 1s")
+}
+
+// configuredGateway does so with more lines in its configuration, or with all defaults.
+func configuredGateway(t *testing.T, r *Regions, region string, more ...string) string {
+	t.Helper()
+	listen := geotest.FreePort(t)
+	file := filepath.Join(t.TempDir(), "gateway.yaml")
+	text := strings.Join(append(more,
+		"listen: "+listen, "admin: "+geotest.FreePort(t), "region: "+region, "join: ["+r.site(t, region).Admin+"]",
+	), "\n")
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	geotest.Start(t, "gateway", "-c", file)
+	geotest.Await(t, 30*time.Second, func(context.Context) error {
+		nc, err := nats.Connect("nats://" + listen)
+		if err == nil {
+			nc.Close()
+		}
+		return err
+	})
+	return listen
+}
+
+// until publishes until a region has acknowledged, and returns how long that took.
+func (c traveller) until(t *testing.T, region string) time.Duration {
+	t.Helper()
+	began := time.Now()
+	geotest.Await(t, 60*time.Second, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+		defer cancel()
+		ack, err := c.js.Publish(ctx, "orders.x", []byte("on the way"), jetstream.WithRetryAttempts(0))
+		if err == nil && ack.Stream != Log+"@"+region {
+			return fmt.Errorf("%s took it, not the log of %s", ack.Stream, region)
+		}
+		return err
+	})
+	return time.Since(began)
+}

@@ -1,0 +1,186 @@
+//go:build slow
+
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/bench/proxy"
+	"geomq/configs"
+	"geomq/geotest"
+)
+
+// TestSlowGroupWorksOncePerKey: us-east takes hundreds of messages whose acknowledgement is
+// lost on the way, and is killed before anybody else has them. Their producer, behind a
+// gateway, sends them again under the same ids, and eu-west takes them. When us-east is
+// back, both copies are everywhere; the group works on one of them.
+func TestSlowGroupWorksOncePerKey(t *testing.T) {
+	r := StartRegions(t, Options{Configure: func(c *configs.Config) { c.Failover.HomeAfter = 5 * time.Second }})
+	l := startLabour(t, r, 30*time.Second)
+	away, home := l.regions[1:], l.regions[:1]
+	l.employ(t, away)
+	path := geotest.StartProxy(t, startGateway(t, r, home[0].Name))
+	p := startPersistent(t, path.Addr())
+	lost := stream(home[0].Name)
+	geotest.Await(t, 2*time.Minute, func(context.Context) error { // the work goes where members are
+		if n := l.of(lost, away[0].Name, time.Time{}) + l.of(lost, away[1].Name, time.Time{}); n < 500 {
+			return fmt.Errorf("%d entries of %s are worked on", n, lost)
+		}
+		return nil
+	})
+	r.isolate(t, home[0].Name)
+	after(t, 300*time.Millisecond) // what was under way has come, and is acknowledged
+	path.Lose(proxy.Downward)
+	after(t, 2*time.Second)
+	r.Kill(t, home[0].Name)
+	r.rejoin(t, home[0].Name)
+	path.Reset()
+	path.Heal()
+	p.await(t, 500)
+	r.Restart(t, home[0].Name)
+	p.await(t, 500)
+	l.employ(t, home)
+	geotest.Await(t, 2*time.Minute, func(ctx context.Context) error { return l.atHome(ctx, l.regions...) })
+	p.stop()
+
+	places := l.byKey(t)
+	copies, twice := 0, 0
+	geotest.Await(t, 2*time.Minute, func(ctx context.Context) error {
+		if err := l.idle(ctx, lost, stream(away[0].Name), stream(away[1].Name)); err != nil {
+			return err
+		}
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		copies, twice = 0, 0
+		for key, stand := range places {
+			var deliveries []delivery
+			for _, at := range stand {
+				deliveries = append(deliveries, l.done[at]...)
+			}
+			if len(deliveries) == 0 {
+				return fmt.Errorf("I6: nobody has worked on %s, which stands at %v", key, stand)
+			}
+			if len(stand) > 1 {
+				copies++
+			}
+			if len(deliveries) > 1 {
+				twice++
+				t.Logf("%s at %v was worked on twice: %+v", key, stand, deliveries)
+			}
+		}
+		return nil
+	})
+	part, err := l.part(t.Context(), lost)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("%d messages, %d of them in the logs of two regions; %d entries were left out, %d messages worked on twice", len(places), copies, part.Repeats, twice)
+	if copies < 100 {
+		t.Errorf("only %d messages stand in two logs: that shows nothing", copies)
+	}
+	if twice > copies/20 {
+		t.Errorf("%d of %d messages that stand in two logs were worked on twice", twice, copies)
+	}
+}
+
+// byKey says where each message stands. Publishing is over.
+func (l *labour) byKey(t *testing.T) map[string][]place {
+	t.Helper()
+	places := map[string][]place{}
+	for _, region := range l.regions {
+		log := stream(region.Name)
+		holding, err := NewHistory().holdPatiently(t.Context(), region, log)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, e := range holding.Entries {
+			places[e.Key] = append(places[e.Key], place{log, e.Offset})
+		}
+	}
+	return places
+}
+
+// persistent publishes 200 messages a second, each under its own id until somebody has
+// acknowledged it.
+type persistent struct {
+	js     jetstream.JetStream
+	ending context.CancelFunc
+	tries  sync.WaitGroup
+
+	mu    sync.Mutex
+	acked int
+}
+
+func startPersistent(t *testing.T, address string) *persistent {
+	t.Helper()
+	nc, err := nats.Connect("nats://"+address, nats.MaxReconnects(-1), nats.ReconnectWait(100*time.Millisecond), nats.ReconnectBufSize(-1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(nc.Close)
+	js, err := jetstream.New(nc)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	p := &persistent{js: js, ending: cancel}
+	p.tries.Go(func() {
+		ticker := time.NewTicker(5 * time.Millisecond)
+		defer ticker.Stop()
+		for n := 1; ctx.Err() == nil; n++ {
+			p.tries.Go(func() { p.publish(t.Context(), fmt.Sprintf("key-%d", n)) })
+			<-ticker.C
+		}
+	})
+	return p
+}
+
+// publish tries for as long as it takes.
+func (p *persistent) publish(ctx context.Context, id string) {
+	for ctx.Err() == nil {
+		trying, cancel := context.WithTimeout(ctx, 3*time.Second)
+		_, err := p.js.Publish(trying, strings.Replace(Topic, ">", "retried", 1), []byte(id), jetstream.WithMsgID(id), jetstream.WithRetryAttempts(0))
+		cancel()
+		if err == nil {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			p.acked++
+			return
+		}
+		select {
+		case <-time.After(50 * time.Millisecond):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// await waits until so many more messages are acknowledged.
+func (p *persistent) await(t *testing.T, more int) {
+	t.Helper()
+	count := func() int {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		return p.acked
+	}
+	want := count() + more
+	geotest.Await(t, 2*time.Minute, func(context.Context) error {
+		if n := count(); n < want {
+			return fmt.Errorf("%d of %d messages are acknowledged", n, want)
+		}
+		return nil
+	})
+}
+
+// stop returns when all messages are acknowledged.
+func (p *persistent) stop() {
+	p.ending()
+	p.tries.Wait()
+}

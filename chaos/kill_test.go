@@ -1,0 +1,129 @@
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"testing"
+	"time"
+
+	"geomq/geotest"
+)
+
+// TestKill kills all regions at once while events are imported, twice.
+// TestSlowKill does so twenty times.
+func TestKill(t *testing.T) {
+	t.Parallel()
+	killWhileImporting(t, 2, 2000)
+}
+
+// killWhileImporting imports events at about a thousand a second into a
+// deployment whose process is killed, with everything in it, again and again.
+// What the import was told must be there in every region, once, in order and at
+// the offset it was told; and no region may ever have shown anything else there.
+func killWhileImporting(t *testing.T, kills, events int) {
+	seed := uint64(time.Now().UnixNano())
+	if text := os.Getenv("GEOMQ_SEED"); text != "" {
+		var err error
+		if seed, err = strconv.ParseUint(text, 10, 64); err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Logf("seed %d; GEOMQ_SEED=%d runs it again", seed, seed)
+	rng := rand.New(rand.NewPCG(seed, 0))
+
+	d := StartDev(t, t.TempDir())
+	h := NewHistory()
+	h.Key = lineOf
+	watching, stopWatching := context.WithCancel(t.Context())
+	defer stopWatching()
+	for _, r := range d.Regions[1:] {
+		go h.Observe(watching, r, "ORDERS@us-east")
+	}
+
+	acks := filepath.Join(t.TempDir(), "acks")
+	importing := startImport(t, d, acks, geotest.Events(t, events))
+	share := time.Duration(events) * time.Millisecond / time.Duration(kills+1)
+	geotest.Await(t, time.Minute, func(context.Context) error { // who finds no broker at first gives up
+		if info, err := os.Stat(acks); err != nil || info.Size() == 0 {
+			return fmt.Errorf("nothing is imported yet, %v", err)
+		}
+		return nil
+	})
+	for range kills {
+		select {
+		case <-time.After(share/2 + time.Duration(rng.Int64N(int64(share)))):
+		case <-importing.Done():
+		}
+		d.Process.Kill()
+		d.Restart(t)
+	}
+	if importing.Wait(t, 3*time.Minute); importing.ExitCode() != 0 {
+		t.Fatalf("the import failed:\n%s", importing.Output())
+	}
+
+	d.Verify(t, time.Minute)
+	f, err := os.Open(acks)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	if err := h.ReadAcks(f); err != nil {
+		t.Fatal(err)
+	}
+	var holdings []Holding
+	for _, r := range d.Regions {
+		geotest.Await(t, 30*time.Second, func(ctx context.Context) error {
+			holding, err := h.holdWhole(ctx, r, "ORDERS@us-east", events)
+			if err == nil && len(holding.Entries) < events {
+				err = fmt.Errorf("%s holds %d of %d", r.Name, len(holding.Entries), events)
+			}
+			if err == nil {
+				holdings = append(holdings, holding)
+			}
+			return err
+		})
+	}
+	if got := h.AckCount(); got != events {
+		t.Errorf("the import was told of %d events, not %d", got, events)
+	}
+	if err := h.Check(holdings, placeOf); err != nil {
+		t.Error(err)
+	}
+	t.Logf("%d kills, %d events acknowledged, %d offsets watched in %d regions", kills, h.AckCount(), h.SeenCount(), len(holdings))
+}
+
+// startImport runs `geomq import -`, fed at a steady rate.
+func startImport(t *testing.T, d *Dev, acks string, events []geotest.Event) *geotest.Process {
+	t.Helper()
+	cmd := exec.Command(geotest.Binary(t), "import", "-", "--topic", "orders.created", "--key", "page",
+		"--nats", d.Region(t, "us-east").NATS, "--ack-log", acks, "--quiet")
+	in, err := cmd.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := geotest.StartCommand(t, cmd)
+	go feed(in, events)
+	return p
+}
+
+// feed writes ten events every ten milliseconds. A broken pipe ends it: the
+// import's own exit tells why.
+func feed(in io.WriteCloser, events []geotest.Event) {
+	defer in.Close()
+	ticker := time.NewTicker(10 * time.Millisecond)
+	defer ticker.Stop()
+	for i, e := range events {
+		if i%10 == 0 {
+			<-ticker.C
+		}
+		if _, err := in.Write(append(e.Body, '\n')); err != nil {
+			return
+		}
+	}
+}

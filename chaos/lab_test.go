@@ -1,0 +1,219 @@
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"strconv"
+	"testing"
+	"time"
+
+	"geomq/bench/children"
+	"geomq/geotest"
+	"geomq/geotest/sidebyside"
+)
+
+// TestLab is the fault lab in short: everything at once, for a few seconds.
+// TestSlowLab gives every mix its time.
+func TestLab(t *testing.T) {
+	sidebyside.Long(t)
+	if testing.Short() {
+		t.Skip("three regions and their faults take their time under the race detector")
+	}
+	mixes[len(mixes)-1].run(t, seedOf(t), 6*time.Second)
+}
+
+// healPatience is how long replicas may take to be equal after the last heal
+// (I9). What a lab's few regions are behind, loopback carries in no time.
+const healPatience = 30 * time.Second
+
+// lab is one deployment under one mix of faults.
+type lab struct {
+	t       *testing.T
+	regions *Regions
+	load    *Workload
+	rng     *rand.Rand
+	result  *result
+	labour  *labour            // or nil
+	orders  []*geotest.Process // that people gave, and that may not be carried out yet
+	// away are the times in which a region was lost, or not home yet. The last one has
+	// no end while one is.
+	away []spell
+}
+
+// seedOf is GEOMQ_SEED, or another one each time.
+func seedOf(t *testing.T) uint64 {
+	t.Helper()
+	seed := uint64(time.Now().UnixNano())
+	if text := os.Getenv("GEOMQ_SEED"); text != "" {
+		var err error
+		if seed, err = strconv.ParseUint(text, 10, 64); err != nil {
+			t.Fatalf("GEOMQ_SEED: %v", err)
+		}
+	}
+	t.Logf("seed %d; GEOMQ_SEED=%d draws the same faults again", seed, seed)
+	return seed
+}
+
+// run harms a deployment under load for at least that long, heals it, and checks
+// that nothing that it promises was broken.
+func (m mix) run(t *testing.T, seed uint64, duration time.Duration) {
+	m.into(t, newResult(m.name, seed, duration))
+}
+
+// into does so and notes in r what came of it; r is complete when t has ended.
+func (m mix) into(t *testing.T, r *result) {
+	l := &lab{t: t, rng: rand.New(rand.NewPCG(r.Seed, 0)), result: r}
+	duration := time.Duration(r.Seconds * float64(time.Second))
+	t.Cleanup(func() { l.result.end(t) })
+	l.regions = StartRegions(t, Options{CutGossip: m.brokers == nil, PowerCuts: m.disks, Configure: m.configure, Brokers: m.brokers})
+	t.Cleanup(l.tell)
+	if m.group {
+		l.startGroup()
+	}
+	l.load = StartWorkload(t, l.regions, 400, r.Seed)
+	l.load.Include(t, l.regions.Slaves()...)
+	l.recover() // what no other region has ever held can be lost with a disk, its offsets included
+	m.weather(l)
+	for began := time.Now(); time.Since(began) < duration && !t.Failed(); {
+		l.round(m)
+	}
+	l.calm()
+	if m.group {
+		l.comeHome()
+	}
+	l.load.Finish(t, healPatience)
+	l.recover()
+	l.fails(l.verified())
+	l.judge()
+	if m.group {
+		l.accountFor()
+	}
+}
+
+// judge lets the checker say which promise was broken, whatever failed before.
+func (l *lab) judge() {
+	l.load.Excuse(l.t, l.regions)
+	account, err := l.load.Judge(l.t.Context(), l.regions.ledgers(l.t))
+	l.fails(err)
+	l.result.account(l.load, account)
+}
+
+// fails notes what went wrong; the lab goes on.
+func (l *lab) fails(err error) {
+	l.t.Helper()
+	if err != nil {
+		l.t.Error(err)
+		l.result.Failures = append(l.result.Failures, err.Error())
+	}
+}
+
+// round begins up to m.atOnce faults, one after the other, and ends them in
+// another order. Half of the rounds wait until all replicas have caught up, and
+// those do that had a fault which is to be alone.
+func (l *lab) round(m mix) {
+	var active []fault
+	taken := map[string]bool{}
+	alone := false
+	for n := 1 + l.rng.IntN(m.atOnce); n > 0 && !alone; n-- {
+		f := m.draw[l.rng.IntN(len(m.draw))](l)
+		pause := l.between(0, 300*time.Millisecond)
+		if taken[f.target] || f.alone && len(active) > 0 {
+			continue
+		}
+		taken[f.target], alone = true, f.alone
+		l.sleep(pause)
+		f.begin()
+		l.result.Faults[f.name]++
+		active = append(active, f)
+	}
+	l.sleep(l.between(m.least, m.most))
+	l.rng.Shuffle(len(active), func(i, j int) { active[i], active[j] = active[j], active[i] })
+	for _, f := range active {
+		f.end()
+	}
+	if l.rng.IntN(2) == 0 || alone {
+		if m.group {
+			l.comeHome()
+		}
+		l.recover()
+	}
+}
+
+func (l *lab) between(least, most time.Duration) time.Duration {
+	return least + time.Duration(l.rng.Int64N(int64(most-least)))
+}
+
+// sleep lets the load run. A region that dies of itself meanwhile fails the test.
+func (l *lab) sleep(d time.Duration) {
+	l.t.Helper()
+	select {
+	case <-time.After(d):
+	case <-l.t.Context().Done():
+	}
+	if err := l.regions.Failed(); err != nil {
+		l.t.Fatal(err)
+	}
+}
+
+// recover waits until every replica has what its origin has now.
+func (l *lab) recover() {
+	l.t.Helper()
+	began := time.Now()
+	var ends map[string]uint64
+	err := children.Until(l.t.Context(), healPatience, func(ctx context.Context) error {
+		if ends == nil {
+			found, err := l.load.Ends(ctx)
+			if err != nil {
+				return err
+			}
+			ends = found
+		}
+		return l.load.Reached(ctx, ends)
+	})
+	if err != nil {
+		l.fails(fmt.Errorf("I9: %w", err))
+	}
+	l.result.recovered(time.Since(began))
+}
+
+// calm ends delays and slices.
+func (l *lab) calm() {
+	for _, p := range l.pairs() {
+		l.regions.Delay(l.t, p[0], p[1], 0)
+		l.regions.Slice(l.t, p[0], p[1], 0)
+	}
+}
+
+// verified lets geomq itself compare all holders.
+func (l *lab) verified() error {
+	return children.Until(l.t.Context(), healPatience, func(context.Context) error {
+		out, code := geotest.Run(l.t, "verify", "--admin", l.regions.All()[0].Admin)
+		if code != 0 {
+			return fmt.Errorf("geomq verify exits with %d:\n%s", code, out)
+		}
+		return nil
+	})
+}
+
+// pairs are regions with paths between them that can be harmed.
+func (l *lab) pairs() [][2]string {
+	var pairs [][2]string
+	all := l.regions.All()
+	for i, a := range all {
+		for _, b := range all[i+1:] {
+			if l.regions.paths[pull{a.Name, b.Name}] != nil && l.regions.paths[pull{b.Name, a.Name}] != nil {
+				pairs = append(pairs, [2]string{a.Name, b.Name})
+			}
+		}
+	}
+	return pairs
+}
+
+// tell shows what was done to the regions where the test failed.
+func (l *lab) tell() {
+	if l.t.Failed() {
+		l.t.Logf("faults so far: %s", l.result.told())
+	}
+}

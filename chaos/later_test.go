@@ -1,0 +1,260 @@
+package chaos
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/configs"
+	"geomq/geo/later"
+	"geomq/geotest"
+	"geomq/geotest/sidebyside"
+)
+
+// postponed are messages that wait in us-east, one due after the other.
+type postponed struct {
+	*Regions
+	clients map[string]jetstream.JetStream // by region
+	due     map[string]time.Time           // by id
+}
+
+// postpone has n messages wait, and returns when the first have come. All regions have them.
+func postpone(t testing.TB, n int, every time.Duration, o Options) *postponed {
+	t.Helper()
+	o.Configure = postpones
+	r := StartRegions(t, o)
+	p := &postponed{Regions: r, clients: map[string]jetstream.JetStream{}, due: map[string]time.Time{}}
+	for _, region := range r.All() {
+		p.clients[region.Name] = connect(t, region)
+	}
+	joined(t, r, "us-east", "eu-west", "ap-south")
+	p.publish(t, "first", later.DeliverAfter, "0s") // from then on us-east takes them
+	begin := time.Now().Add(3*time.Second + time.Duration(n)*time.Millisecond).Truncate(time.Millisecond)
+	acks := make([]jetstream.PubAckFuture, n)
+	for i := range acks {
+		id := fmt.Sprintf("message-%d", i)
+		p.due[id] = begin.Add(time.Duration(i) * every)
+		var err error
+		if acks[i], err = p.clients["us-east"].PublishMsgAsync(toCome(id, later.DeliverAt, p.due[id].Format(time.RFC3339Nano)), jetstream.WithStallWait(time.Minute)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	last := uint64(0)
+	for _, ack := range acks {
+		select {
+		case a := <-ack.Ok():
+			last = max(last, a.Sequence)
+		case err := <-ack.Err():
+			t.Fatal(err)
+		}
+	}
+	p.elsewhere(t, last)
+	p.some(t, n/10)
+	return p
+}
+
+func postpones(c *configs.Config) { c.Logs[0].Later, c.Failover.HomeAfter = time.Hour, time.Second }
+
+func toCome(id string, headers ...string) *nats.Msg {
+	m := nats.NewMsg("later.orders.paid")
+	m.Header.Set("Nats-Msg-Id", id)
+	for i := 0; i < len(headers); i += 2 {
+		m.Header.Set(headers[i], headers[i+1])
+	}
+	return m
+}
+
+// elsewhere waits until eu-west has what waits in us-east.
+func (p *postponed) elsewhere(t testing.TB, last uint64) {
+	t.Helper()
+	geotest.Await(t, 20*time.Second, func(ctx context.Context) error {
+		held, err := p.clients["eu-west"].Stream(ctx, "ORDERS-LATER@us-east")
+		if err == nil && held.CachedInfo().State.LastSeq < last {
+			err = errors.New("eu-west lacks some")
+		}
+		return err
+	})
+}
+
+// some waits until us-east has sent n.
+func (p *postponed) some(t testing.TB, n int) {
+	t.Helper()
+	geotest.Await(t, time.Minute, func(ctx context.Context) error {
+		if came := p.count(ctx, "us-east", "us-east"); came < n {
+			return fmt.Errorf("%d messages have come", came)
+		}
+		return nil
+	})
+}
+
+// count is how many messages a region has of another one's log.
+func (p *postponed) count(ctx context.Context, at, origin string) int {
+	s, err := p.clients[at].Stream(ctx, stream(origin))
+	if err != nil {
+		return 0
+	}
+	return int(s.CachedInfo().State.Msgs)
+}
+
+// publish has a message wait in us-east, and returns at which offset.
+func (p *postponed) publish(t testing.TB, id string, headers ...string) (offset uint64) {
+	t.Helper()
+	geotest.Await(t, time.Minute, func(ctx context.Context) error {
+		ack, err := p.clients["us-east"].PublishMsg(ctx, toCome(id, headers...))
+		if err == nil {
+			offset = ack.Sequence
+		}
+		return err
+	})
+	return offset
+}
+
+// come waits until each message stands in some region's log, as another region than us-east has it, and returns how late
+// the last one was. What was due before us-east was lost may stand in its log alone, and is missing then.
+func (p *postponed) come(t testing.TB, lost time.Time) (late time.Duration, missing []string) {
+	t.Helper()
+	wanted := 0
+	for _, due := range p.due {
+		if due.After(lost) {
+			wanted++
+		}
+	}
+	geotest.Await(t, time.Minute, func(ctx context.Context) error {
+		all := 0
+		for origin := range p.clients {
+			all += p.count(ctx, "eu-west", origin)
+		}
+		if all < wanted {
+			return fmt.Errorf("%d of %d messages have come", all, len(p.due))
+		}
+		came := map[string]bool{}
+		late, missing = 0, nil
+		for origin := range p.clients {
+			for id, at := range p.arrivals(ctx, t, "eu-west", origin) {
+				if due, one := p.due[id]; one {
+					came[id], late = true, max(late, at.Sub(due))
+				}
+			}
+		}
+		for id, due := range p.due {
+			if !came[id] && due.After(lost) {
+				return fmt.Errorf("%d of %d messages have come", len(came), len(p.due))
+			} else if !came[id] {
+				missing = append(missing, id)
+			}
+		}
+		return nil
+	})
+	return late, missing
+}
+
+// atHome waits until us-east sends its messages again, which knows then what was sent before.
+func (p *postponed) atHome(t testing.TB) {
+	t.Helper()
+	p.AwaitStanding(t, time.Minute, "us-east", "us-east", "us-east", "eu-west")
+	p.publish(t, "probe", later.DeliverAfter, "0s")
+	geotest.Await(t, time.Minute, func(ctx context.Context) error {
+		if _, came := p.arrivals(ctx, t, "us-east", "us-east")["probe"]; !came {
+			return errors.New("us-east does not send what is due")
+		}
+		return nil
+	})
+}
+
+// twice is how many messages stand in the logs of two regions. None may be in no log.
+func (p *postponed) twice(t testing.TB) (twice int) {
+	t.Helper()
+	all := map[string]int{}
+	for origin := range p.clients {
+		for id := range p.arrivals(t.Context(), t, "us-east", origin) {
+			all[id]++
+		}
+	}
+	for id := range p.due {
+		if all[id] == 0 {
+			t.Errorf("%s is lost", id)
+		}
+		if all[id] > 1 {
+			twice++
+		}
+	}
+	return twice
+}
+
+// arrivals are the ids of what a region has of another one's log, and when it came there. None may be there twice.
+func (p *postponed) arrivals(ctx context.Context, t testing.TB, at, origin string) map[string]time.Time {
+	t.Helper()
+	came := map[string]time.Time{}
+	n := p.count(ctx, at, origin)
+	if n == 0 {
+		return came
+	}
+	c, err := p.clients[at].OrderedConsumer(ctx, stream(origin), jetstream.OrderedConsumerConfig{})
+	if err != nil {
+		return came
+	}
+	batch, err := c.Fetch(n, jetstream.FetchMaxWait(10*time.Second))
+	if err != nil {
+		return came
+	}
+	for m := range batch.Messages() {
+		meta, err := m.Metadata()
+		if err != nil {
+			continue
+		}
+		id := m.Headers().Get("Nats-Msg-Id")
+		if id == "" {
+			id = m.Headers().Get("Gq-Nats-Msg-Id") // a copy's
+		}
+		if _, twice := came[id]; twice {
+			t.Fatalf("%s stands in %s twice", id, stream(origin))
+		}
+		came[id] = meta.Timestamp
+	}
+	return came
+}
+
+// TestMessagesWaitThroughTheLossOfTheirRegion: us-east is killed while messages wait there. Who stands in for it sends
+// them in time, also those that are committed only then, and it sends none again when it is back. What it had just sent
+// may be in no other region until then, like anything that was just published.
+func TestMessagesWaitThroughTheLossOfTheirRegion(t *testing.T) {
+	sidebyside.Long(t)
+	p := postpone(t, 500, 14*time.Millisecond, Options{})
+	half := p.publish(t, "half", later.DeliverOn, later.OnCommit, later.Producer, "SHOP")
+	p.elsewhere(t, half)
+	p.Kill(t, "us-east")
+	killed := time.Now()
+	commit := nats.NewMsg("later.orders.paid")
+	commit.Header.Set(later.SayCommit, fmt.Sprintf("ORDERS-LATER@us-east/%d", half))
+	geotest.Await(t, time.Minute, func(ctx context.Context) error {
+		reply, err := p.clients["eu-west"].Conn().RequestMsgWithContext(ctx, commit)
+		if err != nil {
+			return err
+		}
+		var answer later.Answer
+		if err := json.Unmarshal(reply.Data, &answer); err != nil || answer.Outcome != later.Sent {
+			return fmt.Errorf("eu-west answers the commit with %s (%v)", reply.Data, err)
+		}
+		return nil
+	})
+	p.due["half"] = time.Now()
+	late, missing := p.come(t, killed)
+	t.Logf("the last one came %s late, %s behind the kill", late, time.Since(killed))
+	p.Restart(t, "us-east")
+	p.atHome(t)
+	sent := p.arrivals(t.Context(), t, "us-east", "us-east")
+	for _, id := range missing {
+		if at, has := sent[id]; !has || at.After(killed) {
+			t.Errorf("%s did not come while us-east was lost, which had not sent it before", id)
+		}
+	}
+	if twice := p.twice(t); twice > 10 { // us-east may have sent a few, and told nobody
+		t.Errorf("%d messages stand in two logs", twice)
+	}
+}

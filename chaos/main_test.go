@@ -1,0 +1,9 @@
+package chaos
+
+import (
+	"testing"
+
+	"geomq/geotest/sidebyside"
+)
+
+func TestMain(m *testing.M) { sidebyside.Run(m, sidebyside.All) }

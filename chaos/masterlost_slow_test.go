@@ -1,0 +1,108 @@
+//go:build slow && linux
+
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"geomq/configs"
+	"geomq/geotest"
+)
+
+// mishap is how a master is lost, and what brings it back.
+type mishap struct {
+	name       string
+	lose, back func(*pair, *host, string)
+}
+
+var mishaps = []mishap{
+	{"killed", func(p *pair, _ *host, master string) { p.nodes[master].process.Kill() },
+		func(p *pair, h *host, master string) {
+			p.nodes[master].process = h.start(p.t, "server", "-c", p.nodes[master].config)
+		}},
+	{"vanished", func(_ *pair, h *host, _ string) { h.vanish() }, func(_ *pair, h *host, _ string) { h.appear() }},
+	{"stands still", func(p *pair, _ *host, master string) { p.nodes[master].process.Pause() },
+		func(p *pair, _ *host, master string) { p.nodes[master].process.Resume() }},
+}
+
+// TestSlowAMasterIsLost behind a gateway with 2,000 messages a second. They are acknowledged
+// again within 3 s where three brokers keep the log, and within 6 s where a slave takes over.
+// After 30 s it is back: nothing that was acknowledged is missing, but for what stands in its
+// ledger.
+func TestSlowAMasterIsLost(t *testing.T) {
+	for _, m := range mishaps {
+		t.Run("sync, "+m.name, func(t *testing.T) { aMasterIsLost(t, m, 3, 3*time.Second) })
+		t.Run("async, "+m.name, func(t *testing.T) { aMasterIsLost(t, m, 2, 6*time.Second) })
+	}
+}
+
+func aMasterIsLost(t *testing.T, m mishap, nodes int, bound time.Duration) {
+	l := newLAN(t)
+	p := &pair{t: t, nodes: map[string]*site{}, History: NewHistory()}
+	p.Origin = "us-east"
+	hosts, plans := map[string]*host{}, map[string]*configs.Config{}
+	var joins, routes, region []string
+	gate := geotest.FreePort(t)
+	way := []string{"gateway", "--listen", gate, "--admin", geotest.FreePort(t)}
+	for i := range nodes + 1 {
+		c := draft(t, "us-east", []string{"us-east", "eu-west"})
+		if c.Node = fmt.Sprintf("us-east-%d", i+1); i == nodes {
+			c.Region, c.Node = "eu-west", "eu-west-1"
+		} else {
+			region = append(region, c.Node)
+		}
+		h := l.host()
+		h.settle(c)
+		hosts[c.Node], plans[c.Node] = h, c
+		joins, routes = append(joins, c.Listen.Gossip), append(routes, c.Listen.Cluster)
+		if c.Region == "us-east" {
+			way = append(way, "--backend", fmt.Sprintf("us-east=nats://%s,admin=http://%s,name=%s", c.Listen.NATS, c.Listen.Admin, c.Node))
+		}
+	}
+	for name, c := range plans {
+		c.Gossip.Join = joins
+		switch {
+		case c.Region != "us-east":
+		case nodes == 3:
+			c.Broker.Brokers, c.Broker.Routes = nodes, routes[:nodes]
+		default:
+			c.Broker.Nodes, c.Broker.Witness, c.Logs[0].SlaveReads = region, "eu-west-1", true
+		}
+		c.FillDefaults()
+		p.nodes[name] = write(t, c, name)
+		p.nodes[name].process = hosts[name].start(t, "server", "-c", p.nodes[name].config)
+	}
+	geotest.Start(t, way...)
+	load := &steadyLoad{histories: map[string]*History{p.Origin: p.History}}
+	load.start(t, gate, 2000)
+	master := p.leads(nodes)
+	rate := load.rate(t)
+	m.lose(p, hosts[master], master)
+	took := load.next(t)
+	t.Logf("%s %s at %.0f messages a second, and the first new acknowledgement came after %s", master, m.name, rate, took)
+	if took > bound || rate < 1900 {
+		t.Errorf("more than %s, or less than 1,900 a second", bound)
+	}
+	after(t, 5*time.Second)
+	load.stop()
+	after(t, 25*time.Second)
+	m.back(p, hosts[master], master)
+	p.settledAt(region, append(region, "eu-west-1"))
+}
+
+// leads names the node at which the log is written: of two, or of three brokers.
+func (p *pair) leads(nodes int) (master string) {
+	p.t.Helper()
+	if nodes == 2 {
+		master, _ = p.master()
+		return master
+	}
+	geotest.Await(p.t, time.Minute, func(ctx context.Context) (err error) {
+		master, err = leaderAt(ctx, p.nodes["us-east-1"].Region, "us-east")
+		return err
+	})
+	return master
+}

@@ -1,0 +1,54 @@
+//go:build slow
+
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"geomq/geotest"
+)
+
+// orders gives an order at a region until it is carried out.
+func (r *Regions) orders(t *testing.T, at string, order ...string) {
+	t.Helper()
+	geotest.Await(t, 3*time.Minute, func(context.Context) error {
+		if out, code := geotest.Run(t, append(order, "--admin", r.admin(at))...); code != 0 {
+			return fmt.Errorf("geomq %v exits with %d:\n%s", order, code, out)
+		}
+		return nil
+	})
+}
+
+// TestSlowARegionIsTakenOutWhileAnotherDies, and is added again when that one is hardly back:
+// they agree who votes, and decide together.
+func TestSlowARegionIsTakenOutWhileAnotherDies(t *testing.T) {
+	r := StartRegions(t, Options{Configure: soonHome})
+	all := []string{"us-east", "eu-west", "ap-south"}
+	joined(t, r, all...)
+	r.Kill(t, "ap-south")
+	r.AwaitStanding(t, time.Minute, "ap-south", "us-east", "us-east", "eu-west")
+	r.orders(t, "us-east", "region", "remove", "ap-south", "--lost", "--dry-run")
+	order := geotest.Start(t, "region", "remove", "ap-south", "--lost", "--yes", "--admin", r.admin("us-east"))
+	geotest.Await(t, time.Minute, func(context.Context) error {
+		out, _ := geotest.Run(t, "events", "--kind", "region.changed", "--admin", r.admin("us-east"))
+		if !strings.Contains(out, "no part of the deployment") {
+			return fmt.Errorf("it is not taken out: %s; %s", out, order.Output())
+		}
+		return nil
+	})
+	r.Kill(t, "eu-west")
+	order.Wait(t, 3*time.Minute)
+
+	r.Launch(t, "ap-south")
+	r.Launch(t, "eu-west")
+	r.orders(t, "us-east", "region", "remove", "ap-south", "--yes")
+	r.orders(t, "us-east", "region", "add", "ap-south", "--yes")
+	r.AwaitStanding(t, 3*time.Minute, "ap-south", "ap-south", all...)
+	r.AwaitStanding(t, 3*time.Minute, "eu-west", "eu-west", all...)
+	r.orders(t, "eu-west", "region", "drain", "eu-west", "--yes")
+	r.AwaitStanding(t, time.Minute, "eu-west", "ap-south", all...)
+}

@@ -1,0 +1,278 @@
+//go:build slow
+
+package chaos
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"geomq/configs"
+	"geomq/geotest"
+)
+
+// rateVariable says how many messages a second the application of each region publishes; 500
+// without it. Two cores carry some 1,900, with nothing else to do.
+const rateVariable = "GEOMQ_NATSJS_RATE"
+
+// TestSlowClientsInJavaScript: unmodified nats.js clients publish in each region and work
+// for a group, each through a gateway. us-east is killed, and
+// later stands still: its clients go on elsewhere, and come home. The checker judges by
+// what they were told and shown.
+func TestSlowClientsInJavaScript(t *testing.T) {
+	needsNATSJS(t)
+	r := StartRegions(t, Options{Configure: func(c *configs.Config) { c.Failover.HomeAfter = 2 * time.Second }})
+	joined(t, r, "us-east", "eu-west", "ap-south")
+	w := watchAll(t, r)
+	l := startLabour(t, r, 15*time.Second)
+	apps := map[string]*natsJS{}
+	for _, region := range l.regions {
+		apps[region.Name] = startNATSJS(t, startGateway(t, r, region.Name), region.Name, w, l)
+	}
+	var away []spell
+	for _, loss := range []struct {
+		name       string
+		lose, back func(*Regions, testing.TB, string)
+	}{{"killed", (*Regions).Kill, (*Regions).Restart}, {"stopped", (*Regions).Stop, (*Regions).Continue}} {
+		rate := apps["us-east"].rate(t, 3*time.Second)
+		l.await(t, 500, "us-east", time.Now())
+		lost := time.Now()
+		loss.lose(r, t, "us-east")
+		elsewhere := apps["us-east"].until(t, lost, func(log string) bool { return log != stream("us-east") })
+		taken := l.taken(t, "us-east", lost)
+		geotest.Await(t, time.Minute, func(ctx context.Context) error { return l.idle(ctx, stream("us-east")) })
+		done, returned := time.Since(lost), time.Now()
+		loss.back(r, t, "us-east")
+		home := apps["us-east"].until(t, returned, func(log string) bool { return log == stream("us-east") })
+		l.await(t, 500, "us-east", returned)
+		away = append(away, spell{lost.Add(-lately), time.Now()})
+		t.Logf("us-east was %s at %.0f messages a second: its client published elsewhere after %s, its work was taken over after %s and done after %s; %s after the return its client was home",
+			loss.name, rate, elsewhere, taken, done, home)
+		if elsewhere > 5*time.Second || taken > takenWithin {
+			t.Errorf("%s is more than 5 s, or %s more than %s", elsewhere, taken, takenWithin)
+		}
+	}
+	for _, app := range apps {
+		app.finish(t)
+	}
+	entries, twice, err := l.account(t.Context(), time.Minute)
+	if err != nil {
+		t.Error(err)
+	}
+	if err := l.repeated(twice, away); err != nil {
+		t.Error(err)
+	}
+	verified(t, r)
+	w.judge(t)
+	t.Logf("%d entries, none skipped, %d worked on twice", entries, len(twice))
+}
+
+// TestSlowOwnStreamsInJavaScript: natsjs/own.mjs makes streams, buckets, object stores and services of its
+// own with nats.js, in a region of one broker and in one of three.
+func TestSlowOwnStreamsInJavaScript(t *testing.T) {
+	needsNATSJS(t)
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"eu-west": 3}})
+	for _, region := range r.All() {
+		if out, err := exec.CommandContext(t.Context(), "node", "natsjs/own.mjs", region.NATS, region.Name).CombinedOutput(); err != nil {
+			t.Errorf("in %s: %v\n%s", region.Name, err, out)
+		}
+	}
+}
+
+// needsNATSJS skips a test where there is no Node.js, or no nats.js.
+func needsNATSJS(t *testing.T) {
+	t.Helper()
+	if _, err := exec.LookPath("node"); err != nil {
+		t.Skip("SKIPPED: no Node.js is installed, so no client in JavaScript was tested")
+	}
+	if _, err := os.Stat("natsjs/node_modules/nats"); err != nil {
+		t.Skip("SKIPPED: nats.js is not installed, so it was not tested: npm ci --prefix chaos/natsjs")
+	}
+}
+
+// logs are what clients of all regions see of all logs. Any of them may write into each.
+type logs struct {
+	regions   []Region
+	histories map[string]*History // by stream
+}
+
+func watchAll(t *testing.T, r *Regions) *logs {
+	w := &logs{regions: r.All(), histories: map[string]*History{}}
+	for _, origin := range w.regions {
+		h := NewHistory()
+		h.Origin = origin.Name
+		w.histories[stream(origin.Name)] = h
+		for _, region := range w.regions {
+			go h.Observe(t.Context(), region, stream(origin.Name))
+		}
+	}
+	return w
+}
+
+// judge compares what all regions hold with what clients were told and shown.
+func (w *logs) judge(t *testing.T) {
+	t.Helper()
+	terms := Terms{
+		Order:    func(id string) int { return placeOf(lineOf(id)) },
+		Producer: func(id string) string { return strings.TrimSuffix(id, lineOf(id)) },
+	}
+	for log, h := range w.histories {
+		var holdings []Holding
+		for _, region := range w.regions {
+			holding, err := h.holdPatiently(t.Context(), region, log)
+			if err != nil {
+				t.Fatal(err)
+			}
+			holdings = append(holdings, holding)
+		}
+		account, err := h.Judge(holdings, terms)
+		if err != nil || account.Nowhere.Len() > 0 {
+			t.Errorf("%s: %d acknowledged entries are nowhere, %v", log, account.Nowhere.Len(), err)
+		}
+		t.Logf("%s: %d acknowledged, %d held", log, account.Acked, len(holdings[0].Entries))
+	}
+}
+
+// natsJS is an application in JavaScript: natsjs/app.mjs says what it does.
+type natsJS struct {
+	region string
+	input  io.WriteCloser
+	done   chan struct{} // closed when it has published its last message
+
+	mu   sync.Mutex
+	acks []ack
+}
+
+// ack is an acknowledgement that an application got.
+type ack struct {
+	at  time.Time
+	log string
+}
+
+// told is a line of what an application tells.
+type told struct {
+	Did, ID, Stream, Subject, Body string
+	Offset                         uint64
+	At                             int64 // milliseconds since 1970
+}
+
+func startNATSJS(t *testing.T, address, region string, w *logs, l *labour) *natsJS {
+	t.Helper()
+	args := []string{address, region, cmp.Or(os.Getenv(rateVariable), "500"), l.group}
+	for log := range w.histories {
+		args = append(args, log)
+	}
+	return runNATSJS(t, region, w, l, "", args...)
+}
+
+// runNATSJS runs natsjs/app.mjs with settings for its connection, or with its own.
+func runNATSJS(t *testing.T, region string, w *logs, l *labour, settings string, args ...string) *natsJS {
+	t.Helper()
+	cmd := exec.Command("node", append([]string{"natsjs/app.mjs"}, args...)...)
+	cmd.Env = append(os.Environ(), "NATS_SETTINGS="+settings)
+	cmd.Stderr = new(bytes.Buffer)
+	input, err := cmd.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	output, err := cmd.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	a := &natsJS{region: region, input: input, done: make(chan struct{})}
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		for lines := bufio.NewScanner(output); lines.Scan(); {
+			var line told
+			if json.Unmarshal(lines.Bytes(), &line) == nil {
+				a.heard(line, w, l)
+			}
+		}
+	}()
+	t.Cleanup(func() {
+		_ = input.Close() // that ends it
+		<-ended
+		if err := cmd.Wait(); err != nil {
+			t.Errorf("the application of %s: %v\n%s", region, err, cmd.Stderr)
+		}
+	})
+	return a
+}
+
+// heard notes what the application says that it did.
+func (a *natsJS) heard(line told, w *logs, l *labour) {
+	switch h := w.histories[line.Stream]; line.Did {
+	case "publish":
+		for _, any := range w.histories { // an attempt without an answer may have been stored anywhere
+			any.Sent(line.ID)
+		}
+		h.Acked(line.ID, line.Offset)
+		a.mu.Lock()
+		a.acks = append(a.acks, ack{time.Now(), line.Stream})
+		a.mu.Unlock()
+	case "work":
+		h.Saw(a.region, line.Offset, See(line.Subject, line.ID, []byte(line.Body)))
+		at := time.UnixMilli(line.At)
+		l.note(place{line.Stream, line.Offset}, delivery{region: a.region, began: at, acked: at})
+	case "finish":
+		close(a.done)
+	}
+}
+
+// until waits for an acknowledgement by such a log after since, and returns how long
+// after that it came.
+func (a *natsJS) until(t *testing.T, since time.Time, by func(log string) bool) (took time.Duration) {
+	t.Helper()
+	geotest.Await(t, time.Minute, func(context.Context) error {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		for _, ack := range a.acks {
+			if ack.at.After(since) && by(ack.log) {
+				took = ack.at.Sub(since)
+				return nil
+			}
+		}
+		return fmt.Errorf("the client of %s, which has had %d acknowledgements, waits for such a one", a.region, len(a.acks))
+	})
+	return took
+}
+
+// rate is how many acknowledgements a second the application gets.
+func (a *natsJS) rate(t *testing.T, over time.Duration) float64 {
+	t.Helper()
+	count := func() int {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		return len(a.acks)
+	}
+	before, began := count(), time.Now()
+	after(t, over)
+	return float64(count()-before) / time.Since(began).Seconds()
+}
+
+// finish lets the application bring its last message home.
+func (a *natsJS) finish(t *testing.T) {
+	t.Helper()
+	if _, err := io.WriteString(a.input, "finish\n"); err != nil {
+		t.Fatal(err)
+	}
+	select {
+	case <-a.done:
+	case <-time.After(time.Minute):
+		t.Fatalf("the client of %s has not finished", a.region)
+	}
+}

@@ -1,0 +1,222 @@
+//go:build slow
+
+package chaos
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"geomq/admin"
+)
+
+// observer asks each node, twice a second, for all that is said of a region of several brokers.
+// Beside that it tries what the statements are about, at each broker: whether it answers, and
+// whether a plain client can publish there.
+type observer struct {
+	region string
+	began  time.Time
+	group  sync.WaitGroup
+
+	mu    sync.Mutex       // guards what follows
+	tries map[string][]try // by what was tried where
+	looks []look
+}
+
+// try is one attempt, whose time is when it succeeded, or when one began that failed.
+type try struct {
+	at   time.Time
+	well bool
+}
+
+// look is one statement: that something is well, or that it isn't.
+type look struct {
+	by, about string
+	asked     time.Time
+	answered  time.Time
+	well      bool
+	text      string
+	// tried begins the keys of the tries by which it is judged.
+	tried string
+}
+
+func observe(ctx context.Context, t testing.TB, r *Regions, region string) *observer {
+	o := &observer{region: region, began: time.Now(), tries: map[string][]try{}}
+	each := func(pause time.Duration, what func()) {
+		o.group.Go(func() {
+			for ctx.Err() == nil {
+				began := time.Now()
+				what()
+				select {
+				case <-ctx.Done():
+				case <-time.After(pause - time.Since(began)):
+				}
+			}
+		})
+	}
+	for _, s := range r.sites {
+		each(500*time.Millisecond, func() { o.look(ctx, s) })
+		if s.region != region {
+			continue
+		}
+		broker := cmp.Or(s.own, &s.Region)
+		nc, err := nats.Connect(broker.NATS, nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond), nats.ReconnectJitter(0, 0), nats.ReconnectBufSize(-1),
+			nats.IgnoreDiscoveredServers(), nats.RetryOnFailedConnect(true), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(nc.Close)
+		each(100*time.Millisecond, func() {
+			o.group.Go(func() {
+				o.try("publish at "+s.Name, func() bool {
+					ack, err := nc.Request("orders.observed", nil, 3*time.Second)
+					return err == nil && strings.Contains(string(ack.Data), `"seq"`)
+				})
+			})
+		})
+		each(200*time.Millisecond, func() {
+			o.try("answer of "+s.Name, func() bool { code, _ := fetch(ctx, time.Second, s.Admin+"/healthz"); return code == http.StatusOK })
+		})
+	}
+	return o
+}
+
+func fetch(ctx context.Context, patience time.Duration, url string) (code int, body []byte) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return 0, nil
+	}
+	answer, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return 0, nil
+	}
+	defer answer.Body.Close()
+	if body, err = io.ReadAll(answer.Body); err != nil {
+		return 0, nil
+	}
+	return answer.StatusCode, body
+}
+
+func (o *observer) try(what string, attempt func() bool) {
+	one := try{at: time.Now()}
+	if one.well = attempt(); one.well {
+		one.at = time.Now()
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.tries[what] = append(o.tries[what], one)
+}
+
+// look notes what a node says, of itself and of the region.
+func (o *observer) look(ctx context.Context, s *site) {
+	said := func(about, tried string, asked time.Time, well bool, text string) {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		o.looks = append(o.looks, look{s.Name, about, asked, time.Now(), well, text, tried})
+	}
+	if s.region == o.region {
+		asked := time.Now()
+		if code, body := fetch(ctx, 5*time.Second, s.Admin+"/readyz"); code != 0 {
+			said("readyz", "publish at "+s.Name, asked, code == http.StatusOK, string(body))
+		}
+		asked = time.Now()
+		_, body := fetch(ctx, 5*time.Second, s.Admin+"/metrics")
+		for line := range strings.Lines(string(body)) {
+			if strings.HasPrefix(line, "geomq_log_open{") && strings.Contains(line, fmt.Sprintf("log=%q,origin=%q", Log, o.region)) {
+				open, where := strings.HasSuffix(line, " 1\n"), "publish"
+				if !open { // a broker that can't serve speaks for itself
+					where += " at " + s.Name
+				}
+				said("geomq_log_open", where, asked, open, line)
+			}
+		}
+	}
+	asked := time.Now()
+	code, body := fetch(ctx, 5*time.Second, s.Admin+"/api/v1/status?scope=all")
+	var st admin.Status
+	if code != http.StatusOK || json.Unmarshal(body, &st) != nil {
+		return
+	}
+	for _, l := range st.Logs {
+		if l.Stream == stream(o.region) && string(l.Region) == o.region {
+			said("state of the log", "publish", asked, l.State == admin.LogOpen, fmt.Sprintf("%s: %s", l.State, l.Problem))
+		}
+	}
+	told := slices.ContainsFunc(st.Regions, func(r admin.Region) bool { return string(r.Name) == o.region && r.State == admin.RegionUp })
+	refused := slices.IndexFunc(st.Verdict.Troubles, func(t admin.Trouble) bool { return strings.Contains(strings.ToLower(t.Text), "producers are refused") })
+	if told { // else nobody there has said anything
+		said("troubles", "publish", asked, refused < 0, fmt.Sprint(st.Verdict.Troubles))
+	}
+	for _, l := range st.Links {
+		if l.State == admin.LinkHalted {
+			said("link", "never", asked, false, l.Reason)
+		}
+	}
+	for _, r := range st.Regions {
+		for _, n := range r.Nodes {
+			if string(r.Name) == o.region {
+				said("broker "+n.Name, "answer of "+n.Name, asked, n.Answering, "")
+			}
+		}
+	}
+}
+
+// falseFor is for how long a statement has been false when somebody asked for it. What only some
+// brokers do counts as done.
+func (o *observer) falseFor(l look) time.Duration {
+	least, most := l.asked.Sub(o.began), time.Duration(0)
+	for what, tries := range o.tries {
+		if !strings.HasPrefix(what, l.tried) {
+			continue
+		}
+		agreed, opposite := o.began, false
+		for _, one := range tries {
+			if one.well == l.well && one.at.After(agreed) && one.at.Before(l.answered.Add(time.Second)) { // the next try counts, too
+				agreed = one.at
+			}
+		}
+		for _, one := range tries {
+			opposite = opposite || one.well != l.well && one.at.After(agreed) && one.at.Before(l.asked)
+		}
+		long := max(l.asked.Sub(agreed), 0)
+		if least = min(least, long); opposite {
+			most = max(most, long)
+		}
+	}
+	if l.well {
+		return least
+	}
+	return most
+}
+
+// judge wants no statement to have been false for more than two heartbeats, but for what the
+// machine was late.
+func (o *observer) judge(t *testing.T, timers overdue) {
+	t.Helper()
+	o.group.Wait()
+	worst, looks, times := map[string]look{}, map[string]int{}, []time.Duration{}
+	for _, l := range o.looks {
+		key := fmt.Sprintf("%s of %s", l.about, l.by)
+		if looks[key]++; looks[key] == 1 || o.falseFor(l) > o.falseFor(worst[key]) {
+			worst[key] = l
+		}
+	}
+	for key, l := range worst {
+		long := o.falseFor(l)
+		times = append(times, long)
+		t.Logf("%-36s false for %4.1f s at most in %d looks, at %.1f s: %t, %s", key, long.Seconds(), looks[key], l.asked.Sub(o.began).Seconds(), l.well, strings.TrimSpace(l.text))
+	}
+	timers.keeps(t, 2*time.Second, times...)
+}

@@ -1,0 +1,26 @@
+//go:build slow
+
+package chaos
+
+import "testing"
+
+// An image of an origin's disk is put back that was taken a while before: nothing tells
+// but the files themselves, and nobody lost power.
+func TestSlowAnOldImageOfAnOriginIsPutBack(t *testing.T) {
+	t.Parallel()
+	r := StartRegions(t, Options{Configure: soonHome})
+	work := atWork(t, r)
+	load := StartWorkload(t, r, 400, seedOf(t))
+	reached(t, load, "eu-west", "us-east", 100)
+	image := r.Image(t, "us-east")
+	reached(t, load, "eu-west", "us-east", 300)
+	reached(t, load, "ap-south", "us-east", 300)
+	lost := justNow()
+	r.Kill(t, "us-east")
+	r.PutBack(t, "us-east", image)
+	load.Harmed("us-east", image.Taken)
+	r.Restart(t, "us-east")
+	reached(t, load, "ap-south", "us-east", 500)
+	settled(t, r, load)
+	work.judge(t, lost)
+}

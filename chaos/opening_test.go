@@ -1,0 +1,230 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"geomq/admin"
+	"geomq/geo/control"
+	"geomq/geotest"
+	"geomq/geotest/sidebyside"
+)
+
+// An origin's machine loses power while its replica has everything. When it is
+// back, its own log is shorter than the replica, and publishers that don't wait for an
+// answer are there in the same millisecond as the port. The tail has to come back from
+// the replica first: else offsets that the replica has shown would get other entries.
+func TestAReplicaAheadOfItsRestartedOrigin(t *testing.T) {
+	sidebyside.Long(t)
+	seed := seedOf(t)
+	rng := rand.New(rand.NewPCG(seed, 0))
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, PowerCuts: true})
+	work := atWork(t, r)
+	load := StartWorkload(t, r, 400, seed, "us-east")
+	after(t, recall+time.Second)
+	reached(t, load, "eu-west", "us-east", 100)
+	lost := justNow()
+	since := r.PowerCut(t, rng, "us-east")
+	left := r.Autopsy(t, "us-east", load.Histories)["us-east"]
+	ahead, err := load.end(t.Context(), "eu-west", "us-east")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if end := lastOf(left); end >= ahead {
+		t.Skipf("this time the disk had all %d entries; another seed takes some", end)
+	}
+	t.Logf("us-east has %d entries left, eu-west %d", lastOf(left), ahead)
+	load.Harmed("us-east", since)
+	stop := hammer(t, r.All()[0], load.Histories["us-east"])
+	r.Restart(t, "us-east")
+	reached(t, load, "eu-west", "us-east", ahead+100)
+	stop()
+	settled(t, r, load)
+	work.judge(t, lost)
+}
+
+// hammer publishes into the log of a region on several connections, without waiting
+// for anything, until stop is called.
+func hammer(t *testing.T, region Region, history *History) (stop func()) {
+	t.Helper()
+	ctx, cancel := context.WithCancel(t.Context())
+	var publishers sync.WaitGroup
+	for i := range 4 {
+		nc, err := nats.Connect(region.NATS, nats.MaxReconnects(-1), nats.ReconnectWait(time.Millisecond), nats.ReconnectJitter(0, 0),
+			nats.RetryOnFailedConnect(true), nats.ReconnectBufSize(-1), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(nc.Close)
+		publishers.Go(func() {
+			for n := 0; ctx.Err() == nil; n++ { // the keys have no place in any order
+				m := nats.NewMsg(fmt.Sprintf("orders.door.%d", i))
+				id := fmt.Sprintf("door%dx%d", i, n)
+				m.Header.Set(nats.MsgIdHdr, id)
+				m.Data = []byte(id)
+				history.Sent(history.name(id))
+				_ = nc.PublishMsg(m) // while there is no server it goes nowhere
+				select {
+				case <-time.After(time.Millisecond):
+				case <-ctx.Done():
+				}
+			}
+		})
+	}
+	return func() {
+		cancel()
+		publishers.Wait()
+	}
+}
+
+// An origin without its disk gets its log back from its replicas and goes on. What it took
+// in last may be gone: people are told an estimate, and no bound that is none.
+func TestAWipedOrigin(t *testing.T) {
+	t.Parallel()
+	r := StartRegions(t, Options{Configure: soonHome})
+	work := atWork(t, r)
+	load := StartWorkload(t, r, 400, seedOf(t))
+	reached(t, load, "eu-west", "us-east", 300)
+	lost := justNow()
+	r.Kill(t, "us-east")
+	lossEstimated(t, r, "eu-west", "us-east")
+	r.Wipe(t, "us-east")
+	load.Harmed("us-east", time.Time{})
+	r.Restart(t, "us-east")
+	reached(t, load, "ap-south", "us-east", 1500)
+	recorded(t, r, "eu-west", control.LogEpoch, "ORDERS@us-east goes on .* heard of it last, at .* about [0-9]+ entries of its last [0-9.]+ s may be missing")
+	settled(t, r, load)
+	work.judge(t, lost)
+}
+
+// lossEstimated waits until the node at says of a region that died under load how much may be
+// lost with it.
+func lossEstimated(t *testing.T, r *Regions, at, lost string) {
+	t.Helper()
+	geotest.Await(t, time.Minute, func(ctx context.Context) error {
+		s, err := nodeAt(t, r, at).Status(ctx, admin.ScopeAll)
+		for _, v := range s.Verdict.Regions {
+			if string(v.Region) == lost && v.Estimated && v.Entries > 0 && strings.Contains(v.Text, "about") {
+				return nil
+			}
+		}
+		return errors.Join(err, fmt.Errorf("%s says of the loss of %s: %+v", at, lost, s.Verdict.Regions))
+	})
+}
+
+// recorded waits until the node at knows of an event whose text fits pattern.
+func recorded(t *testing.T, r *Regions, at string, kind control.Kind, pattern string) {
+	t.Helper()
+	geotest.Await(t, time.Minute, func(ctx context.Context) error {
+		page, err := nodeAt(t, r, at).Events(ctx, admin.EventQuery{Kinds: []string{string(kind)}, Limit: 1000})
+		var texts []string
+		for _, e := range page.Events {
+			if regexp.MustCompile(pattern).MatchString(e.Text) {
+				return nil
+			}
+			texts = append(texts, e.Text)
+		}
+		return errors.Join(err, fmt.Errorf("no event is like %q: %q", pattern, texts))
+	})
+}
+
+func nodeAt(t *testing.T, r *Regions, at string) *admin.Client {
+	t.Helper()
+	c, err := admin.NewSecureClient(r.admin(at), r.sites[0].Secure)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// All machines lose power. What is left on any disk must not be lost, and what was
+// acknowledged and is on none is counted; its offsets stay unused.
+func TestPowerCutOfAllMachines(t *testing.T) {
+	t.Parallel()
+	powerCutOfAllMachines(t, seedOf(t))
+}
+
+func powerCutOfAllMachines(t *testing.T, seed uint64) {
+	r := StartRegions(t, Options{PowerCuts: true, Configure: soonHome})
+	work := atWork(t, r)
+	load := StartWorkload(t, r, 400, seed)
+	reached(t, load, "ap-south", "us-east", 300)
+	names := []string{"us-east", "eu-west", "ap-south"}
+	lost := spell{from: r.PowerCut(t, rand.New(rand.NewPCG(seed, 0)), names...)} // what was finished is forgotten, too
+	lost.to = time.Now()
+	for _, name := range names {
+		load.Found(name, r.Autopsy(t, name, load.Histories))
+	}
+	for _, name := range names {
+		r.Launch(t, name)
+	}
+	for _, name := range names {
+		r.site(t, name).awaitReady(t)
+	}
+	settled(t, r, load)
+	work.judge(t, lost)
+}
+
+// An origin loses power while a third of its regions can't be reached: the log
+// opens without it in the end, at offsets beyond all that it can have. What it had
+// alone goes to its ledger when it is back.
+func TestAnOriginOpensWithoutARegionThatIsAhead(t *testing.T) {
+	t.Parallel()
+	seed := seedOf(t)
+	r := StartRegions(t, Options{PowerCuts: true, Configure: soonHome})
+	work := atWork(t, r)
+	load := StartWorkload(t, r, 400, seed, "us-east")
+	reached(t, load, "ap-south", "us-east", 200)
+	image := r.Image(t, "us-east")
+	reached(t, load, "eu-west", "us-east", 400)
+	lost := justNow()                        // eu-west hears no more of what is finished, either
+	r.Cut(t, "us-east", "eu-west", CutReset) // eu-west has less than ap-south from here on
+	r.Cut(t, "ap-south", "eu-west", CutReset)
+	reached(t, load, "ap-south", "us-east", 600)
+	r.Kill(t, "us-east")
+	r.Kill(t, "ap-south") // ahead, and silent
+	lost.to = time.Now()
+	r.Heal(t, "us-east", "eu-west")
+	r.Heal(t, "ap-south", "eu-west")
+	r.PutBack(t, "us-east", image)
+	load.Harmed("us-east", image.Taken)
+	r.Restart(t, "us-east")
+	reached(t, load, "eu-west", "us-east", 12_500) // beyond the margin
+	r.Restart(t, "ap-south")
+	account := settled(t, r, load)
+	work.judge(t, lost)
+	if account.Ledger == 0 {
+		t.Error("what only ap-south had is in no ledger")
+	}
+}
+
+// reached waits until origin's log in region ends at offset or later. Producers take it
+// easier from then on, until the next call: what a test does meanwhile takes longest.
+func reached(t *testing.T, load *Workload, region, origin string, offset uint64) {
+	t.Helper()
+	load.calm.Store(false)
+	defer load.calm.Store(true)
+	geotest.Await(t, 3*time.Minute, func(ctx context.Context) error {
+		end, err := load.end(ctx, region, origin)
+		if err == nil && end < offset {
+			err = fmt.Errorf("%s in %s ends at %d and not at %d yet", stream(origin), region, end, offset)
+		}
+		return err
+	})
+}
+
+func lastOf(h Holding) uint64 {
+	if len(h.Entries) == 0 {
+		return 0
+	}
+	return h.Entries[len(h.Entries)-1].Offset
+}

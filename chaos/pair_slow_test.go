@@ -1,0 +1,102 @@
+//go:build slow
+
+package chaos
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"geomq/geotest"
+)
+
+// TestSlowMasterStandsStill for so long that it is replaced, and then wakes. What it
+// acknowledges in that moment is in its ledger.
+func TestSlowMasterStandsStill(t *testing.T) {
+	p := startPair(t, true)
+	master, slave := p.master()
+	p.through(slave)
+	p.publishFor(2 * time.Second)
+	direct := connect(t, p.nodes[master].Region)
+	p.nodes[master].process.Pause()
+	late := p.send(direct, 50) // they wait in its sockets, and are the first it sees when it wakes
+	took := p.publishFor(6 * time.Second)
+	t.Logf("the first new acknowledgement took %s", took)
+	p.nodes[master].process.Resume()
+	zombie := 0
+	for _, f := range late {
+		select {
+		case ack := <-f.Ok():
+			p.Acked(f.Msg().Header.Get("Nats-Msg-Id"), ack.Sequence)
+			zombie++
+		case <-f.Err():
+		case <-time.After(5 * time.Second):
+			t.Fatal("a message was never answered")
+		}
+	}
+	p.publishFor(time.Second)
+	if lost := p.settled(); lost < zombie {
+		t.Errorf("%d were acknowledged by a master that had been replaced, and the ledger has %d", zombie, lost)
+	}
+	t.Logf("%d were acknowledged on waking", zombie)
+	if now, _ := p.master(); now != slave {
+		t.Errorf("%s is master", now)
+	}
+}
+
+// throughout fails the test unless condition holds for so long.
+func throughout(t *testing.T, long time.Duration, condition func(context.Context) error) {
+	t.Helper()
+	for began := time.Now(); time.Since(began) < long; after(t, 100*time.Millisecond) {
+		if err := condition(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// TestSlowFailovers kills the master again and again under load, or both nodes at once.
+func TestSlowFailovers(t *testing.T) {
+	p := startPair(t, true)
+	rng := rand.New(rand.NewPCG(seedOf(t), 0))
+	for range 8 {
+		master, slave := p.master()
+		p.through(slave)
+		p.publishFor(time.Second + time.Duration(rng.Int64N(int64(2*time.Second))))
+		p.nodes[master].process.Kill()
+		if both := rng.IntN(3) == 0; both {
+			p.nodes[slave].process.Kill()
+			p.launch(slave)
+		}
+		took := p.publishFor(firstAck + time.Duration(rng.Int64N(int64(time.Second))))
+		t.Logf("%s was killed, the first new acknowledgement took %s", master, took)
+		p.launch(master)
+		p.publishFor(time.Duration(rng.Int64N(int64(2 * time.Second))))
+	}
+	p.publishFor(firstAck)
+	p.settled()
+}
+
+// TestSlowAPersonPromotes a slave without a witness: nobody else may.
+func TestSlowAPersonPromotes(t *testing.T) {
+	p := startPair(t, false)
+	master, slave := p.master()
+	p.through(slave)
+	p.publishFor(time.Second)
+	p.nodes[master].process.Kill()
+	throughout(t, firstAck, func(ctx context.Context) error {
+		if p.ready(ctx, slave) == nil {
+			return errors.New("a slave took over by itself")
+		}
+		return nil
+	})
+	out, code := geotest.Run(t, "region", "promote", "us-east", slave, "--without", master, "--reason", "it is dead", "--yes", "--admin", p.nodes[slave].Admin)
+	if code != 0 {
+		t.Fatalf("exit code %d:\n%s", code, out)
+	}
+	p.publishFor(2 * firstAck)
+	p.launch(master)
+	p.publishFor(time.Second)
+	p.settled()
+}

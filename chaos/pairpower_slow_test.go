@@ -1,0 +1,68 @@
+//go:build slow
+
+package chaos
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"geomq/configs"
+)
+
+// powerCut takes the power from nodes of us-east at once.
+func (p *pair) powerCut(rng *rand.Rand, names ...string) {
+	p.t.Helper()
+	at := time.Now()
+	for _, name := range names {
+		p.nodes[name].process.Kill()
+	}
+	for _, name := range names {
+		s := p.nodes[name]
+		s.losePower(p.t, rng, at)
+		if !s.flushed {
+			p.Harmed(p.Origin, at.Add(-2*recall)) // as whose word acknowledgements count
+			p.forgets = true
+		}
+	}
+}
+
+func (p *pair) record() {
+	for _, name := range names[:2] {
+		s := p.nodes[name]
+		s.recorded, s.recorder = true, startRecorder(s.data)
+		p.t.Cleanup(func() { s.endRecorder(p.t) })
+	}
+}
+
+// TestSlowMastersLosePower: masters lose power under load, one after the other, then both
+// nodes at once, without another region that has the log. With flush: sync everything that was
+// acknowledged is in the log or in a ledger.
+func TestSlowMastersLosePower(t *testing.T) {
+	for _, flush := range []configs.Flush{configs.FlushSync, configs.FlushAsync} {
+		t.Run(string(flush), func(t *testing.T) {
+			seed := seedOf(t)
+			rng := rand.New(rand.NewPCG(seed, 0))
+			p := startPairOf(t, true, flush)
+			p.record()
+			for round := range 4 {
+				master, slave := p.master()
+				p.through(slave)
+				p.publishFor(2*time.Second + time.Duration(rng.Int64N(int64(time.Second))))
+				cut := []string{master}
+				if round == 3 {
+					cut = names[:2]
+				}
+				p.powerCut(rng, cut...)
+				if round == 3 {
+					p.launch(slave)
+				}
+				t.Logf("%v lost power, the first new acknowledgement took %s", cut, p.publishFor(2*firstAck))
+				p.launch(master)
+				p.publishFor(time.Second)
+			}
+			p.publishFor(firstAck)
+			p.settled()
+		})
+	}
+}

@@ -1,0 +1,68 @@
+//go:build slow
+
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"geomq/configs"
+	"geomq/geotest"
+)
+
+// A master's log gets other queues again and again while it is written, and each time the
+// master is killed somewhere in the middle. The next one knows what was decided: all copies
+// are equal in the end, what was acknowledged is in them or in a ledger, and every region
+// shows each key's entries in their order.
+func TestSlowAMastersQueuesChangeThroughKills(t *testing.T) {
+	seed := seedOf(t)
+	rng := rand.New(rand.NewPCG(seed, 0))
+	p := startPairWith(t, true, func(c *configs.Config) { c.Logs[0].Queues, c.Logs[0].Key.Token = 2, 3 })
+	w := keyWriter{pair: p, histories: map[string]*History{}}
+	for queues, i := 2, 0; i < 8; i++ {
+		queues = 1 + (queues+rng.IntN(4))%5
+		order := func(at string) []string {
+			return []string{"log", "queues", Log, strconv.Itoa(queues), "--region", "us-east", "--yes", "--admin", p.nodes[at].Admin}
+		}
+		master, slave := p.master()
+		p.through(slave)
+		w.publishFor(time.Second)
+		geotest.Start(t, order(master)...)
+		w.publishFor(time.Duration(rng.Int64N(int64(time.Second))))
+		p.nodes[master].process.Kill()
+		t.Logf("to %d queues, and %s is killed; the first new acknowledgement took %s", queues, master, w.publishFor(time.Second))
+		p.launch(master)
+		geotest.Await(t, 2*time.Minute, func(context.Context) error {
+			if out, code := geotest.Run(t, order(slave)...); code != 0 {
+				return fmt.Errorf("%v: exit code %d: %s", order(slave), code, out)
+			}
+			return nil
+		})
+		w.publishFor(time.Second)
+	}
+	w.settled()
+	left := w.left()
+	for _, name := range names {
+		geotest.Await(t, 2*time.Minute, func(ctx context.Context) error { return shown(ctx, p.nodes[name].Region, left) })
+	}
+}
+
+// left are the numbers by subject that are in no ledger.
+func (w *keyWriter) left() map[string][]int {
+	lost := map[string]bool{}
+	for _, kept := range w.ledger(names[:2]) {
+		for _, id := range kept {
+			lost[lineOf(id)] = true
+		}
+	}
+	left := map[string][]int{}
+	for subject, numbers := range w.numbers {
+		left[subject] = slices.DeleteFunc(numbers, func(n int) bool { return lost[strconv.Itoa(n)] })
+	}
+	return left
+}

@@ -1,0 +1,64 @@
+package chaos
+
+import (
+	"context"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"geomq/geotest"
+)
+
+// A replica's machine loses power: its replica comes back shorter, or with files
+// from another moment, and is filled again. TestSlowPowerCutOfAReplica does so for
+// many seeds.
+func TestPowerCutOfAReplica(t *testing.T) {
+	t.Parallel()
+	powerCutsOfAReplica(t, 2)
+}
+
+func powerCutsOfAReplica(t *testing.T, cuts int) {
+	seed := seedOf(t)
+	rng := rand.New(rand.NewPCG(seed, 0))
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, PowerCuts: true})
+	work := atWork(t, r)
+	load := StartWorkload(t, r, 400, seed, "us-east")
+	for range cuts {
+		after(t, time.Second+time.Duration(rng.Int64N(int64(2*time.Second))))
+		load.Harmed("eu-west", r.PowerCut(t, rng, "eu-west"))
+		r.Restart(t, "eu-west")
+	}
+	settled(t, r, load)
+	work.judge(t) // us-east was well
+}
+
+// after lets the load run for a while.
+func after(t testing.TB, d time.Duration) {
+	t.Helper()
+	select {
+	case <-time.After(d):
+	case <-t.Context().Done():
+	}
+}
+
+// settled ends the load, waits until all replicas have what their origins have,
+// and judges. It returns what became of what was acknowledged.
+func settled(t *testing.T, r *Regions, load *Workload) Account {
+	t.Helper()
+	load.Finish(t, healPatience)
+	var ends map[string]uint64
+	geotest.Await(t, healPatience, func(ctx context.Context) (err error) {
+		if ends, err = load.Ends(ctx); err == nil {
+			err = load.Reached(ctx, ends)
+		}
+		return err
+	})
+	verified(t, r)
+	load.Excuse(t, r)
+	account, err := load.Judge(t.Context(), r.ledgers(t))
+	if err != nil {
+		t.Error(err)
+	}
+	t.Logf("%d acknowledged, of which %d are in a ledger and %d nowhere", account.Acked, account.Ledger, account.Nowhere.Len())
+	return account
+}

@@ -1,0 +1,68 @@
+package chaos
+
+import (
+	"context"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// publishes is a load whose every message gets two tries, each with the library's
+// defaults.
+type publishes struct {
+	group               sync.WaitGroup
+	sent, again, failed atomic.Int64
+	last                atomic.Value
+	subject             string
+}
+
+// publishTo publishes rate messages a second from one client until ctx ends.
+func publishTo(ctx context.Context, t *testing.T, rate int, subject, url string, options ...nats.Option) *publishes {
+	t.Helper()
+	nc, err := nats.Connect(url, append(options, nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(nc.Close)
+	js, err := jetstream.New(nc)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := &publishes{subject: subject}
+	p.group.Go(func() { atPace(ctx, rate, func(number int) { p.publish(js, strconv.Itoa(number)) }) })
+	return p
+}
+
+// atPace calls each with 1, 2 and so on, rate times a second however long one takes, until ctx
+// ends, and returns when all have.
+func atPace(ctx context.Context, rate int, each func(number int)) {
+	var all sync.WaitGroup
+	defer all.Wait()
+	ticker := time.NewTicker(5 * time.Millisecond)
+	defer ticker.Stop()
+	for began, sent := time.Now(), 0; ctx.Err() == nil; <-ticker.C {
+		for due := int(time.Since(began).Seconds() * float64(rate)); sent < due; {
+			sent++
+			number := sent
+			all.Go(func() { each(number) })
+		}
+	}
+}
+
+func (p *publishes) publish(js jetstream.JetStream, id string) {
+	p.sent.Add(1)
+	_, err := js.Publish(context.Background(), p.subject, []byte(id), jetstream.WithMsgID(id))
+	if err == nil {
+		return
+	}
+	p.again.Add(1)
+	if _, err = js.Publish(context.Background(), p.subject, []byte(id), jetstream.WithMsgID(id)); err != nil {
+		p.failed.Add(1)
+		p.last.Store(err.Error())
+	}
+}

@@ -1,0 +1,233 @@
+//go:build slow
+
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/configs"
+	"geomq/geotest"
+)
+
+// A log of three brokers gets other queues again and again while it is written, and each
+// time one of them is killed somewhere in the middle. Each broker's copy holds what was
+// acknowledged, where it was acknowledged and under its own subject, and every region
+// shows each key's entries in their order.
+func TestSlowQueuesChangeWhileBrokersAreKilled(t *testing.T) { changeQueues(t, configs.ModeSync, 1) }
+
+// The same with a sole copy of each queue: the others wait for the broker that was killed.
+func TestSlowMultiMasterQueuesChange(t *testing.T) { changeQueues(t, configs.ModeMultiMaster, 2) }
+
+func changeQueues(t *testing.T, mode configs.Mode, least int) {
+	seed := seedOf(t)
+	rng := rand.New(rand.NewPCG(seed, 0))
+	r := StartRegions(t, Options{
+		Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": 3},
+		Configure: func(c *configs.Config) {
+			if c.Logs[0].Queues, c.Logs[0].Key.Token = 2, 3; c.Broker.Brokers > 1 {
+				c.Logs[0].Mode = mode
+			}
+		},
+	})
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	written := make(chan writtenKeys)
+	var clients []jetstream.JetStream // brokers hear of a change at different moments
+	for _, s := range r.sites {
+		if s.region == "us-east" {
+			clients = append(clients, connect(t, s.Region))
+		}
+	}
+	go func() { written <- writeKeys(ctx, clients...) }()
+	nodes := r.Nodes("us-east")
+	for queues, i := 2, 0; i < 6; i++ {
+		queues = least + (queues-least+1+rng.IntN(4))%5
+		order := []string{"log", "queues", Log, strconv.Itoa(queues), "--region", "us-east", "--yes", "--admin", r.admin("us-east")}
+		geotest.Start(t, order...)
+		after(t, time.Duration(rng.Int64N(int64(time.Second))))
+		killed := nodes[rng.IntN(len(nodes))]
+		r.Kill(t, killed)
+		t.Logf("to %d queues, and %s is killed", queues, killed)
+		r.Launch(t, killed)
+		geotest.Await(t, 3*time.Minute, func(context.Context) error {
+			order[len(order)-1] = r.admin(nodes[rng.IntN(len(nodes))])
+			if out, code := geotest.Run(t, order...); code != 0 {
+				return fmt.Errorf("%v: exit code %d: %s", order, code, out)
+			}
+			return nil
+		})
+	}
+	stop()
+	all := <-written
+	t.Logf("%d entries are acknowledged in %d streams", all.count(), len(all.streams))
+	for _, s := range r.sites {
+		if s.region == "us-east" {
+			keeps(t, s.Region, all)
+		}
+	}
+	for _, region := range r.All() {
+		geotest.Await(t, 3*time.Minute, func(ctx context.Context) error { return shown(ctx, region, all.keys) })
+	}
+}
+
+// A region of five brokers keeps three copies of each of five queues, so that no broker has
+// all of them. Brokers are killed one after the other while a client publishes through each
+// that is left; nothing that was acknowledged is lost, in no region.
+func TestSlowFiveBrokersShareTheQueues(t *testing.T) {
+	r := StartRegions(t, Options{
+		Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": 5},
+		Configure: func(c *configs.Config) { c.Logs[0].Queues, c.Logs[0].Key.Token, c.Logs[0].Copies = 5, 3, 3 },
+	})
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	written := make(chan writtenKeys)
+	js := connect(t, r.All()[0])
+	go func() { written <- writeKeys(ctx, js) }()
+	for _, name := range r.Nodes("us-east") {
+		after(t, 2*time.Second)
+		r.Kill(t, name)
+		after(t, 2*time.Second)
+		killed := time.Now()
+		r.Restart(t, name)
+		t.Logf("%s is ready again after %s", name, time.Since(killed))
+	}
+	stop()
+	all := <-written
+	t.Logf("%d entries are acknowledged in %d streams", all.count(), len(all.streams))
+	if len(all.streams) != 5 {
+		t.Errorf("only %d of five queues took anything", len(all.streams))
+	}
+	for _, s := range r.sites {
+		keeps(t, s.Region, all)
+	}
+	for _, region := range r.All() {
+		geotest.Await(t, 3*time.Minute, func(ctx context.Context) error { return shown(ctx, region, all.keys) })
+	}
+}
+
+// One of the five loses its disk for good, and comes back with an empty one. All queues that
+// it kept get their copies back, so that any other broker may be lost then.
+func TestSlowOneOfFiveBrokersLosesItsDisk(t *testing.T) {
+	r := StartRegions(t, Options{
+		Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": 5},
+		Configure: func(c *configs.Config) { c.Logs[0].Queues, c.Logs[0].Key.Token, c.Logs[0].Copies = 5, 3, 3 },
+	})
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	written := make(chan writtenKeys)
+	nodes := r.Nodes("us-east")
+	lost, next := nodes[4], ""
+	js := connect(t, r.site(t, nodes[0]).Region)
+	go func() { written <- writeKeys(ctx, js) }()
+	after(t, 3*time.Second)
+	before := r.queues(t, nodes[0], lost)
+	if len(before) == 0 {
+		t.Fatalf("%s keeps nothing", lost)
+	}
+	r.Kill(t, lost)
+	r.Wipe(t, lost)
+	after(t, 15*time.Second)
+	r.Restart(t, lost)
+	geotest.Await(t, 2*time.Minute, func(context.Context) error {
+		if now := r.queues(t, nodes[0], lost); len(now) < len(before) {
+			return fmt.Errorf("%s kept %v, and has got back %v", lost, before, now)
+		}
+		return nil
+	})
+	for queue, others := range r.queues(t, nodes[0], lost) {
+		if next = others[0]; next == nodes[0] { // it has the producer's connection
+			next = others[1]
+		}
+		t.Logf("%s is also kept by %v", queue, others)
+	}
+	r.Kill(t, next)
+	after(t, 10*time.Second)
+	stop()
+	all := <-written
+	t.Logf("%d entries are acknowledged in %d streams, none for %s at most", all.count(), len(all.streams), all.pause)
+	if all.pause > 10*time.Second {
+		t.Errorf("publishing stood still for %s", all.pause)
+	}
+	keeps(t, r.site(t, lost).Region, all)
+	for _, region := range r.All() {
+		geotest.Await(t, 3*time.Minute, func(ctx context.Context) error { return shown(ctx, region, all.keys) })
+	}
+}
+
+// queues are the region's own of which a broker has a whole copy, with who else keeps each.
+func (r *Regions) queues(t *testing.T, at, broker string) map[string][]string {
+	t.Helper()
+	region := r.site(t, at).region
+	kept := map[string][]string{}
+	for _, s := range r.streams(t, at) {
+		if !strings.HasSuffix(s.Config.Name, "@"+region) {
+			continue
+		}
+		others, whole := []string{s.Cluster.Leader}, s.Cluster.Leader == broker
+		for _, peer := range s.Cluster.Replicas {
+			whole = whole || peer.Name == broker && peer.Current && !peer.Offline
+			others = append(others, peer.Name)
+		}
+		if whole {
+			kept[s.Config.Name] = slices.DeleteFunc(others, func(name string) bool { return name == broker })
+		}
+	}
+	return kept
+}
+
+// streams are those of the log's queues, each with a leader.
+func (r *Regions) streams(t *testing.T, at string) (all []*jetstream.StreamInfo) {
+	t.Helper()
+	js := connect(t, r.site(t, at).Region)
+	geotest.Await(t, time.Minute, func(ctx context.Context) error {
+		all = nil
+		streams := js.ListStreams(ctx)
+		for info := range streams.Info() {
+			if info.Cluster == nil || info.Cluster.Leader == "" {
+				return fmt.Errorf("nobody leads %s", info.Config.Name)
+			}
+			if strings.HasPrefix(info.Config.Name, Log+"-") {
+				all = append(all, info)
+			}
+		}
+		return streams.Err()
+	})
+	return all
+}
+
+// keeps gets everything from a broker's own copies: it answers its clients' direct gets
+// from these.
+func keeps(t *testing.T, broker Region, all writtenKeys) {
+	t.Helper()
+	js := connect(t, broker)
+	for name, entries := range all.streams {
+		left := maps.Clone(entries)
+		geotest.Await(t, 3*time.Minute, func(ctx context.Context) error {
+			stream, err := js.Stream(ctx, name)
+			if err != nil {
+				return err
+			}
+			for offset, want := range left {
+				m, err := stream.GetMsg(ctx, offset)
+				if err != nil {
+					return fmt.Errorf("%q was acknowledged at offset %d of %s, and %s lacks it: %w", want, offset, name, broker.Name, err)
+				}
+				if got := m.Subject + " " + string(m.Data); got != want {
+					t.Fatalf("%q was acknowledged at offset %d of %s, where %s has %q", want, offset, name, broker.Name, got)
+				}
+				delete(left, offset)
+			}
+			return nil
+		})
+	}
+}

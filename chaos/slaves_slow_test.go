@@ -1,0 +1,86 @@
+//go:build slow
+
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"geomq/bench/proxy"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geotest"
+)
+
+// startTrio is a region of a master and two slaves without any other region. us-east-2 reaches
+// us-east-1 by a path that can be cut; us-east-1 reaches it directly, and so do votes.
+func startTrio(t *testing.T) (p *pair, region []string, path *proxy.Proxy) {
+	t.Helper()
+	p = &pair{t: t, nodes: map[string]*site{}, gates: map[string]string{}, History: NewHistory(), order: placeOf}
+	p.Origin = "us-east"
+	region = []string{"us-east-1", "us-east-2", "us-east-3"}
+	plans := make([]*configs.Config, len(region))
+	var joins []string
+	for i, name := range region {
+		c := draft(t, "us-east", []string{"us-east"})
+		c.Node, c.Broker.Nodes, c.Logs[0].SlaveReads = name, region, true
+		c.Listen.Gateway, c.Gateway.Elsewhere = geotest.FreePort(t), false
+		p.gates[name] = "nats://" + c.Listen.Gateway
+		plans[i], joins = c, append(joins, c.Listen.Gossip)
+	}
+	path = geotest.StartProxy(t, plans[0].Listen.NATS)
+	plans[1].Link.Via = map[geo.Region]string{"us-east-1": path.Addr()}
+	for i, name := range region {
+		plans[i].Gossip.Join = joins
+		plans[i].FillDefaults()
+		p.nodes[name] = write(t, plans[i], name)
+	}
+	for _, name := range region {
+		p.launch(name)
+	}
+	return p, region, path
+}
+
+// end is where a node's copy ends.
+func (p *pair) end(ctx context.Context, node string) (uint64, error) {
+	s, err := connect(p.t, p.nodes[node].Region).Stream(ctx, stream(p.Origin))
+	if err != nil {
+		return 0, fmt.Errorf("%s: %w", node, err)
+	}
+	return s.CachedInfo().State.LastSeq, nil
+}
+
+// TestSlowTheFurthestOfTwoSlaves: the master dies while one slave has everything that was
+// acknowledged, and the other one, whose turn it is, lacks the end. Whoever is master then has
+// all of it, and nothing is in a ledger.
+func TestSlowTheFurthestOfTwoSlaves(t *testing.T) {
+	p, region, path := startTrio(t)
+	if master := p.masterOf(region); master != region[0] {
+		t.Fatalf("%s is master, and not the first", master)
+	}
+	p.through(region[2])
+	p.publishFor(2 * time.Second)
+	path.Lose(proxy.Upward, proxy.Downward)
+	p.publishFor(3 * time.Second)
+	geotest.Await(t, time.Minute, func(ctx context.Context) error { return p.caughtUp(ctx, region[0], region[2]) })
+	last, err := p.end(t.Context(), region[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	behind, err := p.end(t.Context(), region[1])
+	if err != nil || behind+100 > last {
+		t.Fatalf("%s ends at %d, and should lack much of what ends at %d: %v", region[1], behind, last, err)
+	}
+	timers := watchTimers()
+	p.nodes[region[0]].process.Kill()
+	timers.keeps(t, firstAck, p.resumes())
+	t.Logf("%s lacked %d entries; now %s is master", region[1], last-behind, p.masterOf(region[1:]))
+	path.Heal()
+	p.launch(region[0])
+	p.publishFor(time.Second)
+	if lost := p.settledAt(region, region); lost > 0 {
+		t.Errorf("%d entries that a slave had are in a ledger", lost)
+	}
+}

@@ -1,0 +1,154 @@
+//go:build slow
+
+package chaos
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/bench/children"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/control"
+)
+
+// TestSlowSoleCopiesLosePower: no other broker and no other region has what a broker keeps that
+// loses power while it is written, first alone and then with all others. With flush: sync
+// everything that was acknowledged is there again; with flush: async some is not, and no offset
+// has another message.
+func TestSlowSoleCopiesLosePower(t *testing.T) {
+	t.Run("single, flush sync", func(t *testing.T) { soleCopiesLosePower(t, configs.ModeSingle, 1, configs.FlushSync) })
+	t.Run("single, flush async", func(t *testing.T) { soleCopiesLosePower(t, configs.ModeSingle, 1, configs.FlushAsync) })
+	t.Run("multi-master, flush sync", func(t *testing.T) { soleCopiesLosePower(t, configs.ModeMultiMaster, 3, configs.FlushSync) })
+}
+
+func soleCopiesLosePower(t *testing.T, mode configs.Mode, brokers int, flush configs.Flush) {
+	rng := rand.New(rand.NewPCG(seedOf(t), 0))
+	r := StartRegions(t, Options{
+		Regions: []string{"us-east"}, Brokers: map[string]int{"us-east": brokers}, PowerCuts: true,
+		Configure: func(c *configs.Config) {
+			if c.Logs[0].Mode, c.Logs[0].Flush = mode, flush; brokers > 1 {
+				c.Logs[0].Queues, c.Logs[0].Key.Token = brokers, 3
+			}
+		},
+	})
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	written := make(chan writtenKeys, 1)
+	var clients []jetstream.JetStream
+	for _, s := range r.sites {
+		clients = append(clients, connect(t, s.Region))
+	}
+	go func() { written <- writeKeys(ctx, clients...) }()
+	nodes := r.Nodes("us-east")
+	for _, cut := range [][]string{nodes[:1], nodes} {
+		after(t, 3*time.Second+time.Duration(rng.Int64N(int64(time.Second))))
+		r.PowerCut(t, rng, cut...)
+		launched := time.Now()
+		for _, name := range cut {
+			r.Launch(t, name)
+		}
+		for _, name := range cut {
+			r.site(t, name).awaitReady(t)
+		}
+		t.Logf("%d brokers are ready after %s", len(cut), time.Since(launched))
+	}
+	after(t, time.Second)
+	stop()
+	all := <-written
+	lost := missing(t, r.site(t, nodes[0]).Region, all)
+	t.Logf("%d messages were acknowledged in %d streams, and %d of them are lost", all.count(), len(all.streams), lost)
+	if (lost > 0) != (flush == configs.FlushAsync) || len(all.streams) != brokers {
+		t.Error("that is not what is promised")
+	}
+	if flush == configs.FlushSync {
+		recorded(t, r, nodes[0], control.LogEpoch, "No acknowledged entry is missing")
+	}
+}
+
+// TestSlowLogsOfBothKindsLosePower: beside each other in one broker, the log with flush: sync
+// keeps all that was acknowledged. The other one doesn't, and knows it: none of its offsets
+// has another message.
+func TestSlowLogsOfBothKindsLosePower(t *testing.T) {
+	rng := rand.New(rand.NewPCG(seedOf(t), 0))
+	r := StartRegions(t, Options{Regions: []string{"us-east"}, PowerCuts: true, Configure: func(c *configs.Config) {
+		c.Logs[0].Flush = configs.FlushSync
+		clicks := c.Logs[0]
+		clicks.Name, clicks.Topics, clicks.Flush = "CLICKS", []geo.Topic{"clicks.>"}, configs.FlushAsync
+		c.Logs = append(c.Logs, clicks)
+	}})
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	kinds := map[string]chan writtenKeys{"orders.created.": make(chan writtenKeys, 1), "clicks.": make(chan writtenKeys, 1)}
+	for topic, written := range kinds {
+		client := connect(t, r.sites[0].Region)
+		go func() { written <- writeKeysTo(ctx, topic, client) }()
+	}
+	after(t, 4*time.Second+time.Duration(rng.Int64N(int64(time.Second))))
+	r.PowerCut(t, rng, "us-east")
+	r.Restart(t, "us-east")
+	after(t, time.Second)
+	stop()
+	for topic, written := range kinds {
+		all := <-written
+		lost := missing(t, r.sites[0].Region, all)
+		t.Logf("%s: %d messages were acknowledged, and %d of them are lost", topic, all.count(), lost)
+		if (lost > 0) != (topic == "clicks.") || len(all.streams) != 1 {
+			t.Error("that is not what is promised")
+		}
+	}
+}
+
+// missing counts what was acknowledged and isn't there any more.
+func missing(t *testing.T, broker Region, all writtenKeys) int {
+	t.Helper()
+	js := connect(t, broker)
+	var lost atomic.Int64
+	var asking sync.WaitGroup
+	turns := make(chan struct{}, 16)
+	for name, entries := range all.streams {
+		for offset, want := range entries {
+			turns <- struct{}{}
+			asking.Go(func() {
+				defer func() { <-turns }()
+				err := children.Until(t.Context(), time.Minute, func(ctx context.Context) error {
+					got, err := entryAt(ctx, js, name, offset)
+					if got == "" && err == nil {
+						lost.Add(1)
+					} else if err == nil && got != want {
+						t.Errorf("%q was acknowledged at offset %d of %s, which has %q", want, offset, name, got)
+					}
+					return err
+				})
+				if err != nil {
+					t.Errorf("offset %d of %s: %v", offset, name, err)
+				}
+			})
+		}
+	}
+	asking.Wait()
+	return int(lost.Load())
+}
+
+// entryAt is the subject and body of an entry, nothing where there is none.
+func entryAt(ctx context.Context, js jetstream.JetStream, stream string, offset uint64) (string, error) {
+	s, err := js.Stream(ctx, stream)
+	if err != nil {
+		return "", err
+	}
+	m, err := s.GetMsg(ctx, offset)
+	if errors.Is(err, jetstream.ErrMsgNotFound) {
+		return "", nil
+	}
+	if err != nil {
+		return "", err
+	}
+	return m.Subject + " " + string(m.Data), nil
+}

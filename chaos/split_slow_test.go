@@ -1,0 +1,238 @@
+//go:build slow
+
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/bench/proxy"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geotest"
+)
+
+// crowd are clients of both nodes of a pair, at their gateways and past them, that publish
+// side by side whatever happens between the nodes.
+type crowd struct {
+	*pair
+	sent atomic.Int64
+	stop func()
+
+	mu sync.Mutex
+	// took is which node's broker has acknowledged an offset.
+	took map[uint64]string
+	// turns are the nodes in the order in which they have acknowledged.
+	turns []string
+}
+
+// gather lets a crowd publish until it is stopped.
+func (p *pair) gather() *crowd {
+	p.t.Helper()
+	p.order = nil
+	c := &crowd{pair: p, took: map[uint64]string{}}
+	ctx, cancel := context.WithCancel(p.t.Context())
+	var clients sync.WaitGroup
+	for _, name := range names[:2] {
+		for _, way := range []string{p.nodes[name].NATS, p.gates[name]} {
+			js := connect(p.t, Region{NATS: way})
+			clients.Go(func() {
+				for ctx.Err() == nil {
+					c.publish(js)
+				}
+			})
+		}
+	}
+	c.stop = func() { cancel(); clients.Wait() }
+	p.t.Cleanup(c.stop)
+	return c
+}
+
+// publish sends one message, once.
+func (c *crowd) publish(js jetstream.JetStream) {
+	key := strconv.FormatInt(c.sent.Add(1), 10)
+	c.Sent(key)
+	node := js.Conn().ConnectedServerName()
+	trying, cancel := context.WithTimeout(c.t.Context(), 500*time.Millisecond)
+	defer cancel()
+	ack, err := js.PublishMsg(trying, c.message(key), jetstream.WithRetryAttempts(0))
+	if err != nil {
+		after(c.t, 5*time.Millisecond)
+		return
+	}
+	c.Acked(key, ack.Sequence)
+	if js.Conn().ConnectedServerName() != node {
+		return // either may have taken it
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if before := c.took[ack.Sequence]; before != "" {
+		c.t.Errorf("offset %d was acknowledged by %s, and by %s for another message", ack.Sequence, before, node)
+	}
+	c.took[ack.Sequence] = node
+	if n := len(c.turns); n == 0 || c.turns[n-1] != node {
+		c.turns = append(c.turns, node)
+	}
+}
+
+// count is how much a node's broker has acknowledged.
+func (c *crowd) count(node string) (n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, by := range c.took {
+		if by == node {
+			n++
+		}
+	}
+	return n
+}
+
+// goesOn waits until a node's broker acknowledges more.
+func (c *crowd) goesOn(node string) {
+	c.t.Helper()
+	before := c.count(node)
+	geotest.Await(c.t, 30*time.Second, func(context.Context) error {
+		if c.count(node) < before+100 {
+			return fmt.Errorf("%s has acknowledged nothing more than %d messages\n%s", node, before, c.said())
+		}
+		return nil
+	})
+}
+
+// oneWriterEach wants every epoch written by one node (I7), and one epoch after the other.
+func (c *crowd) oneWriterEach() {
+	c.t.Helper()
+	held, err := c.Hold(c.t.Context(), c.nodes[names[0]].Region, stream("us-east"))
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	writers := map[uint64]string{}
+	for offset, node := range c.took {
+		epoch := held.Epochs.At(geo.Offset(offset))
+		if epoch == 0 {
+			continue // behind the end of a master that was replaced: the ledger has it
+		}
+		if other := writers[epoch]; other != "" && other != node {
+			c.t.Fatalf("%s and %s have both written epoch %d", other, node, epoch)
+		}
+		writers[epoch] = node
+	}
+	c.t.Logf("%d acknowledged; who wrote which epoch: %v", len(c.took), writers)
+	if len(c.turns) > len(held.Epochs) {
+		c.t.Errorf("%d times another node acknowledged, in %d epochs: there were two masters at once", len(c.turns)-1, len(held.Epochs))
+	}
+}
+
+// votesOnly makes eu-west a witness without data.
+func votesOnly(c *configs.Config) {
+	c.Regions, c.Witnesses = []geo.Region{"us-east"}, []geo.Region{"eu-west"}
+	if c.Region == "eu-west" {
+		c.Role, c.Logs = configs.RoleWitness, nil
+	}
+}
+
+// lose cuts the nodes off from each other, and master from the witness, too, if it is to be
+// lonely.
+func (p *pair) lose(master string, lonely bool) {
+	for _, path := range p.paths {
+		path.Lose(proxy.Upward, proxy.Downward)
+	}
+	if lonely {
+		p.voices[master].Lose(proxy.Upward, proxy.Downward)
+	}
+}
+
+func (p *pair) heal() {
+	for _, name := range names[:2] {
+		p.paths[name].Heal()
+		p.voices[name].Heal()
+	}
+}
+
+// stands wants one master where there is a witness, else none and a word that a person is
+// needed. Two are the end of the test.
+func (p *pair) stands(ctx context.Context, witness bool) error {
+	a, b := p.ready(ctx, names[0]), p.ready(ctx, names[1])
+	switch {
+	case a == nil && b == nil:
+		p.t.Fatal("both are master")
+	case witness && a != nil && b != nil:
+		return fmt.Errorf("nobody is master: %w; %w", a, b)
+	case witness:
+	case a == nil || b == nil:
+		return errors.New("one is master without the other's word")
+	case !strings.Contains(a.Error()+b.Error(), "person"):
+		return fmt.Errorf("nobody says that a person is needed: %w; %w", a, b)
+	}
+	return nil
+}
+
+// follows wants a slave to have begun to copy the log.
+func follows(ctx context.Context, p *pair, slave string) error {
+	end, err := p.end(ctx, slave)
+	if err == nil && end == 0 {
+		err = fmt.Errorf("%s has nothing yet", slave)
+	}
+	return err
+}
+
+// splits are the ways in which the nodes of a pair lose each other, while clients reach both.
+var splits = []struct {
+	name            string
+	witness, lonely bool
+}{
+	{"with a witness", true, false},
+	{"without", false, false},
+	{"the master loses the witness, too", true, true},
+}
+
+// TestSlowNodesLoseEachOther while clients publish at both. With a witness in reach of both the
+// master stays, and one that loses the witness, too, is replaced. Without a witness nobody is
+// master until they meet again, and both say why. No epoch has two writers (I7), and what was
+// acknowledged is in the log or in a ledger. The witness is one that only votes.
+func TestSlowNodesLoseEachOther(t *testing.T) {
+	for _, split := range splits {
+		t.Run(split.name, func(t *testing.T) {
+			p := startPairWith(t, split.witness, votesOnly)
+			master, slave := p.master()
+			c := p.gather()
+			c.goesOn(master)
+			geotest.Await(t, time.Minute, func(ctx context.Context) error { return follows(ctx, p, slave) })
+			p.lose(master, split.lonely)
+			switch {
+			case split.lonely:
+				c.goesOn(slave)
+			case split.witness:
+				c.goesOn(master)
+			}
+			stand := func(ctx context.Context) error { return p.stands(ctx, split.witness) }
+			geotest.Await(t, 30*time.Second, stand)
+			after(t, 200*time.Millisecond) // for what was under way
+			before := c.AckCount()
+			throughout(t, 6*time.Second, stand)
+			if more := c.AckCount() - before; !split.witness && more > 0 {
+				t.Errorf("%d messages were acknowledged while nobody was master", more)
+			}
+			if split.witness {
+				if now, _ := p.master(); (now == slave) != split.lonely {
+					t.Errorf("%s is master, and %s was", now, master)
+				}
+			}
+			p.heal()
+			now, _ := p.master()
+			c.goesOn(now)
+			c.stop()
+			p.settledAt(names[:2], names[:2])
+			c.oneWriterEach()
+		})
+	}
+}

@@ -1,0 +1,87 @@
+package chaos
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"geomq/geo"
+	"geomq/geo/states"
+	"geomq/geotest"
+)
+
+// Standing is what a region says about another one, or about itself.
+func (r *Regions) Standing(ctx context.Context, at, about string) (states.Standing, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, r.admin(at)+"/api/v1/regions", nil)
+	if err != nil {
+		return states.Standing{}, err
+	}
+	answer, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return states.Standing{}, err
+	}
+	defer answer.Body.Close()
+	var told struct {
+		Regions []struct {
+			Name     geo.Region      `json:"name"`
+			Standing states.Standing `json:"standing"`
+		} `json:"regions"`
+	}
+	if err := json.NewDecoder(answer.Body).Decode(&told); err != nil {
+		return states.Standing{}, err
+	}
+	for _, region := range told.Regions {
+		if region.Name == geo.Region(about) {
+			return region.Standing, nil
+		}
+	}
+	return states.Standing{}, fmt.Errorf("%s knows no region %s", at, about)
+}
+
+// AwaitStanding waits until all of some regions say that standIn does the work of
+// another one, and returns how long it took.
+func (r *Regions) AwaitStanding(t testing.TB, patience time.Duration, about, standIn string, at ...string) time.Duration {
+	t.Helper()
+	began := time.Now()
+	geotest.Await(t, patience, func(ctx context.Context) error {
+		for _, region := range at {
+			s, err := r.Standing(ctx, region, about)
+			if err == nil && (s.StandIn != geo.Region(standIn) || standIn == about && s.State != states.Up) {
+				err = fmt.Errorf("%s says: %s", region, s)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return time.Since(began)
+}
+
+// joined waits until all regions take part: nobody is given up before.
+func joined(t testing.TB, r *Regions, regions ...string) {
+	t.Helper()
+	for _, about := range regions {
+		geotest.Await(t, time.Minute, func(ctx context.Context) error {
+			for _, at := range regions {
+				if s, err := r.Standing(ctx, at, about); err != nil || s.State != states.Up {
+					return fmt.Errorf("%s says: %s, %v", at, s, err)
+				}
+			}
+			return nil
+		})
+	}
+}
+
+// admins are all nodes: who gives an order asks the next one where the first is dead.
+func (r *Regions) admins() string {
+	var all []string
+	for _, region := range r.All() {
+		all = append(all, region.Admin)
+	}
+	return strings.Join(all, ",")
+}

@@ -1,0 +1,160 @@
+//go:build slow
+
+package chaos
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/geotest"
+)
+
+// lossRateVariable says how many messages a second clients publish in each region where losing
+// one is tested; 2,000 without it. A machine that has something else to do may need less.
+const lossRateVariable = "GEOMQ_LOSS_RATE"
+
+func fullRate(t *testing.T) int {
+	t.Helper()
+	rate, err := strconv.Atoi(cmp.Or(os.Getenv(lossRateVariable), "2000"))
+	if err != nil {
+		t.Fatalf("%s: %v", lossRateVariable, err)
+	}
+	return rate
+}
+
+// steadyLoad publishes from one plain client with default settings.
+type steadyLoad struct {
+	// name begins the keys. Several clients whose messages may come into one log have one each.
+	name string
+	// histories are those of the logs that may take the messages, by origin; nil keeps none.
+	histories map[string]*History
+	pace      int // in messages a second
+
+	mu    sync.Mutex
+	heard chan struct{} // closed when a message is acknowledged that was first sent after since
+	since time.Time
+	acks  int
+	stop  func()
+}
+
+// start publishes rate messages a second through a gateway, each again until it is
+// acknowledged, and returns once the first one is.
+func (l *steadyLoad) start(t *testing.T, gate string, rate int) {
+	t.Helper()
+	l.pace = rate
+	var nc *nats.Conn
+	geotest.Await(t, 2*time.Minute, func(context.Context) (err error) {
+		nc, err = nats.Connect("nats://"+gate, nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
+		return err
+	})
+	t.Cleanup(nc.Close)
+	js, err := jetstream.New(nc)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	publish := func(number int) { l.publish(t, js, l.name+strconv.Itoa(number)) }
+	publish(0)
+	running := make(chan struct{})
+	go func() {
+		defer close(running)
+		atPace(ctx, rate, publish)
+	}()
+	l.stop = func() {
+		cancel()
+		<-running
+	}
+	t.Cleanup(l.stop)
+	after(t, 2*time.Second)
+}
+
+// publish tries until the message is acknowledged: any of the logs may have stored it before.
+func (l *steadyLoad) publish(t *testing.T, js jetstream.JetStream, key string) {
+	began := time.Now()
+	for _, history := range l.histories {
+		history.Sent(key)
+	}
+	m := &nats.Msg{Subject: "orders.created", Data: []byte("order " + key), Header: nats.Header{"Nats-Msg-Id": {key}}}
+	for t.Context().Err() == nil {
+		trying, cancel := context.WithTimeout(t.Context(), time.Second)
+		ack, err := js.PublishMsg(trying, m, jetstream.WithRetryAttempts(0))
+		cancel()
+		if err == nil {
+			if history := l.histories[strings.TrimPrefix(ack.Stream, Log+"@")]; history != nil {
+				history.Acked(key, ack.Sequence)
+			}
+			l.tell(began)
+			return
+		}
+		after(t, 20*time.Millisecond)
+	}
+}
+
+// publishEverywhere has a client publish in each region, through a gateway that gate starts.
+func publishEverywhere(t *testing.T, r *Regions, histories map[string]*History, gate func(region string) string) (clients []*steadyLoad) {
+	t.Helper()
+	for _, region := range r.All() {
+		c := &steadyLoad{name: region.Name + "-", histories: histories}
+		c.start(t, gate(region.Name), fullRate(t))
+		clients = append(clients, c)
+	}
+	return clients
+}
+
+// keepUp wants nearly as many acknowledgements as clients publish.
+func keepUp(t *testing.T, clients []*steadyLoad) {
+	t.Helper()
+	for _, c := range clients {
+		if got := c.rate(t); got < 0.95*float64(c.pace) {
+			t.Errorf("%s has %.0f messages a second acknowledged, not %d: the machine is too slow or too busy for this test", c.name, got, c.pace)
+		}
+	}
+}
+
+func (l *steadyLoad) tell(began time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.acks++
+	if l.heard != nil && began.After(l.since) {
+		close(l.heard)
+		l.heard = nil
+	}
+}
+
+// rate is how many messages a second are acknowledged.
+func (l *steadyLoad) rate(t *testing.T) float64 {
+	t.Helper()
+	count := func() int {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		return l.acks
+	}
+	before, began := count(), time.Now()
+	after(t, 2*time.Second)
+	return float64(count()-before) / time.Since(began).Seconds()
+}
+
+// next is how long it takes until something is acknowledged that is first sent from now on.
+func (l *steadyLoad) next(t *testing.T) time.Duration {
+	t.Helper()
+	heard := make(chan struct{})
+	l.mu.Lock()
+	l.heard, l.since = heard, time.Now()
+	began := l.since
+	l.mu.Unlock()
+	select {
+	case <-heard:
+	case <-time.After(time.Minute):
+		t.Fatal("nothing is acknowledged for a minute")
+	}
+	return time.Since(began)
+}

@@ -1,0 +1,160 @@
+//go:build slow
+
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/states"
+	"geomq/geotest"
+)
+
+// owners lists who did a region's work, as another one says for so long, without repetition.
+func (r *Regions) owners(t *testing.T, about, at string, long time.Duration) (owners []geo.Region) {
+	t.Helper()
+	throughout(t, long, func(ctx context.Context) error {
+		s, err := r.Standing(ctx, at, about)
+		if n := len(owners); err == nil && (n == 0 || owners[n-1] != s.StandIn) {
+			owners = append(owners, s.StandIn)
+		}
+		return err
+	})
+	return owners
+}
+
+// Links break and heal at the very period by which regions are judged. Where it is one link,
+// the others still hear the region, and nothing changes. Where it is all of a region's, its
+// work changes hands once, and comes home when they hold.
+func TestSlowLinksThatFlapDoNotMoveTheWorkToAndFro(t *testing.T) {
+	t.Parallel()
+	r, load, work, all := world(t, func(c *configs.Config) { c.Failover.HomeAfter = 5 * time.Second })
+	period := configs.Defaults().Failover.DownAfter
+	flap := func(times int, lose, heal func()) (owners []geo.Region) {
+		for range times {
+			lose()
+			owners = append(owners, r.owners(t, "us-east", "ap-south", period)...)
+			heal()
+			owners = append(owners, r.owners(t, "us-east", "ap-south", period)...)
+		}
+		return slices.Compact(owners)
+	}
+	owners := flap(3, func() { r.Cut(t, "us-east", "eu-west", CutBlackHole) }, func() { r.Heal(t, "us-east", "eu-west") })
+	if !slices.Equal(owners, []geo.Region{"us-east"}) {
+		t.Errorf("one of its links flapped, and us-east's work was done by %v", owners)
+	}
+	away := justNow()
+	owners = flap(6, func() { r.isolate(t, "us-east") }, func() { r.rejoin(t, "us-east") })
+	if len(owners) > 2 {
+		t.Errorf("all of its links flapped, and us-east's work was done by %v", owners)
+	}
+	home := r.AwaitStanding(t, time.Minute, "us-east", "us-east", all...)
+	away.to = time.Now().Add(lately)
+	t.Logf("us-east's work was done by %v, and came home %s after the last flap", owners, home)
+	settled(t, r, load)
+	work.judge(t, away)
+}
+
+// With takeover: manual a majority that misses a region says so, and waits for a person.
+func TestSlowTakeoverIsLeftToAPerson(t *testing.T) {
+	t.Parallel()
+	r, load, work, all := world(t, func(c *configs.Config) {
+		c.Failover.Takeover, c.Failover.HomeAfter = configs.TakeoverManual, time.Second
+	})
+	away := justNow()
+	r.Kill(t, "us-east")
+	r.says(t, "eu-west", "us-east", states.Suspect)
+	throughout(t, 3*configs.Defaults().Failover.DownAfter, func(ctx context.Context) error {
+		s, err := r.Standing(ctx, "eu-west", "us-east")
+		if err == nil && (s.State != states.Suspect || s.StandIn != "us-east") {
+			err = fmt.Errorf("nobody was asked, and eu-west says: %s", s)
+		}
+		return err
+	})
+	if out, code := geotest.Run(t, "failover", "--from", "us-east", "--yes", "--admin", r.admin("eu-west")); code != 0 {
+		t.Fatalf("failover exits with %d:\n%s", code, out)
+	}
+	r.AwaitStanding(t, 10*time.Second, "us-east", "eu-west", "eu-west", "ap-south")
+	r.says(t, "ap-south", "us-east", states.Down)
+	r.Launch(t, "us-east")
+	r.AwaitStanding(t, time.Minute, "us-east", "us-east", all...)
+	away.to = time.Now().Add(lately)
+	settled(t, r, load)
+	work.judge(t, away)
+}
+
+// twoSites is two regions with a producer in each, and a group.
+func twoSites(t *testing.T, configure func(*configs.Config)) (*Regions, *Workload, *labour) {
+	t.Helper()
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: configure})
+	return r, StartWorkload(t, r, 100, seedOf(t)), atWork(t, r)
+}
+
+// With on_silence: takeover each of two sites that lose each other does the other's work, and
+// takes entries. Both are themselves again when they meet, and have the same.
+func TestSlowTwoSitesTakeOverFromEachOther(t *testing.T) {
+	t.Parallel()
+	r, load, work := twoSites(t, func(c *configs.Config) {
+		c.Failover.OnSilence, c.Failover.HomeAfter = configs.SilenceTakeover, time.Second
+	})
+	joined(t, r, "us-east", "eu-west")
+	apart := justNow()
+	r.Cut(t, "us-east", "eu-west", CutBlackHole)
+	for own, other := range map[string]string{"us-east": "eu-west", "eu-west": "us-east"} {
+		r.AwaitStanding(t, 30*time.Second, other, own, own)
+		r.says(t, own, other, states.Down)
+		end, err := load.end(t.Context(), own, own)
+		if err != nil {
+			t.Fatal(err)
+		}
+		reached(t, load, own, own, end+100)
+	}
+	r.Heal(t, "us-east", "eu-west")
+	for _, region := range []string{"us-east", "eu-west"} {
+		r.AwaitStanding(t, time.Minute, region, region, "us-east", "eu-west")
+	}
+	apart.to = time.Now().Add(lately)
+	settled(t, r, load)
+	work.judge(t, apart)
+}
+
+// A witness at a third place decides between two sites: while both speak with it nobody is
+// given up, though they don't hear each other; when one is lost, it and the other one are a
+// majority.
+func TestSlowAWitnessDecidesBetweenTwoSites(t *testing.T) {
+	t.Parallel()
+	seed := ""
+	r, load, work := twoSites(t, func(c *configs.Config) {
+		c.Witnesses, c.Failover.HomeAfter, seed = []geo.Region{"office"}, time.Second, c.Listen.Gossip
+	})
+	office := draft(t, "office", []string{"us-east", "eu-west"})
+	office.Role, office.Witnesses, office.Logs, office.Gossip.Join = configs.RoleWitness, []geo.Region{"office"}, nil, []string{seed}
+	office.FillDefaults()
+	r.launch(t, write(t, office, "office"))
+	joined(t, r, "us-east", "eu-west")
+
+	away := justNow()
+	r.Cut(t, "us-east", "eu-west", CutBlackHole)
+	r.says(t, "eu-west", "us-east", states.Suspect)
+	for about, at := range map[string]string{"us-east": "eu-west", "eu-west": "us-east"} {
+		if owners := r.owners(t, about, at, 2*configs.Defaults().Failover.DownAfter); !slices.Equal(owners, []geo.Region{geo.Region(about)}) {
+			t.Errorf("the witness hears both, and the work of %s was done by %v", about, owners)
+		}
+	}
+	r.Heal(t, "us-east", "eu-west")
+	joined(t, r, "us-east", "eu-west")
+
+	r.Kill(t, "us-east")
+	took := r.AwaitStanding(t, 30*time.Second, "us-east", "eu-west", "eu-west")
+	r.Launch(t, "us-east")
+	home := r.AwaitStanding(t, time.Minute, "us-east", "us-east", "us-east", "eu-west")
+	away.to = time.Now().Add(lately)
+	t.Logf("us-east was killed, and given up after %s; it was started, and home after %s", took, home)
+	settled(t, r, load)
+	work.judge(t, away)
+}

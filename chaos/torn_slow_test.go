@@ -1,0 +1,63 @@
+//go:build slow
+
+package chaos
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"geomq/geotest"
+)
+
+// JetStream writes a stream's configuration and its checksum one after the other.
+// A kill between the two leaves a stream that isn't loaded any more, most likely
+// one that was just being created. Whichever stream of a log it is, and on which
+// side: the log goes on, and the next life too.
+func TestSlowAKillWhileAStreamIsCreated(t *testing.T) {
+	t.Parallel()
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
+	h, written := NewHistory(), 0
+	goesOn := func(after string, more int) {
+		t.Helper()
+		publish(t, r, "us-east", more)
+		written += more
+		for _, region := range r.All() {
+			geotest.Await(t, time.Minute, func(ctx context.Context) error {
+				ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+				defer cancel()
+				holding, err := h.holdWhole(ctx, region, stream("us-east"), written)
+				if err == nil && len(holding.Entries) != written {
+					err = fmt.Errorf("%s: %s holds %d of %d", after, region.Name, len(holding.Entries), written)
+				}
+				if err == nil {
+					err = h.Check([]Holding{holding}, nil)
+				}
+				return err
+			})
+		}
+	}
+	goesOn("at first", 1100) // a block, which is sealed
+	const nothing = ""       // the life after the last torn stream's
+	for _, region := range []string{"us-east", "eu-west"} {
+		for _, torn := range []string{"ORDERS@us-east", "GEOMQ-SEALS-ORDERS@us-east", nothing} {
+			sum := filepath.Join(r.site(t, region).data, "jetstream", "APP", "streams", torn, "meta.sum")
+			if torn != nothing { // the stream of seals comes with the first
+				geotest.Await(t, time.Minute, func(context.Context) error { _, err := os.Stat(sum); return err })
+			}
+			r.Kill(t, region)
+			if torn != nothing {
+				if err := os.Remove(sum); err != nil {
+					t.Fatal(err)
+				}
+			}
+			r.Restart(t, region)
+			goesOn(fmt.Sprintf("%s was torn in %s", cmp.Or(torn, "nothing"), region), 100)
+		}
+	}
+	verified(t, r)
+}

@@ -1,0 +1,60 @@
+package chaos
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"io"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+)
+
+// trust has a client speak TLS where it must, and only there. nats.go asks every server for
+// TLS once it has a configuration for it.
+func (r Region) trust(o *nats.Options) error {
+	if r.Secure != nil {
+		o.CustomDialer = asWanted{r.Secure}
+	}
+	return nil
+}
+
+// asWanted begins TLS if the server's greeting asks for it.
+type asWanted struct{ cfg *tls.Config }
+
+// SkipTLSHandshake tells nats.go that the dialer has seen to that.
+func (asWanted) SkipTLSHandshake() bool { return true }
+
+func (w asWanted) Dial(network, address string) (net.Conn, error) {
+	const patience = 5 * time.Second
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	conn, err := new(net.Dialer).DialContext(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	_ = conn.SetReadDeadline(time.Now().Add(patience)) // fails only on a connection that is closed
+	greeting, err := bufio.NewReader(conn).ReadString('\n')
+	if err == nil && strings.Contains(greeting, `"tls_required":true`) {
+		cfg := w.cfg.Clone()
+		cfg.ServerName, _, _ = net.SplitHostPort(address)
+		secure := tls.Client(conn, cfg)
+		conn, err = secure, secure.HandshakeContext(ctx)
+	}
+	if err != nil {
+		conn.Close()
+		return nil, err
+	}
+	_ = conn.SetReadDeadline(time.Time{})
+	return greeted{conn, io.MultiReader(strings.NewReader(greeting), conn)}, nil
+}
+
+// greeted is a connection whose greeting has been read, and comes again.
+type greeted struct {
+	net.Conn
+	from io.Reader
+}
+
+func (g greeted) Read(b []byte) (int, error) { return g.from.Read(b) }

@@ -1,0 +1,161 @@
+//go:build slow
+
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"geomq/admin"
+	"geomq/configs"
+	"geomq/geo/states"
+	"geomq/geotest"
+)
+
+// world is three regions that all take part, with a producer in each, and a group.
+func world(t *testing.T, configure func(*configs.Config)) (*Regions, *Workload, *labour, []string) {
+	t.Helper()
+	r := StartRegions(t, Options{Configure: configure})
+	all := []string{"us-east", "eu-west", "ap-south"}
+	work := atWork(t, r)
+	load := StartWorkload(t, r, 100, seedOf(t))
+	joined(t, r, all...)
+	return r, load, work, all
+}
+
+// goesHome orders a region's work home until that is done.
+func (r *Regions) goesHome(t *testing.T, region string, all ...string) {
+	t.Helper()
+	geotest.Await(t, 30*time.Second, func(context.Context) error {
+		if out, code := geotest.Run(t, "failback", region, "--yes", "--admin", r.admin(region)); code != 0 {
+			return fmt.Errorf("failback exits with %d:\n%s", code, out)
+		}
+		return nil
+	})
+	r.AwaitStanding(t, 30*time.Second, region, region, all...)
+}
+
+// says waits until a region says that about another one.
+func (r *Regions) says(t *testing.T, at, about string, want ...states.State) {
+	t.Helper()
+	geotest.Await(t, 30*time.Second, func(ctx context.Context) error {
+		s, err := r.Standing(ctx, at, about)
+		for _, state := range want {
+			if err == nil && s.State == state {
+				t.Logf("%s says: %s", at, s)
+				return nil
+			}
+		}
+		return fmt.Errorf("%s says: %s, %v, not %v", at, s, err, want)
+	})
+}
+
+// byOrder leaves it to people who does whose work.
+func byOrder(c *configs.Config) {
+	c.Failover.Takeover, c.Failover.Failback = configs.TakeoverManual, configs.FailbackManual
+}
+
+// Two people mean the same region: one drains it, the other gives it up. Where it can't be
+// reached the majority's word counts, and the drain ends with that; where it answers nothing
+// is given up, and the drain goes through. All regions say the same afterwards.
+func TestSlowARegionIsDrainedAndGivenUpAtOnce(t *testing.T) {
+	t.Parallel()
+	r, load, work, all := world(t, byOrder)
+	drains := func() *geotest.Process {
+		return geotest.Start(t, "region", "drain", "us-east", "--yes", "--admin", r.admin("us-east"))
+	}
+	givesUp := func() *geotest.Process {
+		return geotest.Start(t, "failover", "--from", "us-east", "--yes", "--admin", r.admin("eu-west"))
+	}
+	ends := func(p *geotest.Process, code int) {
+		t.Helper()
+		p.Wait(t, time.Minute)
+		t.Logf("exit code %d: %s", p.ExitCode(), p.Output())
+		if p.ExitCode() != code {
+			t.Errorf("exit code %d, want %d", p.ExitCode(), code)
+		}
+	}
+	apart := justNow() // members of us-east go on, beside those of eu-west
+	r.isolate(t, "us-east")
+	drain := drains() // us-east would refuse it as soon as it notices that it hears nobody
+	r.says(t, "eu-west", "us-east", states.Suspect)
+	ends(givesUp(), 0)
+	r.says(t, "ap-south", "us-east", states.Down)
+	r.rejoin(t, "us-east")
+	apart.to = time.Now().Add(lately)
+	ends(drain, 1)
+	r.AwaitStanding(t, 30*time.Second, "us-east", "eu-west", all...)
+	r.goesHome(t, "us-east", all...)
+
+	drain, failover := drains(), givesUp()
+	ends(failover, 5)
+	ends(drain, 0)
+	r.says(t, "ap-south", "us-east", states.Drained)
+	r.AwaitStanding(t, 30*time.Second, "us-east", "eu-west", all...)
+	r.goesHome(t, "us-east", all...)
+	settled(t, r, load)
+	work.judge(t, apart)
+}
+
+// The region that stands in for a lost one is lost, too. The last one of three is no
+// majority and gives nobody up; as soon as either of the others is back, two decide.
+func TestSlowTheStandInIsLostAsWell(t *testing.T) {
+	t.Parallel()
+	r, load, work, all := world(t, soonHome)
+	first := justNow()
+	r.Kill(t, "us-east")
+	r.AwaitStanding(t, 30*time.Second, "us-east", "eu-west", "eu-west", "ap-south")
+	second := justNow()
+	r.Kill(t, "eu-west")
+	r.says(t, "ap-south", "eu-west", states.Suspect)
+	r.says(t, "ap-south", "us-east", states.Down)
+	r.Launch(t, "us-east")
+	r.AwaitStanding(t, 30*time.Second, "eu-west", "ap-south", "us-east", "ap-south")
+	r.AwaitStanding(t, 30*time.Second, "us-east", "us-east", "us-east", "ap-south")
+	r.Launch(t, "eu-west")
+	for _, about := range all {
+		r.AwaitStanding(t, 30*time.Second, about, about, all...)
+	}
+	settled(t, r, load)
+	work.judge(t, first, second)
+}
+
+// A region that is back dies again at the moment at which its work is brought home. Whatever
+// was decided by then, others go on for it, and it comes home the next time.
+func TestSlowAReturningRegionDiesDuringItsFailback(t *testing.T) {
+	t.Parallel()
+	r, load, work, all := world(t, func(c *configs.Config) { c.Failover.Failback = configs.FailbackManual })
+	first := justNow()
+	r.Kill(t, "us-east")
+	r.AwaitStanding(t, 30*time.Second, "us-east", "eu-west", "eu-west", "ap-south")
+	r.Launch(t, "us-east")
+	r.says(t, "eu-west", "us-east", states.Returning)
+	client, err := admin.NewClient(r.admin("us-east"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	var second spell
+	geotest.Await(t, time.Minute, func(ctx context.Context) error {
+		died := false
+		_, err := client.Do(ctx, admin.FailbackOrder{Region: "us-east"}, func(step admin.Step) {
+			if !died && step.State == admin.StepRunning {
+				died, second = true, justNow()
+				r.Kill(t, "us-east")
+			}
+		})
+		if died {
+			t.Logf("the order ends with: %v", err)
+			return nil
+		}
+		return fmt.Errorf("the failback has not begun: %w", err)
+	})
+	r.says(t, "ap-south", "us-east", states.Down)
+	r.AwaitStanding(t, 30*time.Second, "us-east", "eu-west", "eu-west", "ap-south")
+	r.Launch(t, "us-east")
+	r.goesHome(t, "us-east", all...)
+	settled(t, r, load)
+	work.judge(t, first, second)
+}

@@ -1,0 +1,87 @@
+//go:build slow
+
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/geotest"
+)
+
+// TestSlowGatewaysLeaveAMasterBeforeItWakes: a master stands still until another one is elected.
+// By then gateways have closed their clients' connections to it, since its lease has ended. So
+// what waits in its sockets is acknowledged to nobody when it wakes.
+func TestSlowGatewaysLeaveAMasterBeforeItWakes(t *testing.T) {
+	p := startPair(t, true)
+	p.gates["alone"] = "nats://" + gatewayOf(t, "us-east", p.nodes[names[0]], p.nodes[names[1]])
+	for _, gate := range []string{"alone", "the slave's"} {
+		master, slave := p.master()
+		if gate != "alone" {
+			gate = slave
+		}
+		p.through(gate)
+		p.resumes()
+		geotest.Await(t, time.Minute, func(ctx context.Context) error { return p.caughtUp(ctx, master, slave) })
+		client := p.js.Conn()
+		before := client.Stats().Reconnects
+		p.nodes[master].process.Pause()
+		late := p.send(p.js, 1000)
+		geotest.Await(t, time.Minute, func(ctx context.Context) error { return p.ready(ctx, slave) })
+		if client.IsConnected() && client.Stats().Reconnects == before {
+			t.Errorf("gateway %s keeps clients at a master that stands still, while %s is master", gate, slave)
+		}
+		p.nodes[master].process.Resume()
+		answered, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		acked := 0
+		for _, f := range late {
+			select {
+			case ack := <-f.Ok():
+				p.Acked(f.Msg().Header.Get(nats.MsgIdHdr), ack.Sequence)
+				acked++
+			case <-f.Err():
+			case <-answered.Done():
+			}
+		}
+		cancel()
+		p.publishFor(2 * time.Second)
+		if lost := p.settled(); lost > 0 || acked > 0 {
+			t.Errorf("by way of gateway %s, %d were acknowledged by a master that had been replaced, and %d are in its ledger", gate, acked, lost)
+		}
+	}
+}
+
+// caughtUp wants a slave to have all that its master has.
+func (p *pair) caughtUp(ctx context.Context, master, slave string) error {
+	last, err := p.end(ctx, master)
+	if err != nil {
+		return err
+	}
+	have, err := p.end(ctx, slave)
+	if err == nil && have < last {
+		err = fmt.Errorf("%s ends at %d of %d", slave, have, last)
+	}
+	return err
+}
+
+// send publishes n messages and waits for nothing.
+func (p *pair) send(js jetstream.JetStream, n int) (futures []jetstream.PubAckFuture) {
+	p.t.Helper()
+	for range n {
+		p.sent++
+		key := strconv.Itoa(p.sent)
+		p.Sent(key)
+		f, err := js.PublishMsgAsync(p.message(key), jetstream.WithRetryAttempts(0))
+		if err != nil {
+			p.t.Fatal(err)
+		}
+		futures = append(futures, f)
+	}
+	return futures
+}

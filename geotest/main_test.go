@@ -1,9 +1,0 @@
-package geotest
-
-import (
-	"testing"
-
-	"geomq/geotest/sidebyside"
-)
-
-func TestMain(m *testing.M) { sidebyside.Run(m, sidebyside.All) }
