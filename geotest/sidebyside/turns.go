@@ -15,9 +15,9 @@ const (
 	All = 1000
 	// few brokers of a package run at once however busy the machine is, and most if it is not.
 	few, most = 8, 56
-	// look is for how long the processors are watched before one more begins: it takes that
-	// long until the one before shows.
-	look = 150 * time.Millisecond
+	// look is for how long the processors are watched before more begin: it takes that
+	// long until those before show. perLook is how many brokers begin then, or one deployment.
+	look, perLook = 150 * time.Millisecond, 4
 	// spare is the part of the processors' time that has to be left over meanwhile.
 	spare = 0.1
 	// usualPriority is what Linux says of a process that is not run by nice.
@@ -31,6 +31,7 @@ var turns = struct {
 	long    map[string]bool // by name: a test that is kept keeps all that any test has started
 	waiting []int           // their ranks
 	looking bool            // one of them waits for the machine
+	free    int             // brokers that may begin without another look
 	running int             // brokers
 }{long: map[string]bool{}}
 
@@ -61,14 +62,15 @@ func Deploy(t testing.TB, brokers int) {
 		turns.next.Wait()
 	}
 	turns.looking = true
-	for turns.running > 0 && turns.running+brokers > few {
+	for turns.running > 0 && turns.running+brokers > few && brokers > turns.free {
 		turns.Unlock()
 		full := busy()
 		turns.Lock()
 		if !full && turns.running < most {
-			break
+			turns.free = max(brokers, perLook)
 		}
 	}
+	turns.free = max(turns.free-brokers, 0)
 	turns.looking = false
 	i := slices.Index(turns.waiting, rank)
 	turns.waiting = slices.Delete(turns.waiting, i, i+1)
