@@ -44,7 +44,7 @@ func (d *Directory) Watch(ctx context.Context, tell func([]gateway.Entry)) error
 	for {
 		if regions, ok := w.ask(ctx); ok {
 			w.note(regions)
-			tell(w.book.Entries(w.decided))
+			tell(w.cache.Entries(w.decided))
 		}
 		select {
 		case <-ctx.Done():
@@ -59,7 +59,7 @@ type watcher struct {
 	directory *Directory
 	sources   []string // admin addresses, the one that answered last in front
 	lost      bool     // nobody has answered
-	book      gateway.Book
+	cache     gateway.Cache
 	decided   states.Table
 }
 
@@ -113,7 +113,7 @@ func (w *watcher) note(regions []Region) {
 			learnt = append(learnt, n.Admin)
 		}
 	}
-	w.book.Note(time.Now(), w.directory.Region, there)
+	w.cache.Note(time.Now(), w.directory.Region, there)
 	w.sources = distinct(append(learnt, w.directory.Join...))
 }
 

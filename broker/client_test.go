@@ -165,7 +165,7 @@ func TestOrdinaryClientsReadEverything(t *testing.T) {
 	}
 }
 
-// TestClientsNeverLearnATokens looks at everything a client may ask for or
+// TestClientsNeverLearnTokens looks at everything a client may ask for or
 // listen to while the agent works.
 func TestClientsNeverLearnTokens(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))

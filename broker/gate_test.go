@@ -119,7 +119,7 @@ func TestNobodyAnswersForAShutLog(t *testing.T) {
 	}
 }
 
-// TestPublishersThatWaitAtTheDoor has clients publish in a loop from before the
+// TestPublishersThatWaitAtTheGate has clients publish in a loop from before the
 // port opens; nothing may be stored until the log is admitted, and then
 // everything that was acknowledged.
 func TestPublishersThatWaitAtTheGate(t *testing.T) {

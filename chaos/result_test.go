@@ -47,7 +47,7 @@ func (r *result) account(load *Workload, a Account) {
 	r.Operations, r.Watched, r.Ledger, r.Nowhere = a.Acked, load.SeenCount(), a.Ledger, a.Nowhere.Len()
 }
 
-// end closes the books when the test is over, and tells the figures of one that
+// end sums up when the test is over, and tells the figures of one that
 // went well.
 func (r *result) end(t *testing.T) {
 	r.Took, r.OK = time.Since(r.Began).Truncate(time.Second).Seconds(), !t.Failed()

@@ -189,12 +189,12 @@ func refusedKeepNobodyElse(t *testing.T, r *region, p *Producer) {
 	}
 }
 
-// TestWhatALostConnectionHadIsSentFirst, also what went there by a way that another one has replaced since.
+// TestWhatALostConnectionHadIsSentFirst, also what went there by a outlet that another one has replaced since.
 func TestWhatALostConnectionHadIsSentFirst(t *testing.T) {
 	l := &line{}
 	l.gone, l.lost = context.WithCancel(t.Context())
-	before, now := &way{line: l}, &way{line: l}
-	f := flow{ways: []*way{now}, sent: map[uint64]*parcel{2: {number: 2, way: now}, 1: {number: 1, way: before}}, waiting: []*parcel{{number: 3}}}
+	before, now := &outlet{line: l}, &outlet{line: l}
+	f := flow{outlets: []*outlet{now}, sent: map[uint64]*parcel{2: {number: 2, outlet: now}, 1: {number: 1, outlet: before}}, waiting: []*parcel{{number: 3}}}
 	l.lost()
 	f.resend()
 	if !slices.IsSortedFunc(f.waiting, byNumber) || len(f.waiting) != 3 || len(f.sent) > 0 {
@@ -208,14 +208,14 @@ func TestOrderIsKeptBehindARefusedMessage(t *testing.T) {
 	l := &line{}
 	l.gone, l.lost = context.WithCancel(t.Context())
 	l.lost()
-	for _, next := range []*way{nil, {line: &line{gone: t.Context()}}} {
+	for _, next := range []*outlet{nil, {line: &line{gone: t.Context()}}} {
 		var all []*parcel
 		for n := range uint64(6) {
-			all = append(all, &parcel{number: n, ack: Ack{Subject: "orders.x"}, way: &way{line: l}})
+			all = append(all, &parcel{number: n, ack: Ack{Subject: "orders.x"}, outlet: &outlet{line: l}})
 		}
 		all[0].alone = true
 		f := flow{
-			p: &Producer{}, ways: []*way{next, all[1].way}, opening: next == nil, finished: make(chan *parcel, 1),
+			p: &Producer{}, outlets: []*outlet{next, all[1].outlet}, opening: next == nil, finished: make(chan *parcel, 1),
 			sent: map[uint64]*parcel{1: all[1], 2: all[2]}, queues: map[string][]*parcel{"orders.x": {all[3], all[4]}}, waiting: []*parcel{all[5]},
 		}
 		f.send()

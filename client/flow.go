@@ -21,8 +21,8 @@ type flow struct {
 	room     chan struct{} // holds a place for each message until done has returned, so that no other channel is ever full
 	taken    chan *parcel  // from ProduceAsync
 	answers  chan *nats.Msg
-	opened   chan *way
-	stir     chan struct{} // has run look whether a way is lost, or all is done
+	opened   chan *outlet
+	stir     chan struct{} // has run look whether an outlet is lost, or all is done
 	tried    chan *parcel  // by deliver
 	finished chan *parcel
 
@@ -37,7 +37,7 @@ type flow struct {
 	bytes   int // of what was sent
 	// queues are subjects of which one message goes alone, with those that wait behind it.
 	queues  map[string][]*parcel
-	ways    []*way // by address
+	outlets []*outlet // by address
 	opening bool
 }
 
@@ -48,7 +48,7 @@ type parcel struct {
 	done   func(Ack, error)
 	hook   func(Ack, error) // of Hooks.Produce
 	number uint64           // in the order of ProduceAsync
-	way    *way             // by which it was sent last
+	outlet *outlet          // by which it was sent last
 	sent   time.Time
 	alone  bool // others wait behind it
 	doubt  bool // it may be in a log
@@ -56,8 +56,8 @@ type parcel struct {
 	err    error
 }
 
-// way is a connection by which messages are sent, with the subject for their answers.
-type way struct {
+// outlet is a connection by which messages are sent, with the subject for their answers.
+type outlet struct {
 	*line
 	at    int // the address
 	inbox string
@@ -70,8 +70,8 @@ func (f *flow) start(p *Producer) {
 	f.p = p
 	f.ending, f.end = context.WithCancel(context.Background())
 	f.room, f.taken, f.tried, f.finished = make(chan struct{}, most), make(chan *parcel, most), make(chan *parcel, most), make(chan *parcel, most)
-	f.answers, f.opened, f.stir = make(chan *nats.Msg, 2*most), make(chan *way, 1), make(chan struct{}, 1)
-	f.sent, f.queues, f.ways = map[uint64]*parcel{}, map[string][]*parcel{}, make([]*way, len(p.doors))
+	f.answers, f.opened, f.stir = make(chan *nats.Msg, 2*most), make(chan *outlet, 1), make(chan struct{}, 1)
+	f.sent, f.queues, f.outlets = map[uint64]*parcel{}, map[string][]*parcel{}, make([]*outlet, len(p.doors))
 	go f.run()
 	go f.tell()
 }

@@ -45,8 +45,8 @@ func (f *flow) run() {
 		case x := <-f.tried:
 			f.finish(x, x.err)
 		case w := <-f.opened:
-			f.resend() // the way that this one replaces may be lost, and nobody has looked
-			f.opening, f.ways[w.at] = false, w
+			f.resend() // the outlet that this one replaces may be lost, and nobody has looked
+			f.opening, f.outlets[w.at] = false, w
 		case <-f.stir:
 		case <-tick:
 			f.expire(time.Now())
@@ -82,7 +82,7 @@ func (f *flow) take(x *parcel) {
 func (f *flow) send() {
 	f.resend()
 	for len(f.waiting) > 0 && f.bytes < mostBytes {
-		w := f.way()
+		w := f.outlet()
 		if w == nil {
 			return
 		}
@@ -100,11 +100,11 @@ func (f *flow) send() {
 	}
 }
 
-// way is the connection to the address that all begin with; nil while it is being opened.
-func (f *flow) way() *way {
+// outlet is the connection to the address that all begin with; nil while it is being opened.
+func (f *flow) outlet() *outlet {
 	at := int(f.p.first.Load())
 	f.resend() // only now: where a loss has changed the address, what went to the lost one comes first
-	if w := f.ways[at]; w != nil {
+	if w := f.outlets[at]; w != nil {
 		return w
 	}
 	if !f.opening {
@@ -120,7 +120,7 @@ func (f *flow) open(at int) {
 	for tries := 1; ; at, tries = (at+1)%len(doors), tries+1 {
 		l, err := doors[at].open(doors[at].closing, addressPatience)
 		if err == nil {
-			w := &way{line: l, at: at, inbox: l.nc.NewInbox() + ".", heard: time.Now()}
+			w := &outlet{line: l, at: at, inbox: l.nc.NewInbox() + ".", heard: time.Now()}
 			if _, err = l.nc.ChanSubscribe(w.inbox+"*", f.answers); err == nil {
 				f.p.first.Store(int64(at))
 				f.opened <- w
@@ -136,15 +136,15 @@ func (f *flow) open(at int) {
 
 // resend has what was under way on lost connections sent before anything newer.
 func (f *flow) resend() {
-	for at, w := range f.ways {
+	for at, w := range f.outlets {
 		if w == nil || w.gone.Err() == nil {
 			continue
 		}
-		f.ways[at] = nil
+		f.outlets[at] = nil
 		for range len(f.answers) { // they came before the end
 			f.answered(<-f.answers)
 		}
-		f.again(func(x *parcel) bool { return x.way.gone.Err() != nil })
+		f.again(func(x *parcel) bool { return x.outlet.gone.Err() != nil })
 	}
 }
 
@@ -172,8 +172,8 @@ func inOrder(all []*parcel) []*parcel {
 
 func byNumber(a, b *parcel) int { return cmp.Compare(a.number, b.number) }
 
-func (f *flow) publish(x *parcel, w *way) {
-	x.way, x.sent = w, time.Now()
+func (f *flow) publish(x *parcel, w *outlet) {
+	x.outlet, x.sent = w, time.Now()
 	f.sent[x.number] = x
 	f.bytes += len(x.cfg.Body)
 	if len(x.cfg.Body) > large {
@@ -202,7 +202,7 @@ func (f *flow) answered(m *nats.Msg) {
 		return // it was given up, or sent again
 	}
 	f.back(x)
-	w := x.way
+	w := x.outlet
 	w.heard = time.Now()
 	if x.sent.After(w.reached) {
 		w.reached = x.sent
@@ -232,7 +232,7 @@ func (f *flow) answered(m *nats.Msg) {
 
 // refused deals with a message that no log has taken, or of which nobody knows.
 func (f *flow) refused(x *parcel, err error) {
-	err = explainPublish(x.ctx, x.way.nc, err, x.ack)
+	err = explainPublish(x.ctx, x.outlet.nc, err, x.ack)
 	x.doubt = x.doubt || errors.Is(err, ErrNoAck)
 	switch {
 	case refusalOf(err) == refusals.Final:
@@ -328,5 +328,5 @@ func (f *flow) giveUp(why func(*parcel) error) bool {
 // message stands behind many others.
 func (x *parcel) overdue(now time.Time) bool {
 	patience := x.cfg.AckTimeout
-	return now.Sub(x.sent) > patience && (x.way.reached.Sub(x.sent) > patience || now.Sub(x.way.heard) > patience)
+	return now.Sub(x.sent) > patience && (x.outlet.reached.Sub(x.sent) > patience || now.Sub(x.outlet.heard) > patience)
 }

@@ -67,25 +67,25 @@ type provingReader struct {
 	deleted     deletionIndex
 	seals       sealsAhead
 
-	way     way
-	inside  bool         // a block has been entered: that of digests
-	digests BlockDigests // not used by passing
-	seal    geo.Seal
-	due     geo.Offset // last offset that the seal says holds an entry
-	held    heldBack
+	treatment treatment
+	inside    bool         // a block has been entered: that of digests
+	digests   BlockDigests // not used by passing
+	seal      geo.Seal
+	due       geo.Offset // last offset that the seal says holds an entry
+	held      heldBack
 
 	ready [2][]entry.Entry // may go out
 	err   error            // for good
 }
 
-// way is how the entries of the present block are treated.
-type way int
+// treatment is what is done with the entries of the present block.
+type treatment int
 
 const (
-	passing   way = iota // there is nothing to prove them by
-	proving              // held back
-	proved               // no more may come
-	replaying            // proved, but read again since too large to be held back
+	passing   treatment = iota // there is nothing to prove them by
+	proving                    // held back
+	proved                     // no more may come
+	replaying                  // proved, but read again since too large to be held back
 )
 
 // Next implements Reader.
@@ -128,7 +128,7 @@ func (p *provingReader) step(ctx context.Context) error {
 	piece := p.batch[:1]
 	block := geo.BlockOf(piece[0].Offset)
 	if !p.inside || block != p.digests.block {
-		if p.way == proving { // what has not come of the block before is holes, or missing
+		if p.treatment == proving { // what has not come of the block before is holes, or missing
 			return p.settle(ctx, nil, nil)
 		}
 		if err := p.enter(ctx, block); err != nil {
@@ -150,7 +150,7 @@ func (p *provingReader) step(ctx context.Context) error {
 // read fetches the next batch. For the rest of a block under proof, which must
 // be there, it waits no longer than that takes.
 func (p *provingReader) read(ctx context.Context) (err error) {
-	if p.way != proving {
+	if p.treatment != proving {
 		p.batch, err = p.reader.Next(ctx)
 	} else {
 		p.batch, err = nextSoon(ctx, p.reader)
@@ -175,10 +175,10 @@ func (p *provingReader) enter(ctx context.Context, block geo.Block) error {
 	if err != nil {
 		return err
 	}
-	p.inside, p.way, p.seal, p.due = true, passing, seal, 0
+	p.inside, p.treatment, p.seal, p.due = true, passing, seal, 0
 	p.digests.block = block
 	if sealed && block.Range().First >= p.start {
-		p.way, p.due = proving, lastDue(seal)
+		p.treatment, p.due = proving, lastDue(seal)
 		p.digests.Begin(block)
 		p.held.reset()
 	}
@@ -187,7 +187,7 @@ func (p *provingReader) enter(ctx context.Context, block geo.Block) error {
 
 // work treats entries of the present block.
 func (p *provingReader) work(ctx context.Context, piece []entry.Entry) error {
-	switch p.way {
+	switch p.treatment {
 	case passing:
 		p.give(nil, piece)
 	case proved:
@@ -223,13 +223,13 @@ func (p *provingReader) settle(ctx context.Context, piece []entry.Entry, late er
 		if failed := p.reopen(ctx, p.digests.block.Range().First); failed != nil {
 			return failed
 		}
-		p.way = replaying
+		p.treatment = replaying
 	} else {
 		p.give(p.held.entries, piece)
-		p.way = proved
+		p.treatment = proved
 	}
 	if err != nil {
-		p.way = passing
+		p.treatment = passing
 	}
 	return nil
 }

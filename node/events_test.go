@@ -25,7 +25,7 @@ func texts(found []events.Event) (all []string) {
 // TestACursorGoesOnAtAnotherNode: two nodes learn of the same events in another
 // order; who changes from one to the other misses none and gets none twice.
 func TestACursorGoesOnAtAnotherNode(t *testing.T) {
-	one, two := events.NewBook(100), events.NewBook(100)
+	one, two := events.NewRecent(100), events.NewRecent(100)
 	for o := geo.Offset(1); o <= 3; o++ {
 		one.Add(event("us-east", o))
 		one.Add(event("eu-west", o))
@@ -52,7 +52,7 @@ func TestACursorGoesOnAtAnotherNode(t *testing.T) {
 // TestEventsComeByTime though a node reads one region's control log after the other's when it
 // begins. A clock that was set back changes nothing within a region.
 func TestEventsComeByTime(t *testing.T) {
-	b := events.NewBook(100)
+	b := events.NewRecent(100)
 	for region, at := range map[geo.Region][]int64{"us-east": {1, 4, 2, 6}, "eu-west": {3, 5}} {
 		for i, seconds := range at {
 			e := event(region, geo.Offset(i+1))
@@ -67,8 +67,8 @@ func TestEventsComeByTime(t *testing.T) {
 	}
 }
 
-func TestAFullBookForgetsTheOldest(t *testing.T) {
-	b := events.NewBook(10)
+func TestTheOldestEventsAreForgotten(t *testing.T) {
+	b := events.NewRecent(10)
 	for o := geo.Offset(1); o <= 50; o++ {
 		b.Add(event("us-east", o))
 	}
@@ -79,7 +79,7 @@ func TestAFullBookForgetsTheOldest(t *testing.T) {
 }
 
 func TestARegionIsStoppedWhenAllItsNodesAre(t *testing.T) {
-	b := events.NewBook(100)
+	b := events.NewRecent(100)
 	tell := func(node string, kind control.Kind, at int64) {
 		b.Add(events.Event{Record: control.Record{Kind: kind, Node: node, At: time.Unix(at, 0)}, Origin: "us-east"})
 	}

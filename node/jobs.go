@@ -49,7 +49,7 @@ import (
 
 func (n *Node) backend() backend {
 	return backend{
-		n.status, events.Archive{Book: n.book, Log: n.log, Record: n.events.Record},
+		n.status, events.Archive{Recent: n.recent, Log: n.log, Record: n.events.Record},
 		groups.Orders{Keeper: n.groups}, buckets.Orders{Keeper: n.buckets}, later.Orders{Keeper: n.later}, queues.Orders{Keeper: n.queues}, replicas.Orders{Keeper: n.replicas}, retired.Orders{Keeper: n.retired}, n.lead,
 		n.handover, n.regions.Orders(), n.ledger, n.newLimits(), taking.Orders{Keeper: n.taking},
 		backups.Saver{Config: n.now, Version: n.opts.Version, Secret: n.secret, Broker: n.broker, Lead: n.lead}, reacher{n}, tracer{n},
@@ -77,7 +77,7 @@ func (n *Node) newTaking() *taking.Keeper {
 func (n *Node) newStatus() *status.Keeper {
 	return status.New(status.Deps{
 		Logs: n.logs, Boot: n.boot, Broker: n.broker, Records: n.records, Lead: n.lead, Gate: n.gate, Held: n.duties.shown,
-		Members: n.gossip, Gone: func(r geo.Region) bool { return n.places.Of(r).Gone }, Standings: n.States, Stopped: n.book.Stopped,
+		Members: n.gossip, Gone: func(r geo.Region) bool { return n.places.Of(r).Gone }, Standings: n.States, Stopped: n.recent.Stopped,
 		Standstill: n.copies.Standstill, Standstills: func() []error { return n.copies.Standstills(n.duties.logs()) }, Copies: n.copies.Describe,
 		Drained: n.handover.Drained, Others: statusNode{n}.show,
 	})
@@ -95,7 +95,7 @@ func (n *Node) newOwn() *own.Keeper {
 
 func (n *Node) newBuckets() *buckets.Keeper {
 	return buckets.New(buckets.Deps{
-		Book: n.known, Config: n.cfg, Broker: n.broker, Lead: n.lead, Node: bucketNode{n}, Log: n.log, Put: n.dialer.Put,
+		Definitions: n.known, Config: n.cfg, Broker: n.broker, Lead: n.lead, Node: bucketNode{n}, Log: n.log, Put: n.dialer.Put,
 		Silent: func() []geo.Region { return n.regions.Silent() }, Status: n.peers.Status, Own: n.own.Show, Record: n.events.Record, Full: n.lead.Full,
 	})
 }
@@ -332,7 +332,7 @@ func (n *Node) heirs(ctx context.Context) bool {
 // newFollower reads a region's control log for the jobs that go by it.
 func (n *Node) newFollower(region geo.Region) *events.Follower {
 	return &events.Follower{
-		Region: region, Store: n.store, Book: n.book, Log: n.log.With("log", geo.ControlLog(region).Stream()), Find: n.duties.logOf,
+		Region: region, Store: n.store, Recent: n.recent, Log: n.log.With("log", geo.ControlLog(region).Stream()), Find: n.duties.logOf,
 		HasRead: func(at geo.Offset) { n.regions.HasRead(region, at) },
 		Take: func(ctx context.Context, r control.Record) (people bool) {
 			switch r.Kind {

@@ -134,7 +134,7 @@ func (n *Node) strange(conn mirror.Conn, to geo.Region) string {
 	if shown == nil {
 		return ""
 	}
-	region := (&natslink.Book{Config: n.cfg, Members: n.gossip}).RegionOf(to) // slaves go by their own names
+	region := (&natslink.Addresses{Config: n.cfg, Members: n.gossip}).RegionOf(to) // slaves go by their own names
 	if region == "" {
 		return ""
 	}
@@ -170,11 +170,11 @@ func (n *Node) heard(id geo.CommitLog) *geo.LastWord {
 
 // newDialer opens links into other regions, and to nodes by their names.
 func (n *Node) newDialer() *natslink.Dialer {
-	book := &natslink.Book{Config: n.cfg, Via: func() map[geo.Region]string { return n.now().Link.Via }, Members: n.gossip}
+	addresses := &natslink.Addresses{Config: n.cfg, Via: func() map[geo.Region]string { return n.now().Link.Via }, Members: n.gossip}
 	return &natslink.Dialer{
 		Name: n.cfg.Node, User: broker.LinkUser, Password: func() string { return broker.LinkPassword(n.secret()) },
-		TLS: n.identity.Towards(), Clear: n.identity.Spoke(), Addresses: book.Of, Nodes: book.IsNode,
-		Region: book.RegionOf, Refused: n.identity.Refused,
+		TLS: n.identity.Towards(), Clear: n.identity.Spoke(), Addresses: addresses.Of, Nodes: addresses.IsNode,
+		Region: addresses.RegionOf, Refused: n.identity.Refused,
 	}
 }
 

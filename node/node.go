@@ -87,7 +87,7 @@ type Node struct {
 	store     *logs.Store
 	folder    *marks.Folder
 	control   *controllog.Writer
-	book      *events.Book
+	recent    *events.Recent
 	events    events.Recorder
 	peers     peers.Peers
 	disk      *space.Space
@@ -117,7 +117,7 @@ type Node struct {
 	rivals    *rivals.Keeper
 	alerts    *alerts.Watcher
 	own       *own.Keeper
-	known     *buckets.Book
+	known     *buckets.Definitions
 	buckets   *buckets.Keeper
 	leafs     *leafs.Keeper
 	group     sync.WaitGroup
@@ -157,7 +157,7 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 	n := &Node{
 		cfg: cfg, opts: opts, boot: uuid.NewString(), started: time.Now(),
 		log:   opts.Log.With("region", cfg.Region, "node", cfg.Node),
-		ready: make(chan struct{}), anew: make(chan struct{}), book: events.NewBook(events.Remembered),
+		ready: make(chan struct{}), anew: make(chan struct{}), recent: events.NewRecent(events.Remembered),
 		positions: positions.New(cfg.Region), gate: gate.New(), lead: lead.Alone{},
 		control: controllog.NewWriter(opts.Log.With("region", cfg.Region, "node", cfg.Node)),
 		places:  known,
@@ -174,7 +174,7 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 		n.log.Warn("the configuration names other regions than there are by order, which counts; geomq region add and remove change it", "named", file, "are", cfg.Regions)
 	}
 	n.dead, n.alerts = groups.NewDeadLogs(n.now, n.log), n.newAlerts()
-	n.known = buckets.NewBook(cfg, n.log)
+	n.known = buckets.NewDefinitions(cfg, n.log)
 	n.logs = logs.Configured{Config: cfg, Logs: func() []configs.Log { return n.now().Logs }, Made: func() []configs.Log { return slices.Concat(n.dead.All(), n.now().LaterLogs(), n.known.Logs()) }}
 	n.disk = n.newSpace()
 	if n.cfg.Scrub.Rate > 0 {

@@ -33,14 +33,14 @@ func (m *Members) logChanges(before, after []Node) {
 		i := slices.IndexFunc(before, func(old Node) bool { return old.key() == n.key() })
 		switch {
 		case i < 0:
-			log.Info("node found", "region", n.Region, "node", n.Name, "nats", n.NATS, "boot", n.Boot)
+			log.Info("node found", "its_region", n.Region, "its_name", n.Name, "nats", n.NATS, "boot", n.Boot)
 		case before[i].Boot != n.Boot:
-			log.Info("node is back", "region", n.Region, "node", n.Name, "nats", n.NATS, "boot", n.Boot)
+			log.Info("node is back", "its_region", n.Region, "its_name", n.Name, "nats", n.NATS, "boot", n.Boot)
 		}
 	}
 	for _, n := range before {
 		if !slices.ContainsFunc(after, func(now Node) bool { return now.key() == n.key() }) {
-			log.Info("node gone", "region", n.Region, "node", n.Name, "boot", n.Boot)
+			log.Info("node gone", "its_region", n.Region, "its_name", n.Name, "boot", n.Boot)
 		}
 	}
 }
@@ -62,19 +62,19 @@ func (m *Members) outbid() {
 	}
 }
 
-// openBook reads the peers file.
-func (m *Members) openBook() {
-	m.book = book{Version: bookVersion}
+// openPeers reads the peers file.
+func (m *Members) openPeers() {
+	m.peers = peers{Version: peersVersion}
 	if m.cfg.PeersFile == "" {
 		return
 	}
-	read, err := readBook(m.cfg.PeersFile)
+	read, err := readPeers(m.cfg.PeersFile)
 	if err != nil {
 		m.cfg.Log.Warn("the remembered peers can't be read; only the configured members to join are known",
 			"file", m.cfg.PeersFile, "error", err)
 		return
 	}
-	m.book = read
+	m.peers = read
 }
 
 // remember notes the addresses of the nodes shown, in the file too if any is new
@@ -83,22 +83,22 @@ func (m *Members) remember() {
 	m.mu.Lock()
 	shown := m.view.shown()
 	m.mu.Unlock()
-	m.bookMu.Lock()
-	defer m.bookMu.Unlock()
+	m.peersMu.Lock()
+	defer m.peersMu.Unlock()
 	for _, l := range shown {
-		if _, ok := plainAddr(l.addr.String()); ok && m.book.remember(l.node, l.addr) {
+		if _, ok := plainAddr(l.addr.String()); ok && m.peers.remember(l.node, l.addr) {
 			m.unsaved = true
 		}
 	}
 	m.save()
 }
 
-// save writes the book if need be. m.bookMu is held.
+// save writes the peers if need be. m.peersMu is held.
 func (m *Members) save() {
 	if !m.unsaved || m.cfg.PeersFile == "" {
 		return
 	}
-	if err := m.book.write(m.cfg.PeersFile); err != nil {
+	if err := m.peers.write(m.cfg.PeersFile); err != nil {
 		m.logs.warn("peers file", "the peers can't be remembered for the next start; is the folder there and writable, the disk full?",
 			"file", m.cfg.PeersFile, "error", err)
 		return

@@ -128,9 +128,9 @@ func lookUpSeed(ctx context.Context, seed string) (addrs []netip.AddrPort, err e
 }
 
 func (m *Members) remembered() (addrs []netip.AddrPort) {
-	m.bookMu.Lock()
-	defer m.bookMu.Unlock()
-	for _, p := range m.book.Peers {
+	m.peersMu.Lock()
+	defer m.peersMu.Unlock()
+	for _, p := range m.peers.All {
 		if addr, ok := plainAddr(p.Addr); ok {
 			addrs = append(addrs, addr)
 		}

@@ -48,9 +48,9 @@ type Members struct {
 	reached  map[string]netip.AddrPort // gossip addresses of all living members, by member name
 	over     bool                      // nothing is heard any more
 
-	bookMu sync.Mutex // guards the book and its file
-	book   book
-	// unsaved says that the file lacks something of the book.
+	peersMu sync.Mutex // guards the peers and their file
+	peers   peers
+	// unsaved says that the file lacks something of the peers.
 	unsaved bool
 
 	endMu  sync.Mutex // serialises Leave and Close
@@ -84,9 +84,9 @@ func (m *Members) Region(region geo.Region) []Node {
 // of last first. Nothing else is told of them.
 func (m *Members) Gone(region geo.Region) (gone []Node) {
 	alive := m.Region(region)
-	m.bookMu.Lock()
-	defer m.bookMu.Unlock()
-	for _, p := range m.book.Peers {
+	m.peersMu.Lock()
+	defer m.peersMu.Unlock()
+	for _, p := range m.peers.All {
 		if p.Region == region && !slices.ContainsFunc(alive, func(n Node) bool { return n.Name == p.Name }) {
 			gone = append(gone, Node{Region: p.Region, Name: p.Name})
 		}

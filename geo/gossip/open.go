@@ -43,7 +43,7 @@ func Open(cfg Config) (*Members, error) {
 	m.number.Store(1)
 	m.seeds.Store(&m.cfg.Join)
 	m.nodes = m.view.nodes()
-	m.openBook()
+	m.openPeers()
 	if err := m.connect(); err != nil {
 		return nil, err
 	}

@@ -79,8 +79,8 @@ func TestRestartOfAllFromPeersFiles(t *testing.T) {
 	awaitLives(t, []*Members{a, b, c}, a, b, c)
 	for _, m := range []*Members{a, b, c} {
 		eventually(t, "both peers in the file", func() bool {
-			saved, err := readBook(m.cfg.PeersFile)
-			return err == nil && len(saved.Peers) == 2
+			saved, err := readPeers(m.cfg.PeersFile)
+			return err == nil && len(saved.All) == 2
 		})
 	}
 	closeAll(t, a, b, c)
@@ -111,8 +111,8 @@ func TestDamagedPeersFile(t *testing.T) {
 	b := start(t, seeded("eu-west", a.Addr()))
 	awaitLives(t, []*Members{a, b}, a, b)
 	eventually(t, "a good file", func() bool {
-		saved, err := readBook(cfg.PeersFile)
-		return err == nil && len(saved.Peers) == 1 && saved.Peers[0].Addr == b.Addr()
+		saved, err := readPeers(cfg.PeersFile)
+		return err == nil && len(saved.All) == 1 && saved.All[0].Addr == b.Addr()
 	})
 }
 

@@ -129,8 +129,8 @@ func (m *Machine) Again(p Place, at time.Time) { m.origin(p.Origin).again(p.Offs
 // Next is when something is to be done about a message of an origin; false if there is none.
 func (m *Machine) Next(region geo.Region) (time.Time, bool) {
 	o := m.origin(region)
-	for len(o.turns) > 0 {
-		if t := o.turns[0]; o.counts(t) {
+	for len(o.timers) > 0 {
+		if t := o.timers[0]; o.counts(t) {
 			return time.UnixMilli(t.at), true
 		}
 		o.pop()

@@ -171,7 +171,7 @@ func TestManyWait(t *testing.T) {
 		last = due[0]
 		m.Take("eu-west", geo.Offset(i+1), Record{Word: Sent, Messages: map[geo.Region][]geo.Offset{"us-east": {last.Offset}}})
 	}
-	if m.Count("us-east") != 0 || cap(m.origin("us-east").slots)+cap(m.origin("us-east").turns) > 10_000 {
+	if m.Count("us-east") != 0 || cap(m.origin("us-east").slots)+cap(m.origin("us-east").timers) > 10_000 {
 		t.Errorf("%d messages wait, behind %v", m.Count("us-east"), last)
 	}
 }

@@ -10,11 +10,11 @@ import (
 
 // origin is what is known of one region's messages. There may be millions, so that both lists hold no pointers.
 type origin struct {
-	last  geo.Offset // of its log that was read
-	wrote time.Time  // the last record there that ends something
-	slots []slot     // ascending
-	gone  int        // how many of them
-	turns []turn     // a heap: what is due first stands first. Some are outdated, and passed over
+	last   geo.Offset // of its log that was read
+	wrote  time.Time  // the last record there that ends something
+	slots  []slot     // ascending
+	gone   int        // how many of them
+	timers []timer    // a heap: what is due first stands first. Some are outdated, and passed over
 }
 
 // slot is one message.
@@ -53,17 +53,17 @@ func (s slot) waiting(origin geo.Region) Waiting {
 	}
 }
 
-// turn is when a message is to be looked at.
-type turn struct {
+// timer is when a message is to be looked at.
+type timer struct {
 	at     int64
 	offset geo.Offset
 }
 
-func (t turn) compare(u turn) int {
+func (t timer) compare(u timer) int {
 	return cmp.Or(cmp.Compare(t.at, u.at), cmp.Compare(t.offset, u.offset))
 }
 
-func (t turn) before(u turn) bool { return t.compare(u) < 0 }
+func (t timer) before(u timer) bool { return t.compare(u) < 0 }
 
 func (o *origin) find(offset geo.Offset) *slot {
 	at, found := slices.BinarySearchFunc(o.slots, offset, func(s slot, o geo.Offset) int { return cmp.Compare(s.offset, o) })
@@ -79,13 +79,13 @@ func (o *origin) add(offset geo.Offset, due time.Time, waits bool) {
 		s.state = half
 	}
 	o.slots = append(o.slots, s)
-	o.turn(&o.slots[len(o.slots)-1], due)
+	o.schedule(&o.slots[len(o.slots)-1], due)
 }
 
-// turn has something done about a message at a moment, and not before.
-func (o *origin) turn(s *slot, at time.Time) {
+// schedule has something done about a message at a moment, and not before.
+func (o *origin) schedule(s *slot, at time.Time) {
 	s.state = (s.state &^ given).until(at.UnixMilli())
-	o.push(turn{s.state.at(), s.offset})
+	o.push(timer{s.state.at(), s.offset})
 }
 
 // say has a word count for a message that was read. The first of Commit and Drop does. One whose task is given out
@@ -106,14 +106,14 @@ func (o *origin) say(offset geo.Offset, w Word, at time.Time) {
 			s.state += asked
 		}
 		if !decided {
-			o.turn(s, at.Add(AskPause))
+			o.schedule(s, at.Add(AskPause))
 		} else if s.state.has(given) {
-			o.turn(s, time.UnixMilli(0))
+			o.schedule(s, time.UnixMilli(0))
 		}
 	case !decided && (w == Drop || w == Commit && s.state.has(half)):
 		s.state |= map[Word]state{Drop: dropped, Commit: committed}[w]
 		if !s.state.has(given) {
-			o.turn(s, time.UnixMilli(0))
+			o.schedule(s, time.UnixMilli(0))
 		}
 	}
 }
@@ -131,19 +131,19 @@ func (o *origin) shrink() {
 	}
 	o.slots, o.gone = left, 0
 	// Where another region does the work, nobody passes over what is outdated.
-	o.turns = slices.Clone(slices.DeleteFunc(o.turns, func(t turn) bool { return !o.counts(t) }))
-	slices.SortFunc(o.turns, turn.compare)
+	o.timers = slices.Clone(slices.DeleteFunc(o.timers, func(t timer) bool { return !o.counts(t) }))
+	slices.SortFunc(o.timers, timer.compare)
 }
 
-// counts tells whether a turn is not outdated.
-func (o *origin) counts(t turn) bool {
+// counts tells whether a timer is not outdated.
+func (o *origin) counts(t timer) bool {
 	s := o.find(t.offset)
 	return s != nil && s.state.at() == t.at && !s.state.has(given)
 }
 
 // next gives out the first task that is due.
 func (o *origin) next(now time.Time) (offset geo.Offset, word Word, due bool) {
-	for len(o.turns) > 0 && o.turns[0].at <= now.UnixMilli() {
+	for len(o.timers) > 0 && o.timers[0].at <= now.UnixMilli() {
 		t := o.pop()
 		if !o.counts(t) {
 			continue
@@ -170,40 +170,40 @@ func (s state) task() Word {
 
 func (o *origin) again(offset geo.Offset, at time.Time) {
 	if s := o.find(offset); s != nil && s.state.has(given) {
-		o.turn(s, at)
+		o.schedule(s, at)
 	}
 }
 
-func (o *origin) push(t turn) {
-	o.turns = append(o.turns, t)
-	at := len(o.turns) - 1
-	for at > 0 && t.before(o.turns[(at-1)/2]) {
-		o.turns[at] = o.turns[(at-1)/2]
+func (o *origin) push(t timer) {
+	o.timers = append(o.timers, t)
+	at := len(o.timers) - 1
+	for at > 0 && t.before(o.timers[(at-1)/2]) {
+		o.timers[at] = o.timers[(at-1)/2]
 		at = (at - 1) / 2
 	}
-	o.turns[at] = t
+	o.timers[at] = t
 }
 
-func (o *origin) pop() turn {
-	first, end := o.turns[0], len(o.turns)-1
-	last := o.turns[end]
-	o.turns = o.turns[:end]
+func (o *origin) pop() timer {
+	first, end := o.timers[0], len(o.timers)-1
+	last := o.timers[end]
+	o.timers = o.timers[:end]
 	at := 0
 	for child := 1; child < end; child = 2*at + 1 {
-		if child+1 < end && o.turns[child+1].before(o.turns[child]) {
+		if child+1 < end && o.timers[child+1].before(o.timers[child]) {
 			child++
 		}
-		if last.before(o.turns[child]) {
+		if last.before(o.timers[child]) {
 			break
 		}
-		o.turns[at] = o.turns[child]
+		o.timers[at] = o.timers[child]
 		at = child
 	}
 	if end > 0 {
-		o.turns[at] = last
+		o.timers[at] = last
 	}
-	if cap(o.turns) > 1000 && end < cap(o.turns)/4 {
-		o.turns = slices.Clone(o.turns)
+	if cap(o.timers) > 1000 && end < cap(o.timers)/4 {
+		o.timers = slices.Clone(o.timers)
 	}
 	return first
 }

@@ -13,10 +13,10 @@ func (m *Machine) wantsToStandIn(region geo.Region) (alone, wanted bool) {
 	if _, joined := m.decided[region]; !joined || m.cfg.Terms.Manual {
 		return false, false
 	}
-	var turn time.Duration
+	var delay time.Duration
 	able := false
 	if alone = m.alone(region); alone || m.orphaned(region) {
-		turn, able = m.turn(region) // only then: it has all voters asked about each region in front
+		delay, able = m.delay(region) // only then: it has all voters asked about each region in front
 	}
 	if !able {
 		delete(m.needed, region)
@@ -27,7 +27,7 @@ func (m *Machine) wantsToStandIn(region geo.Region) (alone, wanted bool) {
 		since = m.now
 		m.needed[region] = since
 	}
-	return alone, m.now-since >= turn
+	return alone, m.now-since >= delay
 }
 
 // orphaned tells whether nobody who serves does a region's work.
@@ -46,9 +46,9 @@ func (m *Machine) alone(region geo.Region) bool {
 		m.decided.Of(region).StandIn == region && m.silent(region, 2*m.cfg.Terms.DownAfter)
 }
 
-// turn is how long this region waits for those in front of it to stand in for
+// delay is how long this region waits for those in front of it to stand in for
 // another one; able is false where it can't do so itself.
-func (m *Machine) turn(region geo.Region) (wait time.Duration, able bool) {
+func (m *Machine) delay(region geo.Region) (wait time.Duration, able bool) {
 	for _, next := range m.cfg.after(region) {
 		if m.lost(next) || m.decided.Of(next).State != Up {
 			continue

@@ -54,10 +54,10 @@ type Scrubber struct {
 	// Used by Run's goroutine alone.
 	rounds   rounds
 	digests  *mirror.BlockDigests // of the block read last; nil before the first, since many logs have none
-	recalled bool                 // the Shelf's patches are in book
+	recalled bool                 // the Shelf's patches are in failures
 	retried  time.Time
 
-	book book
+	failures failures
 
 	mu     sync.Mutex // guards what follows
 	status Status
@@ -83,7 +83,7 @@ func New(cfg Config) *Scrubber {
 // Run scrubs until ctx ends and returns nil then. One goroutine calls it, once.
 func (s *Scrubber) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
-		wait, err := s.turn(ctx)
+		wait, err := s.step(ctx)
 		if ctx.Err() != nil {
 			break
 		}
@@ -98,8 +98,8 @@ func (s *Scrubber) Run(ctx context.Context) error {
 	return nil
 }
 
-// turn reads a few blocks and says how long to wait before the next turn.
-func (s *Scrubber) turn(ctx context.Context) (wait time.Duration, err error) {
+// step reads a few blocks and says how long to wait before the next ones.
+func (s *Scrubber) step(ctx context.Context) (wait time.Duration, err error) {
 	if err := s.cfg.Pace.begin(ctx); err != nil {
 		return 0, err
 	}
@@ -187,20 +187,20 @@ func (s *Scrubber) block(ctx context.Context, seal geo.Seal) error {
 
 // well forgets what was wrong with a block.
 func (s *Scrubber) well(ctx context.Context, block geo.Block) error {
-	if !s.book.has(block) {
+	if !s.failures.has(block) {
 		return nil
 	}
 	if err := s.cfg.Shelf.drop(ctx, block); err != nil {
 		return err
 	}
-	s.book.forget(block)
+	s.failures.forget(block)
 	s.cfg.Logger.Info("a damaged block is well again", "log", s.cfg.Log.Stream(), "block", block)
 	return nil
 }
 
 // broken sees to it that a block that is not well is served from a patch.
 func (s *Scrubber) broken(ctx context.Context, seal geo.Seal, broken *mirror.BlockError) error {
-	if s.book.fail(broken, time.Now()) {
+	if s.failures.fail(broken, time.Now()) {
 		s.count(func(status *Status) { status.Failures++ })
 		s.cfg.Logger.Error("a block is not what its origin sealed", "log", s.cfg.Log.Stream(), "block", seal.Block, "error", broken)
 	}
@@ -208,7 +208,7 @@ func (s *Scrubber) broken(ctx context.Context, seal geo.Seal, broken *mirror.Blo
 	switch _, _, err := s.served.Check(ctx, seal, &served); {
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case err == nil && s.book.patched(seal.Block):
+	case err == nil && s.failures.patched(seal.Block):
 		return nil
 	case err == nil: // it can be read now
 		return s.well(ctx, seal.Block)
@@ -218,15 +218,15 @@ func (s *Scrubber) broken(ctx context.Context, seal geo.Seal, broken *mirror.Blo
 		return ctx.Err()
 	}
 	if problem != nil {
-		s.book.explain(seal.Block, "", problem.Error())
+		s.failures.explain(seal.Block, "", problem.Error())
 		return nil // the retry is in a minute
 	}
-	patch.Found = s.book.since(seal.Block)
+	patch.Found = s.failures.since(seal.Block)
 	if err := s.cfg.Shelf.put(ctx, *patch); err != nil {
-		s.book.explain(seal.Block, "", err.Error())
+		s.failures.explain(seal.Block, "", err.Error())
 		return err
 	}
-	s.book.explain(seal.Block, patch.From, "")
+	s.failures.explain(seal.Block, patch.From, "")
 	s.count(func(status *Status) { status.Repaired++ })
 	s.cfg.Logger.Warn("a damaged block is served with another holder's entries", "log", s.cfg.Log.Stream(), "block", seal.Block, "from", patch.From)
 	return nil
@@ -238,7 +238,7 @@ func (s *Scrubber) retry(ctx context.Context) error {
 		return nil
 	}
 	s.retried = time.Now()
-	for _, failure := range s.book.list() {
+	for _, failure := range s.failures.list() {
 		seals, err := s.cfg.Held.Seals(ctx, failure.Block, failure.Block)
 		if err != nil {
 			return fmt.Errorf("read the seal of block %d of %s: %w", failure.Block, s.cfg.Log, err)
@@ -252,7 +252,7 @@ func (s *Scrubber) retry(ctx context.Context) error {
 	return nil
 }
 
-// recall fills the book from the Shelf once, and forgets blocks that retention
+// recall fills failures from the Shelf once, and forgets blocks that retention
 // has cut into since.
 func (s *Scrubber) recall(ctx context.Context, first geo.Offset) error {
 	for _, block := range s.cfg.Shelf.Blocks() {
@@ -275,10 +275,10 @@ func (s *Scrubber) recall(ctx context.Context, first geo.Offset) error {
 		case err != nil:
 			return err
 		case patch != nil:
-			s.book.recall(s.cfg.Log, s.cfg.Region, patch)
+			s.failures.recall(s.cfg.Log, s.cfg.Region, patch)
 		}
 	}
 	s.recalled = true
-	s.book.trim(first)
+	s.failures.trim(first)
 	return nil
 }

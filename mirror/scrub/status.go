@@ -71,7 +71,7 @@ func (s *Scrubber) Status() Status {
 	s.mu.Lock()
 	status := s.status
 	s.mu.Unlock()
-	status.Broken = s.book.list()
+	status.Broken = s.failures.list()
 	return status
 }
 
@@ -101,15 +101,15 @@ func (s *Scrubber) note(err error) {
 	}
 }
 
-// book is what is known of blocks that are not well. It is safe for concurrent
+// failures is what is known of blocks that are not well. It is safe for concurrent
 // use.
-type book struct {
+type failures struct {
 	mu       sync.Mutex
 	failures map[geo.Block]Failure
 }
 
 // fail enters a block; first tells whether it was well before.
-func (b *book) fail(broken *mirror.BlockError, now time.Time) (first bool) {
+func (b *failures) fail(broken *mirror.BlockError, now time.Time) (first bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	f, known := b.failures[broken.Block]
@@ -122,14 +122,14 @@ func (b *book) fail(broken *mirror.BlockError, now time.Time) (first bool) {
 }
 
 // recall enters a block that has a patch from before.
-func (b *book) recall(log geo.CommitLog, region geo.Region, p *Patch) {
+func (b *failures) recall(log geo.CommitLog, region geo.Region, p *Patch) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.set(Failure{Log: log, Region: region, Block: p.Block, Kind: p.Kind, Since: p.Found, From: p.From})
 }
 
 // explain says from where the block is served, or why it is not.
-func (b *book) explain(block geo.Block, from geo.Region, problem string) {
+func (b *failures) explain(block geo.Block, from geo.Region, problem string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	f := b.failures[block]
@@ -138,40 +138,40 @@ func (b *book) explain(block geo.Block, from geo.Region, problem string) {
 }
 
 // set needs the lock.
-func (b *book) set(f Failure) {
+func (b *failures) set(f Failure) {
 	if b.failures == nil {
 		b.failures = make(map[geo.Block]Failure)
 	}
 	b.failures[f.Block] = f
 }
 
-func (b *book) has(block geo.Block) bool {
+func (b *failures) has(block geo.Block) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	_, ok := b.failures[block]
 	return ok
 }
 
-func (b *book) patched(block geo.Block) bool {
+func (b *failures) patched(block geo.Block) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.failures[block].From != ""
 }
 
-func (b *book) since(block geo.Block) time.Time {
+func (b *failures) since(block geo.Block) time.Time {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.failures[block].Since
 }
 
-func (b *book) forget(block geo.Block) {
+func (b *failures) forget(block geo.Block) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	delete(b.failures, block)
 }
 
 // trim forgets the blocks that begin before first.
-func (b *book) trim(first geo.Offset) {
+func (b *failures) trim(first geo.Offset) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for block := range b.failures {
@@ -181,7 +181,7 @@ func (b *book) trim(first geo.Offset) {
 	}
 }
 
-func (b *book) list() []Failure {
+func (b *failures) list() []Failure {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	list := make([]Failure, 0, len(b.failures))

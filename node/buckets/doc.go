@@ -1,7 +1,7 @@
 // Package buckets looks after the KV buckets that all regions have.
 //
-//	book := buckets.NewBook(cfg, log)
-//	keeper := buckets.New(buckets.Deps{Book: book, …})
+//	known := buckets.NewDefinitions(cfg, log)
+//	keeper := buckets.New(buckets.Deps{Definitions: known, …})
 //	go keeper.Run(ctx)
 //	keeper.Hear(record) // of any region: a bucket as an order left it
 //

@@ -26,7 +26,7 @@ const pause = time.Second
 
 // Deps are what a Keeper needs of its node.
 type Deps struct {
-	*Book
+	*Definitions
 	Config *configs.Config
 	Broker *broker.Broker
 	Lead   lead.Lead

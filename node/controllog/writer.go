@@ -16,9 +16,9 @@ import (
 const (
 	// Retention is how old a record becomes before the control log forgets it.
 	Retention = 30 * 24 * time.Hour
-	// room is how many records wait for the control log; while its broker
+	// mostWaiting is how many records wait for the control log; while its broker
 	// is away the newest are dropped, and said so.
-	room = 4096
+	mostWaiting = 4096
 	// againEvery is how often records are looked for that must be written again.
 	againEvery = time.Hour
 	// atOnce is how many records go to the disk together at most.
@@ -67,7 +67,7 @@ type queued struct {
 
 // NewWriter returns a Writer that tells log what it could not write.
 func NewWriter(log *slog.Logger) *Writer {
-	return &Writer{log: log, queue: make(chan queued, room), urged: make(chan struct{}, 1), offsets: map[string]geo.Offset{}}
+	return &Writer{log: log, queue: make(chan queued, mostWaiting), urged: make(chan struct{}, 1), offsets: map[string]geo.Offset{}}
 }
 
 // Put hands a record over; it never waits. What it returns is closed when the record

@@ -28,7 +28,7 @@ type Directory struct {
 	URL  func() string
 	Host string
 
-	book gateway.Book
+	cache gateway.Cache
 }
 
 // Watch tells of brokers as gossip does, and of regions as votes have decided.
@@ -38,8 +38,8 @@ func (d *Directory) Watch(ctx context.Context, tell func([]gateway.Entry)) error
 	for {
 		changed, elected := d.Members().Changed(), d.Lead.Changed()
 		table, decided := d.Standings()
-		d.book.Note(time.Now(), d.Config.Region, d.there())
-		tell(d.Lead.Stand(d.book.Entries(table)))
+		d.cache.Note(time.Now(), d.Config.Region, d.there())
+		tell(d.Lead.Stand(d.cache.Entries(table)))
 		select {
 		case <-ctx.Done():
 			return nil

@@ -13,10 +13,10 @@ import (
 	"geomq/geo/control"
 )
 
-// Archive shows a Book to people, and keeps their orders in it.
+// Archive shows recent events to people, and records their orders.
 type Archive struct {
-	Book *Book
-	Log  *slog.Logger
+	Recent *Recent
+	Log    *slog.Logger
 	// Record writes into the region's control log.
 	Record func(control.Record) (written <-chan struct{})
 }
@@ -43,7 +43,7 @@ func (a Archive) KeepOrder(r admin.OrderRecord) {
 
 // Events implements admin.Archive.
 func (a Archive) Events(_ context.Context, after admin.EventCursor, limit int) (admin.EventPage, error) {
-	found, next, more := a.Book.After(after, limit)
+	found, next, more := a.Recent.After(after, limit)
 	page := admin.EventPage{Events: []admin.Event{}, Next: next, More: more}
 	for _, e := range found {
 		shown := admin.Event{

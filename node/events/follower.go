@@ -25,11 +25,11 @@ const (
 )
 
 // Follower reads one region's control log as this region holds it, and puts its records into the
-// book, in their order, when the logs that they name have come as far here.
+// Recent, in their order, when the logs that they name have come as far here.
 type Follower struct {
 	Region geo.Region
 	Store  *logs.Store
-	Book   *Book
+	Recent *Recent
 	Log    *slog.Logger
 	// Log by its name, as the node works on it, or nil.
 	Find func(geo.CommitLog) *logs.Log
@@ -42,7 +42,7 @@ type Follower struct {
 
 	next geo.Offset
 	gate control.Gate
-	// Records that are not in the book yet, in the order of their offsets: held by
+	// Records that are not in Recent yet, in the order of their offsets: held by
 	// the gate, or behind one that is. A cursor is an offset, so whoever was shown
 	// a record is never shown one in front of it.
 	behind []*placed
@@ -58,7 +58,7 @@ func (f *Follower) Run(ctx context.Context) {
 	}
 }
 
-// placed is a record on its way into the book.
+// placed is a record on its way into Recent.
 type placed struct {
 	control.Placed
 	free bool // the gate has let it go
@@ -74,7 +74,7 @@ func (f *Follower) read(ctx context.Context) error {
 	if errors.Is(err, broker.ErrBeyondEnd) {
 		f.Log.Warn("the control log ends before what was read of it, as if it was made anew: reading all of it again", "next", f.next)
 		f.next, f.gate, f.behind = 1, control.Gate{}, nil
-		f.Book.Forget(f.Region)
+		f.Recent.Forget(f.Region)
 		f.HasRead(0)
 	}
 	if err != nil {
@@ -139,7 +139,7 @@ func (f *Follower) release(ctx context.Context) {
 		f.behind[at].free = true
 	}
 	for len(f.behind) > 0 && f.behind[0].free {
-		f.Book.Add(Event{Record: f.behind[0].Record, Origin: f.Region, Offset: f.behind[0].At})
+		f.Recent.Add(Event{Record: f.behind[0].Record, Origin: f.Region, Offset: f.behind[0].At})
 		f.behind = f.behind[1:]
 	}
 }

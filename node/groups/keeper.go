@@ -79,9 +79,6 @@ func New(deps Deps) *Keeper {
 	return &Keeper{Deps: deps, known: make(chan struct{}), logs: map[geo.CommitLog]*served{}}
 }
 
-// clustered tells whether the region's brokers are one cluster, which has each consumer once.
-func (k *Keeper) clustered() bool { return k.Config.Broker.Brokers > 1 }
-
 // served is a log on which groups may work, and what is known of them there.
 type served struct {
 	*logs.Log

@@ -185,7 +185,7 @@ func (o Orders) awaitConsumers(ctx context.Context, s steps.Steps, g *group.Defi
 // consumerPause is how often it is looked whether a group has a consumer: where a broker has to be
 // asked, hundreds of orders that look would keep it from making any.
 func (o Orders) consumerPause() time.Duration {
-	if o.clustered() {
+	if o.Config.Broker.Clustered() {
 		return 4 * madePause
 	}
 	return madePause / 10
@@ -193,7 +193,7 @@ func (o Orders) consumerPause() time.Duration {
 
 // hasConsumer asks the broker where another node may have made the consumer.
 func (o Orders) hasConsumer(ctx context.Context, log *logs.Log, name string) bool {
-	if made := o.of(log).isMade(name); made || !o.clustered() {
+	if made := o.of(log).isMade(name); made || !o.Config.Broker.Clustered() {
 		return made
 	}
 	held, err := log.Lookup(ctx)

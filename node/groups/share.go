@@ -97,7 +97,7 @@ func (k *Keeper) Define(r control.Record) {
 // own region's other nodes with them, and a master's slaves by their names.
 func (k *Keeper) sharers() (sharers []geo.Region) {
 	for _, region := range k.Config.Regions {
-		if region != k.Config.Region || k.clustered() {
+		if region != k.Config.Region || k.Config.Broker.Clustered() {
 			sharers = append(sharers, region)
 		}
 	}

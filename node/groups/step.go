@@ -147,7 +147,7 @@ func (w *work) compare(g *group.Definition, p group.Progress, here group.Positio
 // occupied tells whether members still have what they were given before the consumer was
 // paused, or their requests are with it: it can't be given a position exactly meanwhile.
 func (w *work) occupied(g *group.Definition, state *consumer, v group.View) bool {
-	if !state.leaves || w.keeper.clustered() {
+	if !state.leaves || w.keeper.Config.Broker.Clustered() {
 		return false
 	}
 	state.moved = true // members come and go

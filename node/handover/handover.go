@@ -55,8 +55,6 @@ func New(deps Deps) *Keeper { return &Keeper{Deps: deps} }
 // Drained is since when the broker has been drained; zero: it works.
 func (k *Keeper) Drained() time.Time { return k.drain.since() }
 
-func (k *Keeper) clustered() bool { return k.Config.Broker.Brokers > 1 }
-
 // drain says whether the node's broker is being drained. The zero drain says no.
 type drain struct {
 	mu    sync.Mutex // guards what follows
@@ -97,7 +95,7 @@ func (k *Keeper) Drain(ctx context.Context, order admin.DrainOrder, report admin
 		return k.undrain(order, report)
 	}
 	fit := k.fitToLead(ctx)
-	if !k.clustered() || len(fit) == 0 {
+	if !k.Config.Broker.Clustered() || len(fit) == 0 {
 		return admin.Outcome{}, fmt.Errorf("%w: no other broker of %s is ready to take over from %s; nothing was changed", admin.ErrRefused, k.Config.Region, k.Config.Node)
 	}
 	if order.DryRun {
@@ -151,7 +149,7 @@ func (k *Keeper) handOver(ctx context.Context, fit fitness, report admin.Report)
 // more than another gives it one. While it is drained, or its disk is full, it gives
 // away all it gets.
 func (k *Keeper) Share(ctx context.Context) {
-	if !k.clustered() {
+	if !k.Config.Broker.Clustered() {
 		return
 	}
 	for looked := time.Now(); sleep.For(ctx, leavePause); {
@@ -176,7 +174,7 @@ func (k *Keeper) Share(ctx context.Context) {
 // Leave hands over what the broker leads before it stops: others would notice
 // only by its silence.
 func (k *Keeper) Leave() {
-	if !k.clustered() {
+	if !k.Config.Broker.Clustered() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), leadPatience)
@@ -239,7 +237,7 @@ func hasRoom(ctx context.Context, node *admin.Client, states ...admin.DiskState)
 
 // Possible tells whether another broker could take over now.
 func (k *Keeper) Possible(ctx context.Context) bool {
-	return k.clustered() && len(k.fitToLead(ctx)) > 0
+	return k.Config.Broker.Clustered() && len(k.fitToLead(ctx)) > 0
 }
 
 // RoomElsewhere tells whether another node of the region answers, and has room on its disk.

@@ -52,7 +52,7 @@ func (c *claim) look() {
 	}
 	c.mu.Lock()
 	override := c.override // the claim that it was said for may have ended with an earlier lease
-	due := !c.claims && (override != nil || time.Since(c.since) >= c.turn())
+	due := !c.claims && (override != nil || time.Since(c.since) >= c.delay())
 	c.claims = c.claims || due
 	c.mu.Unlock()
 	if due {
@@ -61,9 +61,9 @@ func (c *claim) look() {
 	}
 }
 
-// turn is how long this node leaves it to others to claim: to those of its region's nodes
+// delay is how long this node leaves it to others to claim: to those of its region's nodes
 // that answer and are preferred.
-func (c *claim) turn() (wait time.Duration) {
+func (c *claim) delay() (wait time.Duration) {
 	heard, starts := c.election.Heard(), time.Since(c.started) < introduction
 	if starts {
 		wait = claimPatience / 2

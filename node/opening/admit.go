@@ -128,7 +128,7 @@ func (l *Origin) Obey(ctx context.Context, refusal string) error {
 	if err != nil || !is && refusal == "" {
 		return err
 	}
-	if refusal == "" && l.keeper.clustered() {
+	if refusal == "" && l.keeper.Config.Broker.Clustered() {
 		if doubt, err := l.learnDoubt(ctx); err != nil || doubt { // it is about to be opened anew
 			return err
 		}
@@ -179,7 +179,7 @@ func (l *Origin) ShowFenced(refusal string) {
 // isFenced tells whether the open log takes nothing from producers. In a cluster
 // the node that led it before may have fenced it.
 func (l *Origin) isFenced(ctx context.Context) (bool, error) {
-	if l.keeper.clustered() {
+	if l.keeper.Config.Broker.Clustered() {
 		return l.Stored().Fenced(ctx)
 	}
 	return l.Now().Fenced != "", nil

@@ -33,7 +33,7 @@ func (k *Keeper) Obey(ctx context.Context) {
 		switch {
 		case k.Waiting():
 			timer.Reset(queuesPause)
-		case !done || k.clustered():
+		case !done || k.Config.Broker.Clustered():
 			timer.Reset(closePause)
 		default:
 			timer.Stop()

@@ -74,6 +74,3 @@ func New(deps Deps) *Keeper { return &Keeper{deps} }
 func (k *Keeper) Origin(log *logs.Log, queue Queue) *Origin {
 	return &Origin{Log: log, keeper: k, queue: queue}
 }
-
-// clustered tells whether the region's brokers are one cluster.
-func (k *Keeper) clustered() bool { return k.Config.Broker.Brokers > 1 }

@@ -131,7 +131,7 @@ func (l *Origin) awaitOpen(ctx context.Context, fresh bool) bool {
 // leads the stream, and gives whoever led before the time to notice and to leave it:
 // two that decided at once would make two epochs.
 func (l *Origin) openLeading(ctx context.Context, fresh bool) error {
-	if !l.keeper.clustered() {
+	if !l.keeper.Config.Broker.Clustered() {
 		return l.openLog(ctx, fresh)
 	}
 	if _, err := l.learnDoubt(ctx); err != nil {

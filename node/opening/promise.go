@@ -76,7 +76,7 @@ func (l *Origin) share(ctx context.Context, held logs.Stored) error {
 // lost with the disk or is from an older one; and of a log of several copies what those
 // had written down that lost power.
 func (l *Origin) recall(ctx context.Context, held logs.Stored, note *opening.Note) error {
-	if !l.keeper.clustered() || l.Pinned && note.Known && !note.Stale {
+	if !l.keeper.Config.Broker.Clustered() || l.Pinned && note.Known && !note.Stale {
 		return nil
 	}
 	seen, ceiling, err := held.Promise(ctx)

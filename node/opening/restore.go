@@ -200,7 +200,7 @@ func (o *opener) admit(ctx context.Context) error {
 	if err := l.Folder.Settle(l.ID, own.Last); err != nil {
 		return fmt.Errorf("write down that %s is open: %w", l.ID, err)
 	}
-	if l.keeper.clustered() {
+	if l.keeper.Config.Broker.Clustered() {
 		if err := errors.Join(l.share(ctx, o.held), o.held.Trust(ctx)); err != nil {
 			return err
 		}

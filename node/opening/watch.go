@@ -10,7 +10,7 @@ import (
 // Watch keeps the notes of this region's open logs ahead of them, until ctx ends.
 func (k *Keeper) Watch(ctx context.Context) {
 	cfg := ends.Config{Open: k.watched, TakenIn: k.Broker.TakenIn, Note: k.Folder.Notes.Seen, Log: k.Log}
-	if k.clustered() {
+	if k.Config.Broker.Clustered() {
 		cfg.TakenIn, cfg.News = nil, k.Broker.Reports().News()
 	}
 	ends.Run(ctx, cfg)

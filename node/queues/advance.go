@@ -93,7 +93,7 @@ func (q *Queue) Waits(ctx context.Context) (why string, err error) {
 
 // incomplete says which queue of an own log has yet to come to a generation, or nothing.
 func (k *Keeper) incomplete(ctx context.Context, now logs.Generation) (why string, err error) {
-	if k.clustered() { // another node may have decided a moment ago
+	if k.Config.Broker.Clustered() { // another node may have decided a moment ago
 		_, newer, err := k.Journal.RecordOf(ctx, now.Next(now.Spread).Key())
 		if err != nil {
 			return "", err

@@ -34,7 +34,7 @@ func pick(brokers []string, id geo.CommitLog) string {
 // BrokerFor is the broker that is to keep a log that has yet to be created; empty where
 // the server may choose.
 func (k *Keeper) BrokerFor(ctx context.Context, id geo.CommitLog) string {
-	if log, _ := k.LogNamed(id.Log); !k.clustered() || log.Mode != configs.ModeMultiMaster {
+	if log, _ := k.LogNamed(id.Log); !k.Config.Broker.Clustered() || log.Mode != configs.ModeMultiMaster {
 		return ""
 	}
 	for {

@@ -50,7 +50,7 @@ func (k *Keeper) SpreadOf(log configs.Log, origin geo.Region) geo.Spread {
 
 // Start learns how the region's own logs are spread, and what else is held here.
 func (k *Keeper) Start(ctx context.Context) (held []broker.Held, err error) {
-	if !k.clustered() { // whose brokers may have no leader yet
+	if !k.Config.Broker.Clustered() { // whose brokers may have no leader yet
 		held, err = k.Broker.CommitLogs(ctx)
 	}
 	if err != nil {

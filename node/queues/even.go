@@ -25,7 +25,7 @@ func (o Orders) Even(ctx context.Context, order admin.EvenOrder, report admin.Re
 	if !known {
 		return admin.Outcome{}, fmt.Errorf("%w: region %s holds no %s", admin.ErrNotFound, order.Region, order.Log)
 	}
-	if mode := log.Mode; !o.clustered() || mode != configs.ModeMultiMaster && mode != configs.ModeSync {
+	if mode := log.Mode; !o.Config.Broker.Clustered() || mode != configs.ModeMultiMaster && mode != configs.ModeSync {
 		return admin.Outcome{}, fmt.Errorf("%w: the queues of %s aren't shared by several brokers in %s (mode multi-master or sync)", admin.ErrRefused, order.Log, order.Region)
 	}
 	moves, err := o.planMoves(ctx, order.Log, near)

@@ -84,9 +84,6 @@ func New(deps Deps) *Keeper {
 	return k
 }
 
-// clustered tells whether the region's brokers are one cluster.
-func (k *Keeper) clustered() bool { return k.Config.Broker.Brokers > 1 }
-
 // elects tells whether the region's nodes have brokers of their own, and elect their master.
 func (k *Keeper) elects() bool { return len(k.Config.Broker.Nodes) > 0 }
 

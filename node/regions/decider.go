@@ -253,7 +253,7 @@ func (d *decider) awaitVote(ctx context.Context) {
 		d.mu.Lock()
 		votes := d.poll != nil
 		d.mu.Unlock()
-		if votes || d.keeper.clustered() && !d.keeper.leads(ctx) || !sleep.For(ctx, 50*time.Millisecond) {
+		if votes || d.keeper.Config.Broker.Clustered() && !d.keeper.leads(ctx) || !sleep.For(ctx, 50*time.Millisecond) {
 			return
 		}
 	}

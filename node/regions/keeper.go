@@ -175,7 +175,7 @@ func (k *Keeper) vote(ctx context.Context) {
 		for _, d := range k.deciders {
 			group.Go(func() { d.run(voting) })
 		}
-		for sleep.For(voting, time.Second) && (!k.clustered() || k.leads(ctx)) {
+		for sleep.For(voting, time.Second) && (!k.Config.Broker.Clustered() || k.leads(ctx)) {
 			for _, d := range k.deciders {
 				d.changeVoters()
 			}
@@ -225,9 +225,6 @@ func caughtUp(s mirror.LinkStatus) bool {
 	return s.State == mirror.StateStreaming && s.Fresh && (s.Behind.IsZero() || time.Since(s.Behind) < upToDate)
 }
 
-// clustered tells whether the region's brokers are one cluster.
-func (k *Keeper) clustered() bool { return k.Config.Broker.Brokers > 1 }
-
 // leads tells whether this node speaks for its region.
 func (k *Keeper) leads(ctx context.Context) bool {
 	own := geo.ControlLog(k.Config.Region)
@@ -244,7 +241,7 @@ func (k *Keeper) speaks(ctx context.Context) error {
 	switch {
 	case k.leads(ctx):
 		return nil
-	case k.clustered():
+	case k.Config.Broker.Clustered():
 		return fmt.Errorf("%w: this node does not lead the control log of its region", admin.ErrElsewhere)
 	}
 	if err := k.Lead.Elsewhere(); err != nil {

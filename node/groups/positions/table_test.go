@@ -26,7 +26,7 @@ func upTo(o geo.Offset, turn uint64, of geo.Region) group.Progress {
 	return group.Progress{Life: 1, Turn: group.Turn{Number: turn, Region: of}, Done: group.UpTo(o)}
 }
 
-// tell brings all that is new from one book to another.
+// tell brings all that is new from one table to another.
 func tell(t *testing.T, from, to *Table, c *Cursor, all bool) (messages int) {
 	t.Helper()
 	news, next := from.News(*c, all)
@@ -97,7 +97,7 @@ func TestANodeThatStartsAsksForAll(t *testing.T) {
 	}
 }
 
-func TestABookIsKept(t *testing.T) {
+func TestATableIsKept(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "groups.json")
 	b, again := New("us-east"), New("us-east")
 	if err := b.Load(file); err != nil {
@@ -134,40 +134,40 @@ func TestADeletedGroupIsForgotten(t *testing.T) {
 	}
 }
 
-// TestAllBooksAgreeInTheEnd: whatever is told in which order.
-func TestAllBooksAgreeInTheEnd(t *testing.T) {
+// TestAllTablesAgreeInTheEnd: whatever is told in which order.
+func TestAllTablesAgreeInTheEnd(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, 0))
 	regions := []geo.Region{"ap-south", "eu-west", "us-east"}
-	books, cursors := []*Table{}, make([]Cursor, 9)
+	tables, cursors := []*Table{}, make([]Cursor, 9)
 	for _, r := range regions {
-		books = append(books, New(r))
+		tables = append(tables, New(r))
 	}
 	for range 2000 {
 		from, to := random.IntN(3), random.IntN(3)
 		if from != to {
-			tell(t, books[from], books[to], &cursors[3*from+to], random.IntN(5) == 0)
+			tell(t, tables[from], tables[to], &cursors[3*from+to], random.IntN(5) == 0)
 			continue
 		}
-		known := books[from].Share(billing, group.Start{Life: 1}, "us-east").Progress
+		known := tables[from].Share(billing, group.Start{Life: 1}, "us-east").Progress
 		known.Done = known.Done.Union(group.Position{{First: geo.Offset(1 + random.IntN(500)), Last: 500}})
 		if random.IntN(10) == 0 {
 			known.Turn = known.Turn.Next(regions[from])
 		}
-		books[from].Note(billing, known, random.IntN(2) == 0, random.Uint64N(3))
+		tables[from].Note(billing, known, random.IntN(2) == 0, random.Uint64N(3))
 	}
 	for range 2 {
 		for i := range 9 {
 			if i/3 != i%3 {
-				tell(t, books[i/3], books[i%3], &cursors[i], false)
+				tell(t, tables[i/3], tables[i%3], &cursors[i], false)
 			}
 		}
 	}
-	want, _ := json.Marshal(books[0].Shares("BILLING"))
-	for _, b := range books[1:] {
+	want, _ := json.Marshal(tables[0].Shares("BILLING"))
+	for _, b := range tables[1:] {
 		if got, _ := json.Marshal(b.Shares("BILLING")); string(got) != string(want) {
-			t.Errorf("%s knows %s, %s knows %s", b.self, got, books[0].self, want)
+			t.Errorf("%s knows %s, %s knows %s", b.self, got, tables[0].self, want)
 		}
 	}
 }

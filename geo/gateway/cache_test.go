@@ -8,8 +8,8 @@ import (
 	"geomq/geo/states"
 )
 
-func TestABookKeepsWhoIsAwayForAMinuteAndTwoOfEachOtherRegion(t *testing.T) {
-	var b Book
+func TestACacheKeepsWhoIsAwayForAMinuteAndTwoOfEachOtherRegion(t *testing.T) {
+	var b Cache
 	noon := time.Unix(1e9, 0)
 	names := func() (all []string) {
 		for _, e := range b.Entries(nil) {
@@ -32,7 +32,7 @@ func TestABookKeepsWhoIsAwayForAMinuteAndTwoOfEachOtherRegion(t *testing.T) {
 }
 
 func TestWhatIsDecidedAboutARegionCountsForItsBackends(t *testing.T) {
-	var b Book
+	var b Cache
 	b.Note(time.Unix(1e9, 0), "us-east", []Backend{east(1), west(1)})
 	for state, want := range map[states.State]Standing{
 		states.Up: Serving, states.Suspect: Serving, states.Down: Returning, states.Joining: Returning,

@@ -21,8 +21,8 @@ import (
 // file is what a data folder remembers of buckets.
 const file = "buckets.json"
 
-// Book has all definitions that a node knows of.
-type Book struct {
+// Definitions are all that a node knows of.
+type Definitions struct {
 	cfg *configs.Config
 	log *slog.Logger
 
@@ -30,14 +30,14 @@ type Book struct {
 	known map[geo.Bucket]Definition
 }
 
-// NewBook knows of no bucket yet.
-func NewBook(cfg *configs.Config, log *slog.Logger) *Book {
-	return &Book{cfg: cfg, log: log, known: map[geo.Bucket]Definition{}}
+// NewDefinitions knows of no bucket yet.
+func NewDefinitions(cfg *configs.Config, log *slog.Logger) *Definitions {
+	return &Definitions{cfg: cfg, log: log, known: map[geo.Bucket]Definition{}}
 }
 
 // Load takes in what the last run knew. A file that can't be read, as after a power cut, is passed over: the
 // control logs tell the same.
-func (b *Book) Load() {
+func (b *Definitions) Load() {
 	text, err := os.ReadFile(filepath.Join(b.cfg.Data, file))
 	var all []Definition
 	if err == nil {
@@ -54,7 +54,7 @@ func (b *Book) Load() {
 }
 
 // Take tells whether a definition is news.
-func (b *Book) Take(d Definition) bool {
+func (b *Definitions) Take(d Definition) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if known, ok := b.known[d.Bucket]; ok && !d.replaces(known) {
@@ -68,7 +68,7 @@ func (b *Book) Take(d Definition) bool {
 }
 
 // save needs mu.
-func (b *Book) save() error {
+func (b *Definitions) save() error {
 	text, err := json.Marshal(slices.Collect(maps.Values(b.known)))
 	if err != nil {
 		return err
@@ -80,7 +80,7 @@ func (b *Book) save() error {
 }
 
 // Of is what is known of a bucket, deleted ones too.
-func (b *Book) Of(bucket geo.Bucket) (Definition, bool) {
+func (b *Definitions) Of(bucket geo.Bucket) (Definition, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	d, known := b.known[bucket]
@@ -88,14 +88,14 @@ func (b *Book) Of(bucket geo.Bucket) (Definition, bool) {
 }
 
 // All are the definitions, in the order of their names, deleted ones too.
-func (b *Book) All() []Definition {
+func (b *Definitions) All() []Definition {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.SortedFunc(maps.Values(b.known), func(d, e Definition) int { return cmp.Compare(d.Bucket, e.Bucket) })
 }
 
 // Logs are those of buckets, as a configuration would have them.
-func (b *Book) Logs() (all []configs.Log) {
+func (b *Definitions) Logs() (all []configs.Log) {
 	for _, d := range b.All() {
 		if !d.Deleted {
 			all = append(all, b.logOf(d))
@@ -105,7 +105,7 @@ func (b *Book) Logs() (all []configs.Log) {
 }
 
 // logOf flushes where any log of the region does.
-func (b *Book) logOf(d Definition) configs.Log {
+func (b *Definitions) logOf(d Definition) configs.Log {
 	log := configs.Log{Name: d.Log().Log, Topics: []geo.Topic{d.Bucket.Topic()}, Home: d.Home, History: d.History}
 	if slices.ContainsFunc(b.cfg.Logs, func(l configs.Log) bool { return l.Flush == configs.FlushSync }) {
 		log.Flush = configs.FlushSync

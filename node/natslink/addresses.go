@@ -9,9 +9,9 @@ import (
 	"geomq/geo/gossip"
 )
 
-// Book says where regions are dialled, and those nodes that elect a master with this
-// one. It is safe for concurrent use.
-type Book struct {
+// Addresses say where regions are dialled, and those nodes that elect a master with this
+// one. They are safe for concurrent use.
+type Addresses struct {
 	Config *configs.Config
 	// Via is link.via by now.
 	Via func() map[geo.Region]string
@@ -23,13 +23,13 @@ type Book struct {
 }
 
 // IsNode tells whether a name is a node's.
-func (b *Book) IsNode(name geo.Region) bool {
+func (b *Addresses) IsNode(name geo.Region) bool {
 	broker := b.Config.Broker
 	return slices.Contains(broker.Nodes, string(name)) || broker.Witness != "" && string(name) == broker.Witness
 }
 
 // RegionOf is the region of a node, or of whoever serves in it; empty where a node isn't heard of.
-func (b *Book) RegionOf(name geo.Region) geo.Region {
+func (b *Addresses) RegionOf(name geo.Region) geo.Region {
 	switch {
 	case !b.IsNode(name):
 		return name
@@ -44,7 +44,7 @@ func (b *Book) RegionOf(name geo.Region) geo.Region {
 }
 
 // Of lists the brokers of a region, or of a node, as host:port or URL.
-func (b *Book) Of(name geo.Region) []string {
+func (b *Addresses) Of(name geo.Region) []string {
 	if b.IsNode(name) {
 		return b.ofNode(name)
 	}
@@ -67,7 +67,7 @@ func (b *Book) Of(name geo.Region) []string {
 
 // ofNode remembers where a node was: gossip forgets those that it can't reach, and an
 // election has to find them when the path has healed.
-func (b *Book) ofNode(name geo.Region) []string {
+func (b *Addresses) ofNode(name geo.Region) []string {
 	if via, ok := b.Via()[name]; ok {
 		return []string{via}
 	}

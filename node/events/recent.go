@@ -19,19 +19,19 @@ type Event struct {
 	Offset geo.Offset
 }
 
-// Book holds the newest events, in the order in which they came to be known here.
-type Book struct {
+// Recent holds the newest events, in the order in which they came to be known here.
+type Recent struct {
 	most int
 
 	mu     sync.Mutex // guards what follows
 	events []Event    // in the order in which they came to be known here
 }
 
-// New returns a Book for so many events.
-func NewBook(most int) *Book { return &Book{most: most} }
+// NewRecent has room for so many events.
+func NewRecent(most int) *Recent { return &Recent{most: most} }
 
 // Add takes an event. Those of one origin come in the order of their offsets.
-func (b *Book) Add(e Event) {
+func (b *Recent) Add(e Event) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(b.events) >= b.most {
@@ -41,7 +41,7 @@ func (b *Book) Add(e Event) {
 }
 
 // Forget drops the events of a control log that is going to be read again.
-func (b *Book) Forget(origin geo.Region) {
+func (b *Recent) Forget(origin geo.Region) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.events = slices.DeleteFunc(b.events, func(e Event) bool { return e.Origin == origin })
@@ -49,7 +49,7 @@ func (b *Book) Forget(origin geo.Region) {
 
 // After returns the events behind a cursor, at most limit of them and the oldest
 // first, and the cursor behind them; more tells that there are others.
-func (b *Book) After(c admin.EventCursor, limit int) (found []Event, next admin.EventCursor, more bool) {
+func (b *Recent) After(c admin.EventCursor, limit int) (found []Event, next admin.EventCursor, more bool) {
 	next = admin.EventCursor{}
 	maps.Copy(next, c)
 	found = b.behind(c)
@@ -64,7 +64,7 @@ func (b *Book) After(c admin.EventCursor, limit int) (found []Event, next admin.
 
 // behind returns the events behind a cursor by time. A node that has just begun has read one
 // control log after the other; those of one keep their order, whatever its clock did.
-func (b *Book) behind(c admin.EventCursor) (found []Event) {
+func (b *Recent) behind(c admin.EventCursor) (found []Event) {
 	type dated struct {
 		Event
 		at time.Time
@@ -91,7 +91,7 @@ func (b *Book) behind(c admin.EventCursor) (found []Event) {
 
 // Stopped is when the last of a region's nodes was stopped in good order. It is zero where
 // one was not: it runs, or died.
-func (b *Book) Stopped(region geo.Region) (at time.Time) {
+func (b *Recent) Stopped(region geo.Region) (at time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	last := map[string]control.Record{}

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	keptPeers   = 128
-	maxBook     = 1 << 20
-	bookVersion = 1
+	keptPeers    = 128
+	maxPeersFile = 1 << 20
+	peersVersion = 1
 )
 
 // peer is a node's last known gossip address.
@@ -27,72 +27,72 @@ type peer struct {
 	Addr   string     `json:"addr"` // ip:port
 }
 
-// book remembers one address per node, the latest news first. No age is kept:
+// peers remembers one address per node, the latest news first. No age is kept:
 // after a month of calm and a power cut the old addresses are all there is.
-type book struct {
+type peers struct {
 	Version int    `json:"version"`
-	Peers   []peer `json:"peers"`
+	All     []peer `json:"peers"`
 }
 
 // remember notes where a node is and tells whether that is news.
-func (b *book) remember(n Node, addr netip.AddrPort) bool {
+func (b *peers) remember(n Node, addr netip.AddrPort) bool {
 	p := peer{Region: n.Region, Name: n.Name, Addr: addr.String()}
-	if slices.Contains(b.Peers, p) {
+	if slices.Contains(b.All, p) {
 		return false
 	}
-	b.Peers = slices.DeleteFunc(b.Peers, func(old peer) bool { return old.Region == p.Region && old.Name == p.Name })
-	b.Peers = slices.Insert(b.Peers, 0, p)
-	b.Peers = b.Peers[:min(len(b.Peers), keptPeers)]
+	b.All = slices.DeleteFunc(b.All, func(old peer) bool { return old.Region == p.Region && old.Name == p.Name })
+	b.All = slices.Insert(b.All, 0, p)
+	b.All = b.All[:min(len(b.All), keptPeers)]
 	return true
 }
 
-// decodeBook reads a peers file. Peers that make no sense are left out.
-func decodeBook(text []byte) (book, error) {
-	var b book
+// decodePeers reads a peers file. Peers that make no sense are left out.
+func decodePeers(text []byte) (peers, error) {
+	var b peers
 	if err := json.Unmarshal(text, &b); err != nil {
-		return book{}, err
+		return peers{}, err
 	}
-	if b.Version != bookVersion {
-		return book{}, fmt.Errorf("it is of version %d, not %d", b.Version, bookVersion)
+	if b.Version != peersVersion {
+		return peers{}, fmt.Errorf("it is of version %d, not %d", b.Version, peersVersion)
 	}
-	b.Peers = slices.DeleteFunc(b.Peers, func(p peer) bool {
+	b.All = slices.DeleteFunc(b.All, func(p peer) bool {
 		_, regionErr := geo.ParseRegion(string(p.Region))
 		_, addrOK := plainAddr(p.Addr)
 		return regionErr != nil || checkWord(p.Name) != nil || !addrOK
 	})
-	b.Peers = b.Peers[:min(len(b.Peers), keptPeers)]
+	b.All = b.All[:min(len(b.All), keptPeers)]
 	return b, nil
 }
 
 // Remembered lists the gossip addresses that a peers file has, those heard of last first.
 func Remembered(path string) (addresses []string, err error) {
-	b, err := readBook(path)
-	for _, p := range b.Peers {
+	b, err := readPeers(path)
+	for _, p := range b.All {
 		addresses = append(addresses, p.Addr)
 	}
 	return addresses, err
 }
 
-// readBook reads the peers file at path; one that doesn't exist is an empty book.
-func readBook(path string) (book, error) {
+// readPeers reads the peers file at path; one that doesn't exist has none.
+func readPeers(path string) (peers, error) {
 	file, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return book{Version: bookVersion}, nil
+		return peers{Version: peersVersion}, nil
 	}
 	if err != nil {
-		return book{}, err
+		return peers{}, err
 	}
 	defer file.Close()
-	text, err := io.ReadAll(io.LimitReader(file, maxBook))
+	text, err := io.ReadAll(io.LimitReader(file, maxPeersFile))
 	if err != nil {
-		return book{}, err
+		return peers{}, err
 	}
-	return decodeBook(text)
+	return decodePeers(text)
 }
 
 // write replaces the peers file: at every moment, also of a power cut, there is
 // the old one or the new one.
-func (b book) write(path string) error {
+func (b peers) write(path string) error {
 	text, err := json.MarshalIndent(b, "", "  ")
 	if err != nil {
 		return err

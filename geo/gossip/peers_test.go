@@ -11,8 +11,8 @@ import (
 
 func at(text string) netip.AddrPort { return netip.MustParseAddrPort(text) }
 
-func TestBookKeepsTheLatestAddressOfEachNode(t *testing.T) {
-	b := book{Version: bookVersion}
+func TestPeersKeepTheLatestAddressOfEachNode(t *testing.T) {
+	b := peers{Version: peersVersion}
 	eu, ap := lifeOf("eu", "1", 1), lifeOf("ap", "1", 1)
 	for _, news := range []struct {
 		node Node
@@ -30,34 +30,34 @@ func TestBookKeepsTheLatestAddressOfEachNode(t *testing.T) {
 		}
 	}
 	want := []peer{{"eu", "eu", "10.0.0.1:2"}, {"ap", "ap", "10.0.0.2:1"}}
-	if !slices.Equal(b.Peers, want) {
-		t.Errorf("got %v, want %v", b.Peers, want)
+	if !slices.Equal(b.All, want) {
+		t.Errorf("got %v, want %v", b.All, want)
 	}
 }
 
-func TestBookIsBounded(t *testing.T) {
-	b := book{Version: bookVersion}
+func TestPeersAreBounded(t *testing.T) {
+	b := peers{Version: peersVersion}
 	for i := range 2 * keptPeers {
 		b.remember(lifeOf(fmt.Sprintf("r%d", i), "1", 1), at("10.0.0.1:1"))
 	}
-	if len(b.Peers) != keptPeers || b.Peers[0].Name != fmt.Sprintf("r%d", 2*keptPeers-1) {
-		t.Errorf("%d peers, the first %v", len(b.Peers), b.Peers[0])
+	if len(b.All) != keptPeers || b.All[0].Name != fmt.Sprintf("r%d", 2*keptPeers-1) {
+		t.Errorf("%d peers, the first %v", len(b.All), b.All[0])
 	}
 }
 
-func TestBookFile(t *testing.T) {
+func TestPeersFile(t *testing.T) {
 	path := peersFile(t)
-	if b, err := readBook(path); err != nil || len(b.Peers) != 0 {
+	if b, err := readPeers(path); err != nil || len(b.All) != 0 {
 		t.Errorf("a missing file: %v, %v", b, err)
 	}
-	b := book{Version: bookVersion}
+	b := peers{Version: peersVersion}
 	for range 2 {
 		b.remember(lifeOf("eu", "1", 1), at("[2001:db8::1]:7946"))
 		if err := b.write(path); err != nil {
 			t.Fatal(err)
 		}
-		got, err := readBook(path)
-		if err != nil || !slices.Equal(got.Peers, b.Peers) {
+		got, err := readPeers(path)
+		if err != nil || !slices.Equal(got.All, b.All) {
 			t.Errorf("got %v, %v, want %v", got, err, b)
 		}
 	}
@@ -67,8 +67,8 @@ func TestBookFile(t *testing.T) {
 	}
 }
 
-func TestBookLeavesOutWhatMakesNoSense(t *testing.T) {
-	b, err := decodeBook([]byte(`{"version":1,"peers":[
+func TestPeersLeaveOutWhatMakesNoSense(t *testing.T) {
+	b, err := decodePeers([]byte(`{"version":1,"peers":[
 		{"region":"EU","name":"n","addr":"10.0.0.1:1"},
 		{"region":"eu","name":"","addr":"10.0.0.1:1"},
 		{"region":"eu","name":"n","addr":"10.0.0.1"},
@@ -76,22 +76,22 @@ func TestBookLeavesOutWhatMakesNoSense(t *testing.T) {
 		{"region":"eu","name":"n","addr":"0.0.0.0:1"},
 		{"region":"eu","name":"n","addr":"n/10.0.0.1:1"},
 		{"region":"eu","name":"n","addr":"10.0.0.1:1"}]}`))
-	if err != nil || len(b.Peers) != 1 {
+	if err != nil || len(b.All) != 1 {
 		t.Errorf("got %v, %v", b, err)
 	}
 }
 
-func FuzzBook(f *testing.F) {
+func FuzzPeers(f *testing.F) {
 	f.Add([]byte(`{"version":1,"peers":[{"region":"eu","name":"n","addr":"10.0.0.1:1"}]}`))
 	f.Add([]byte(`{"version":2}`))
 	f.Add([]byte(`null`))
 	f.Add([]byte(`{"version":1,"peers":[{"region":"eu","name":"n","addr":"[::ffff:10.0.0.1]:1"},null]}`))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		b, err := decodeBook(text)
+		b, err := decodePeers(text)
 		if err != nil {
 			return
 		}
-		for _, p := range b.Peers {
+		for _, p := range b.All {
 			if _, ok := plainAddr(p.Addr); !ok || checkWord(p.Name) != nil {
 				t.Fatalf("%v was let in", p)
 			}
