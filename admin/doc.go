@@ -19,9 +19,9 @@
 //	GET /api/v1/events?after=&kind=&log=&from=&limit=&wait=
 //	GET /api/v1/groups, /groups/{name}/dead-letters?limit=
 //	GET /api/v1/reach?region=&node=&boot=&nats=&gossip=&admin=   for nodes: whether it reaches another one
-//	POST /api/v1/do/log/purge, log/delete, log/repair, log/admit,
-//	     link/accept-gap, ledger/republish,
-//	     group/create, group/delete, group/reset, group/republish-dead
+//	POST /api/v1/do/log/purge, region/drain, …   orders
+//
+// routes.go has all routes, and the role that each order needs.
 //
 // # Orders
 //
@@ -32,9 +32,9 @@
 // order sent again finishes what was begun. With "dry_run" the steps are planned and
 // nothing is changed. An order ends when whoever sent it goes away.
 //
-// Nobody has to log in yet. An order is taken on a loopback listener, and beyond
-// that where the configuration says insecure: true, without which no node listens
-// there. No web page can send one: it needs the header Geomq-Verb and the content
+// Where users are listed, an order needs its role. It is taken on a loopback listener,
+// and beyond that from who has logged in or shown a certificate, or where the configuration
+// says insecure: true. No other site's page can send one: it needs the header Geomq-Verb and the content
 // type application/json, which browsers let pass to another site only after asking
 // it, and that question is answered with 405; an Origin that isn't this node's is
 // refused.

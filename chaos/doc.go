@@ -7,6 +7,8 @@
 // (PowerCut, Image, PutBack, Wipe) and to the network (Cut, Heal, Delay, Slice,
 // Rate). Autopsy reads what a dead region's disk still holds.
 //
+// TestAWipedOrigin is a story to copy: StartRegions, StartWorkload, some verbs, and the check.
+//
 // A Workload is producers in some regions and readers in all. A History collects
 // what producers were told and what readers saw; Judge compares it with what the
 // regions hold in the end and says which invariant broke, at which offsets. The
@@ -23,7 +25,7 @@
 // need not be done again. GEOMQ_BINARY names a program that is built already, such
 // as one with a mistake put into it: the lab must find it.
 //
-// Package proxy says how its paths differ from those they stand for. A killed process
+// Package bench/proxy says how its paths differ from those they stand for. A killed process
 // leaves its page cache behind; PowerCut says what it makes of that.
 //
 // What takes a testing.TB belongs to the goroutine of the test; a History may be used by any.
