@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -28,6 +29,8 @@ const crowded = 300
 
 // inCrowd starts the links once setup has seen the world.
 func inCrowd(t *testing.T, relays []geo.Region, setup, test func(*crowd)) {
+	// In fake time two processors wait for each other at each tick: ten times as long, on a busy machine.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	withRelays(t, relays, func(r *regions) { r.origin.change(func() { r.origin.last, r.origin.entries = 0, nil }) }, func(r *regions) {
 		c := &crowd{regions: r}
 		r.stopLink()
