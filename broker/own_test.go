@@ -72,8 +72,13 @@ func useOwn(t *testing.T, js jetstream.JetStream, replicas int) {
 	if _, err = kv.Update(ctx, "color", []byte("green"), revision); err == nil {
 		t.Error("an old revision is updated")
 	}
-	if e, err := kv.Get(ctx, "color"); err != nil || string(e.Value()) != "blue" {
-		t.Errorf("the key is %v, %v", e, err)
+	var key jetstream.KeyValueEntry
+	await(t, func() bool { // any copy may answer, also one that is a moment behind
+		key, err = kv.Get(ctx, "color")
+		return !errors.Is(err, jetstream.ErrKeyNotFound) && (err != nil || key.Revision() != revision)
+	})
+	if err != nil || string(key.Value()) != "blue" {
+		t.Errorf("the key is %v, %v", key, err)
 	}
 	watch, err := kv.WatchAll(ctx)
 	must("watch", err)
@@ -101,7 +106,7 @@ func useOwn(t *testing.T, js jetstream.JetStream, replicas int) {
 	var got []byte
 	await(t, func() bool { // the copy that JetStream reads may lack its end for a moment
 		got, err = files.GetBytes(ctx, "large")
-		return !errors.Is(err, jetstream.ErrDigestMismatch)
+		return !errors.Is(err, jetstream.ErrDigestMismatch) && !errors.Is(err, jetstream.ErrObjectNotFound)
 	})
 	if err != nil || len(got) != 300_000 {
 		t.Errorf("the object has %d bytes, %v", len(got), err)

@@ -131,7 +131,11 @@ func useLog(t *testing.T, c *nats.Conn, js jetstream.JetStream) {
 	}
 	s, err := js.Stream(ctx, ack.Stream)
 	must("look up the log", err)
-	first, err := s.GetMsg(ctx, ack.Sequence)
+	var first *jetstream.RawStreamMsg
+	await(t, func() bool { // any copy may answer, also one that is a moment behind
+		first, err = s.GetMsg(ctx, ack.Sequence)
+		return !errors.Is(err, jetstream.ErrMsgNotFound)
+	})
 	must("get a message", err)
 	if first.Subject != "orders.first" || first.Header.Get(server.ClientInfoHdr) != "" {
 		t.Errorf("the message is %+v, and should not say who sent it", first)

@@ -15,6 +15,7 @@ import (
 
 	"geomq/admin"
 	"geomq/configs"
+	"geomq/geo/ports"
 )
 
 // message has text of users in it, which must stay text.
@@ -95,10 +96,12 @@ func TestDingTalkIsSigned(t *testing.T) {
 
 // TestNoErrorShowsTheToken, though servers repeat paths and Go's client names URLs.
 func TestNoErrorShowsTheToken(t *testing.T) {
-	gone := httptest.NewServer(nil)
-	gone.Close()
+	var gone string
+	if err := ports.Addresses(&gone); err != nil {
+		t.Fatal(err)
+	}
 	for name, to := range map[string]configs.Alerts{
-		"closed": {Webhook: configs.Secret(gone.URL + "/services/" + token)},
+		"closed": {Webhook: configs.Secret("http://" + gone + "/services/" + token)},
 		"repeats it": {Webhook: configs.Secret(webhook(t, func(w http.ResponseWriter, r *http.Request, _ string) {
 			http.Error(w, "Cannot POST "+r.RequestURI, 404)
 		}) + "/services/" + token)},

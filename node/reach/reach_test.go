@@ -3,7 +3,6 @@ package reach
 import (
 	"bytes"
 	"errors"
-	"net"
 	"strings"
 	"syscall"
 	"testing"
@@ -11,6 +10,7 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/certs"
+	"geomq/geo/ports"
 )
 
 // site is a node that doesn't run: somebody answers at its ports.
@@ -102,18 +102,17 @@ func TestWhatKeepsNodesApart(t *testing.T) {
 	there := site(t, "there", key, identity(t, theirs, "there", "127.0.0.1"))
 	elsewhere := site(t, "elsewhere", key, identity(t, ours, "elsewhere", "node.example.com"))
 	here := site(t, "here", bytes.Repeat([]byte{2}, 32), identity(t, ours, "here", "127.0.0.1"))
-	closed, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
+	var closed string
+	if err := ports.Addresses(&closed); err != nil {
 		t.Fatal(err)
 	}
-	closed.Close()
 	for name, c := range map[string]struct {
 		to   admin.Ports
 		says []string
 	}{
 		"authority and key": {there.Own, []string{"NATS: ", "admin: ", "unknown authority", "gossip (TCP): gossip there is encrypted with another key"}},
 		"host":              {elsewhere.Own, []string{"NATS: ", "admin: ", "cannot validate certificate for 127.0.0.1"}},
-		"nobody":            {admin.Ports{NATS: closed.Addr().String()}, []string{"NATS: refused"}},
+		"nobody":            {admin.Ports{NATS: closed}, []string{"NATS: refused"}},
 	} {
 		got := problems(here.Try(t.Context(), c.to))
 		for _, part := range c.says {
@@ -123,7 +122,7 @@ func TestWhatKeepsNodesApart(t *testing.T) {
 		}
 	}
 	here.Via = map[geo.Region]string{"us-east": here.Own.NATS}
-	if tried := here.Try(t.Context(), admin.Ports{Region: "us-east", Node: "there", NATS: closed.Addr().String()}); problems(tried) != "" || tried[0].Address != here.Own.NATS {
+	if tried := here.Try(t.Context(), admin.Ports{Region: "us-east", Node: "there", NATS: closed}); problems(tried) != "" || tried[0].Address != here.Own.NATS {
 		t.Errorf("by a tunnel: %+v", tried)
 	}
 }
