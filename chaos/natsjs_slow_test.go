@@ -82,8 +82,10 @@ func TestSlowClientsInJavaScript(t *testing.T) {
 func TestSlowOwnStreamsInJavaScript(t *testing.T) {
 	needsNATSJS(t)
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"eu-west": 3}})
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
 	for _, region := range r.All() {
-		if out, err := exec.CommandContext(t.Context(), "node", "natsjs/own.mjs", region.NATS, region.Name).CombinedOutput(); err != nil {
+		if out, err := exec.CommandContext(ctx, "node", "natsjs/own.mjs", region.NATS, region.Name).CombinedOutput(); err != nil {
 			t.Errorf("in %s: %v\n%s", region.Name, err, out)
 		}
 	}

@@ -5,6 +5,7 @@
 //
 // It ends with 0 where all of it went as nats.js has it, and says otherwise what did not.
 import assert from "node:assert/strict";
+import { setTimeout } from "node:timers/promises";
 import { AckPolicy, connect, consumerOpts, nanos } from "nats";
 
 const [address, region] = process.argv.slice(2);
@@ -63,6 +64,7 @@ async function buckets(js) {
   await assert.rejects(kv.update("color", "green", 1));
   assert.equal((await kv.get("color")).string(), "blue");
   await kv.delete("color");
+  while (watched.length < 3) await setTimeout(10); // a purge takes away what the watcher has yet to get
   await kv.purge("color");
   await watching;
   assert.deepEqual(watched, ["PUT color", "PUT color", "DEL color", "PURGE color"]);
