@@ -16,6 +16,7 @@ type page struct {
 
 // Monitoring answers as the monitoring port of the server that runs would, but for what nobody is to know.
 func Monitoring(running func() *server.Server) http.Handler {
+	// Not at package level: the linker would keep the whole server in programs that start none.
 	pages := map[string]page{
 		"/varz":    {(*server.Server).HandleVarz, nil},
 		"/connz":   {(*server.Server).HandleConnz, []string{"sort", "limit", "offset", "cid", "state", "acc"}},

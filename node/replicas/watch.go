@@ -135,7 +135,7 @@ func (k *Keeper) Ended(ctx context.Context, id geo.CommitLog) (last geo.Offset, 
 	if !c.IsOrigin() {
 		return c.Link.Ended()
 	}
-	if tail := c.Store.Tail(id); tail != nil && k.Config.Broker.Brokers > 1 {
+	if tail := c.Store.Tail(id); tail != nil && k.Config.Broker.Clustered() {
 		if extent, seen := tail.Latest(); time.Since(seen) < lagLook {
 			return extent.Last, seen, true
 		}
