@@ -108,7 +108,8 @@ func (l *Link) slowedBy() Holding {
 }
 
 // underWay tells whether all that the replica lacks may be: a holder that has nothing ready has sent it.
-func (l *Link) underWay() bool { return l.LagBytes != nil && *l.LagBytes <= l.Credit }
+// A link that runs doesn't know its lag while the holder's beats wait behind frames on the path.
+func (l *Link) underWay() bool { return l.LagBytes == nil || *l.LagBytes <= l.Credit }
 
 // onTheWay is how many uncompressed bytes a round trip takes at the present rate.
 func (l *Link) onTheWay() float64 {

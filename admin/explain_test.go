@@ -87,6 +87,9 @@ func TestAdviceMakesNothingWorse(t *testing.T) {
 		"all that is missing is under way": {func(orders, _ *Link) {
 			orders.LagBytes, orders.Flow.Starved, orders.RTTSeconds = ptr(uint64(8<<20)), ptr(0.0), ptr(0.5)
 		}, HeldByPath, ""},
+		"beats wait behind what is under way": {func(orders, _ *Link) {
+			orders.LagEntries, orders.LagBytes, orders.Flow.Starved = nil, nil, ptr(0.0)
+		}, HeldByPath, ""},
 		"the other keeps up": {func(_, audit *Link) { audit.LagSeconds = ptr(1.0) }, HeldByPath, ""},
 		"too little is missing for a credit to matter": {func(orders, _ *Link) {
 			orders.LagBytes, orders.RTTSeconds = ptr(uint64(8<<20)), ptr(0.5)

@@ -37,7 +37,8 @@ func TestSlowACapOnALongPath(t *testing.T) {
 	r.orders(t, "eu-west", "link", "unset", "us-east:eu-west", "--yes")
 	r.heldBack(t, admin.HeldByNothing)
 	r.Rate(t, "us-east", "eu-west", 200_000)
-	pour(t, r, 8000) // all of it may be under way at once
+	pour(t, r, 8000)        // all of it may be under way at once,
+	after(t, 4*time.Second) // and beats wait behind it
 	r.heldBack(t, admin.HeldByPath)
 }
 

@@ -89,9 +89,12 @@ func (s *Sink) refit() []Action {
 	if !tooLong && frame < 2*s.size {
 		return nil
 	}
-	carries := fmt.Sprintf("the path from %s carries %.0f kB/s", s.holder, s.cfg.Pace.rate()/1000)
-	if s.allowed.First > 0 {
+	carries := fmt.Sprintf("no order caps the path from %s any more", s.holder)
+	switch rate := s.cfg.Pace.rate(); {
+	case s.allowed.First > 0:
 		carries = fmt.Sprintf("an order leaves %.0f kB/s of the path from %s to this link", float64(s.allowed.PerSec)/1000, s.holder)
+	case rate > 0:
+		carries = fmt.Sprintf("the path from %s carries %.0f kB/s", s.holder, rate/1000)
 	}
 	return s.again(fmt.Sprintf("%s: going on with frames of %d bytes instead of %d", carries, frame, s.size))
 }
