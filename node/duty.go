@@ -10,7 +10,7 @@ import (
 	"geomq/geo/sleep"
 	"geomq/node/controllog"
 	"geomq/node/gate"
-	"geomq/node/groups"
+	"geomq/node/groups/deadletters"
 	"geomq/node/logs"
 	"geomq/node/opening"
 	"geomq/node/queues"
@@ -106,8 +106,8 @@ func (d *duty) originConfig() broker.LogConfig {
 		limits = now
 	}
 	largest := int32(0)
-	if groups.IsDead(&d.Config) {
-		largest = int32(min(groups.LargestLetter(d.node.cfg), 1<<30))
+	if deadletters.IsLog(&d.Config) {
+		largest = int32(min(deadletters.Largest(d.node.cfg), 1<<30))
 	}
 	return broker.LogConfig{
 		ID: d.ID, MaxMsgSize: largest, Topics: d.Config.Topics, Spread: d.queue.Spread(), Guarded: guarded, Replicas: d.node.logs.CopiesOf(d.Config),

@@ -23,6 +23,7 @@ import (
 	"geomq/node/entries"
 	"geomq/node/events"
 	"geomq/node/groups"
+	"geomq/node/groups/deadletters"
 	"geomq/node/handover"
 	"geomq/node/later"
 	"geomq/node/lead"
@@ -226,15 +227,16 @@ func (n *Node) newMaster() (*master.Part, error) {
 }
 
 func (n *Node) newGroups() *groups.Keeper {
+	dead := &deadletters.Keeper{Config: n.cfg, Made: n.dead, Writer: groupWriter{n}, Logs: n.duties.logs, Silent: groupRegions{n}.Silent, Full: n.lead.Full}
 	return groups.New(groups.Deps{
-		Config: n.cfg, Positions: n.positions, DeadLogs: n.dead, Lead: n.lead, Regions: groupRegions{n}, Writer: groupWriter{n}, Log: n.log,
-		Logs: n.duties.logs, Record: n.events.Record, Tell: n.tellOfGroups, Begin: n.beginDead, Full: n.lead.Full,
+		Config: n.cfg, Positions: n.positions, Dead: dead, Lead: n.lead, Regions: groupRegions{n}, Log: n.log,
+		Logs: n.duties.logs, Record: n.events.Record, Tell: n.tellOfGroups, Begin: n.beginDead,
 	})
 }
 
 func (n *Node) newLater() *later.Keeper {
 	return later.New(later.Deps{
-		Region: n.cfg.Region, Broker: n.broker, Regions: groupRegions{n}, Named: n.logs.Named, Logs: n.duties.logs, Bury: n.groups.Lapse,
+		Region: n.cfg.Region, Broker: n.broker, Regions: groupRegions{n}, Named: n.logs.Named, Logs: n.duties.logs, Bury: n.groups.Dead.Lapse,
 	})
 }
 

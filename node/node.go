@@ -33,6 +33,7 @@ import (
 	"geomq/node/events"
 	"geomq/node/gate"
 	"geomq/node/groups"
+	"geomq/node/groups/deadletters"
 	"geomq/node/groups/positions"
 	"geomq/node/handover"
 	"geomq/node/identity"
@@ -123,7 +124,7 @@ type Node struct {
 	group     sync.WaitGroup
 
 	positions *positions.Table // of consumer groups
-	dead      *groups.DeadLogs
+	dead      *deadletters.Logs
 	groups    *groups.Keeper
 	later     *later.Keeper
 }
@@ -173,7 +174,7 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 	if file := known.File().Regions; !slices.Equal(file, cfg.Regions) {
 		n.log.Warn("the configuration names other regions than there are by order, which counts; geomq region add and remove change it", "named", file, "are", cfg.Regions)
 	}
-	n.dead, n.alerts = groups.NewDeadLogs(n.now, n.log), n.newAlerts()
+	n.dead, n.alerts = deadletters.NewLogs(n.now, n.log), n.newAlerts()
 	n.known = buckets.NewDefinitions(cfg, n.log)
 	n.logs = logs.Configured{Config: cfg, Logs: func() []configs.Log { return n.now().Logs }, Made: func() []configs.Log { return slices.Concat(n.dead.All(), n.now().LaterLogs(), n.known.Logs()) }}
 	n.disk = n.newSpace()

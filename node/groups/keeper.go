@@ -1,7 +1,6 @@
 package groups
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -14,24 +13,22 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/geo/entry"
 	"geomq/geo/group"
 	"geomq/geo/states"
 	"geomq/mirror"
+	"geomq/node/groups/deadletters"
 	"geomq/node/groups/positions"
 	"geomq/node/lead"
 	"geomq/node/logs"
-	"geomq/node/steps"
 )
 
 // Deps are what a Keeper needs of its node.
 type Deps struct {
 	Config    *configs.Config
 	Positions *positions.Table
-	DeadLogs  *DeadLogs
+	Dead      *deadletters.Keeper
 	Lead      lead.Lead
 	Regions   Regions
-	Writer    Writer
 	Log       *slog.Logger
 
 	// Logs are all that the node has, control logs too.
@@ -42,8 +39,6 @@ type Deps struct {
 	Tell func(ctx context.Context, to geo.Region, news []byte) (answer []byte, err error)
 	// Begin has the node take up a log that no configuration names.
 	Begin func(configs.Log)
-	// Full says why the region can't have so many logs more, or nothing.
-	Full func(more int) string
 }
 
 // Regions is what a node knows of regions.
@@ -52,16 +47,6 @@ type Regions interface {
 	Standings() (states.Table, <-chan struct{})
 	// Silent are those that don't answer.
 	Silent() []geo.Region
-}
-
-// Writer changes the region's own logs, as a person's orders do.
-type Writer interface {
-	// Open refuses with a reason where this node can't change the log now.
-	Open(log *logs.Log) error
-	// Publish brings an entry into a log as any client does.
-	Publish(ctx context.Context, log *logs.Log, subject string, header, body []byte) error
-	// Erase deletes entries in all regions.
-	Erase(ctx context.Context, s steps.Steps, log *logs.Log, reason string, gone geo.Ranges) error
 }
 
 // Keeper looks after the consumer groups of a node.
@@ -107,26 +92,6 @@ func (k *Keeper) of(log *logs.Log) *served {
 // Replicas are those of a log that a link writes: members of its groups wait for what comes back.
 func (k *Keeper) Replicas(log *logs.Log) mirror.Replicas { return arrivals{log.Store, k.of(log)} }
 
-// deadLog is this region's log for what groups give up of log, nil if there is none.
-func (k *Keeper) deadLog(log geo.LogName) *logs.Log {
-	for _, d := range k.Logs() {
-		if d.IsOrigin() && d.ID.Log == log+deadSuffix && takesDead(&d.Config, log) {
-			return d
-		}
-	}
-	return nil
-}
-
-// Lapse makes a dead letter of a message that was to come into a log, and whose producer never said whether it shall.
-// It stands among the letters as if a group of the producer's name had given it up.
-func (k *Keeper) Lapse(ctx context.Context, log geo.LogName, producer, from string, e *entry.Entry) error {
-	dead := k.deadLog(log)
-	if dead == nil {
-		return fmt.Errorf("%w: %s has no log %s%s for what its producer does not commit", admin.ErrNotReady, k.Config.Region, log, deadSuffix)
-	}
-	return bury(ctx, k, dead, cmp.Or(producer, "nobody"), from, e)
-}
-
 // Undone says what groups gave up of a log and could not be made dead letters, or nothing.
 func (k *Keeper) Undone(log *logs.Log) string {
 	d := k.of(log)
@@ -138,7 +103,7 @@ func (k *Keeper) Undone(log *logs.Log) string {
 // define takes in a definition, and the node begins with logs for dead letters that it needs.
 func (k *Keeper) define(g *group.Definition) {
 	k.Positions.Define(g)
-	for _, dead := range k.DeadLogs.Provide([]*group.Definition{g}) {
+	for _, dead := range k.Dead.Made.Provide([]*group.Definition{g}) {
 		k.Begin(dead)
 	}
 }

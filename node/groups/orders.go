@@ -39,11 +39,11 @@ func (o Orders) CreateGroup(ctx context.Context, order admin.CreateGroupOrder, r
 	if len(on) == 0 {
 		return admin.Outcome{}, fmt.Errorf("%w: no log in %s has a topic that overlaps %s; see geomq log ls", admin.ErrBadRequest, o.Config.Region, g.Topic)
 	}
-	if err := errors.Join(checkOrder(g, on), o.checkDead(g, on)); err != nil {
+	if err := errors.Join(checkOrder(g, on), o.Dead.Check(g, on)); err != nil {
 		return admin.Outcome{}, err
 	}
 	known := o.Positions.Definition(g.Name)
-	g.GaveUp = o.gaveUp(known, g)
+	g.GaveUp = o.Dead.GaveUp(known, g)
 	begins := "with the oldest entry that is there"
 	switch {
 	case known != nil && !known.Deleted && (known.Topic != g.Topic || known.Scope != g.Scope):
@@ -68,7 +68,7 @@ func (o Orders) CreateGroup(ctx context.Context, order admin.CreateGroupOrder, r
 	s := steps.New(report, order.DryRun)
 	err := o.record(ctx, s, known, g, fmt.Sprintf("group %s works on %s, scope %s%s", g.Name, g.Topic, g.Scope, ends))
 	if err == nil {
-		err = o.awaitDead(ctx, s, g, on)
+		err = o.Dead.Await(ctx, s, g, on)
 	}
 	if err != nil || order.DryRun {
 		return outcome, err

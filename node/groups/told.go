@@ -14,6 +14,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/node/groups/deadletters"
 )
 
 // What members tell geomq of an entry, since JetStream has no word for it: that they break off, or give it up.
@@ -62,7 +63,7 @@ func (w *work) buryTold(ctx context.Context, name string, request []byte) error 
 	if at < 0 {
 		return fmt.Errorf("no group %s works on %s in %s", name, w.ID, w.keeper.Config.Region)
 	}
-	g, dead := w.on[at], w.keeper.deadLog(w.ID.Log)
+	g, dead := w.on[at], w.keeper.Dead.Log(w.ID.Log)
 	if g.MaxDeliver == 0 || dead == nil {
 		return fmt.Errorf("group %s has no log for dead letters in %s: give it one with geomq group create --max-deliver", name, w.keeper.Config.Region)
 	}
@@ -76,8 +77,8 @@ func (w *work) buryTold(ctx context.Context, name string, request []byte) error 
 	if !g.Topic.Matches(string(e.Subject)) {
 		return fmt.Errorf("offset %d of %s is no work of group %s", told.Offset, w.ID, name)
 	}
-	return bury(ctx, w.keeper, dead, name, fmt.Sprintf("%s/%d", w.ID, told.Offset), &e,
-		[2]string{deadDeliveries, strconv.Itoa(told.Deliveries)}, [2]string{deadReason, told.Why()})
+	return w.keeper.Dead.Bury(ctx, dead, name, fmt.Sprintf("%s/%d", w.ID, told.Offset), &e,
+		[2]string{deadletters.HeaderDeliveries, strconv.Itoa(told.Deliveries)}, [2]string{deadletters.HeaderReason, told.Why()})
 }
 
 // JetStream counts each delivery of an entry, also to a member that was told to end before it

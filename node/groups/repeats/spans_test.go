@@ -1,4 +1,4 @@
-package groups
+package repeats
 
 import (
 	"math/rand/v2"

@@ -1,4 +1,4 @@
-package groups
+package deadletters
 
 import (
 	"testing"
@@ -13,23 +13,23 @@ func TestAnOrderSaysWhereTheLogForDeadLettersIs(t *testing.T) {
 	regions, at := []geo.Region{"us-east", "eu-west", "ap-south"}, time.Date(2026, 3, 1, 12, 0, 30, 0, time.UTC)
 	for _, c := range []struct {
 		name    string
-		log     deadNews
+		log     news
 		silent  []geo.Region
 		note    string
 		open    uint64
 		settled bool
 	}{
-		{"all is well", deadNews{open: true}, nil, "ORDERS-DLQ is open in us-east", 1, true},
-		{"a region is lost", deadNews{open: true}, []geo.Region{"ap-south", "office"},
+		{"all is well", news{open: true}, nil, "ORDERS-DLQ is open in us-east", 1, true},
+		{"a region is lost", news{open: true}, []geo.Region{"ap-south", "office"},
 			"ORDERS-DLQ is open in us-east; no answer from ap-south, where it is made on return unless it was before", 1, true},
-		{"it has just begun", deadNews{}, nil, "ORDERS-DLQ is being made in us-east", 0, false},
-		{"others are asked", deadNews{awaits: []geo.Region{"eu-west", "ap-south"}, until: at}, []geo.Region{"ap-south"},
+		{"it has just begun", news{}, nil, "ORDERS-DLQ is being made in us-east", 0, false},
+		{"others are asked", news{awaits: []geo.Region{"eu-west", "ap-south"}, until: at}, []geo.Region{"ap-south"},
 			"ORDERS-DLQ in us-east waits for eu-west, ap-south, until 12:00:30 at most, and what is given up waits for it; no answer from ap-south, where it is made on return unless it was before", 0, false},
-		{"only a lost one has not told", deadNews{awaits: []geo.Region{"ap-south"}}, []geo.Region{"ap-south"},
+		{"only a lost one has not told", news{awaits: []geo.Region{"ap-south"}}, []geo.Region{"ap-south"},
 			"ORDERS-DLQ in us-east waits for ap-south, and what is given up waits for it; no answer from ap-south, where it is made on return unless it was before", 0, true},
 	} {
 		c.log.log, c.log.regions = "ORDERS-DLQ", regions
-		open, note, settled := sayDead("us-east", []deadNews{c.log}, c.silent)
+		open, note, settled := say("us-east", []news{c.log}, c.silent)
 		if open != c.open || note != c.note || settled != c.settled {
 			t.Errorf("%s: %d, %v, %s", c.name, open, settled, note)
 		}
