@@ -36,6 +36,7 @@ import (
 	"geomq/node/reach"
 	"geomq/node/regions"
 	"geomq/node/replicas"
+	"geomq/node/replicas/tuning"
 	"geomq/node/retired"
 	"geomq/node/rivals"
 	"geomq/node/space"
@@ -160,9 +161,14 @@ func (n *Node) newRegions() *regions.Keeper {
 }
 
 func (n *Node) newReplicas() *replicas.Keeper {
+	members := func() []gossip.Node { return n.members.Nodes() }
+	tuned := tuning.New(tuning.Deps{
+		Config: n.cfg, Now: n.now, Log: n.log, Logs: n.duties.logs, Members: members, Record: n.events.Record,
+		Elsewhere: func() error { return n.lead.Elsewhere() }, Holder: replicaNode{n}.Holder,
+	})
 	return replicas.New(replicas.Deps{
-		Config: n.cfg, Now: n.now, Started: n.started, Broker: n.broker, Disk: n.disk, Pace: n.pace, Dialer: n.dialer, Node: replicaNode{n}, Log: n.log,
-		Members: func() []gossip.Node { return n.members.Nodes() }, Told: n.control.Last, Record: n.events.Record, Elsewhere: func() error { return n.lead.Elsewhere() }, Digests: n.ledger.Digests,
+		Config: n.cfg, Now: n.now, Started: n.started, Broker: n.broker, Disk: n.disk, Pace: n.pace, Dialer: n.dialer, Node: replicaNode{n}, Tuning: tuned, Log: n.log,
+		Members: members, Told: n.control.Last, Record: n.events.Record, Digests: n.ledger.Digests,
 		PassOver: func(ctx context.Context, log *logs.Log) error { return n.master.PassOver(ctx, log) },
 	})
 }
@@ -359,7 +365,7 @@ func (n *Node) newFollower(region geo.Region) *events.Follower {
 			case r.Kind == control.OwnStreams:
 				n.own.Hear(r)
 			case (r.Kind == control.LinkPaused || r.Kind == control.LinkSet) && region == n.cfg.Region:
-				n.replicas.Hear(r)
+				n.replicas.Tuning.Hear(r)
 			}
 		},
 	}

@@ -52,7 +52,7 @@ func (n changes) goBy(ctx context.Context, was, now *configs.Config) error {
 	}
 	n.broker.SetKeys(n.secrets())
 	n.members.Join(now.Gossip.Join)
-	n.replicas.Retune()
+	n.replicas.Tuning.Retune()
 	if n.gateway != nil {
 		n.gateway.Follow(n.newDirectory(), gatewayTerms(now))
 	}

@@ -15,6 +15,7 @@ import (
 	"geomq/mirror/scrub"
 	"geomq/mirror/verify"
 	"geomq/node/logs"
+	"geomq/node/replicas/tuning"
 	"geomq/node/space"
 )
 
@@ -28,6 +29,7 @@ type Deps struct {
 	Pace    *scrub.Pace // nil: no blocks are read again
 	Dialer  Dialer
 	Node    Node
+	Tuning  *tuning.Keeper
 	Log     *slog.Logger
 
 	// Members are the nodes that are known, of all regions.
@@ -37,8 +39,6 @@ type Deps struct {
 	Told func(key string) (r control.Record, known bool)
 	// Record writes into the region's control log.
 	Record func(control.Record) (written <-chan struct{})
-	// Elsewhere says that another node has to carry out an order about the region, or nothing.
-	Elsewhere func() error
 	// Digests are those of a log that is held here.
 	Digests func(ctx context.Context, q admin.DigestQuery, yield func(verify.Stretch) error) error
 	// PassOver has a slave's copy go on where its master's log begins, where retention has removed
@@ -65,20 +65,30 @@ type Node interface {
 	Holder(ctx context.Context, region geo.Region) (*admin.Client, error)
 }
 
-// lent is how many bytes the links of a node may have under way together beyond their credit.
-const lent = 128 << 20
-
 // Keeper looks after the copies of logs that a node has.
 type Keeper struct {
 	Deps
-	plain    plain
-	standing standing
-	purses   purses
-	bank     *mirror.Bank // of all links
+	plain plain
 }
 
 // New is the Keeper of a node that works on no log yet.
-func New(deps Deps) *Keeper { return &Keeper{Deps: deps, bank: mirror.NewBank(lent)} }
+func New(deps Deps) *Keeper { return &Keeper{Deps: deps} }
 
 // Copy is a log's, which the node is about to work on.
 func (k *Keeper) Copy(log *logs.Log) *Copy { return &Copy{Log: log, keeper: k} }
+
+// Tuner knows what is ordered about the copy's link.
+func (c *Copy) Tuner() tuning.Tuner { return c.keeper.Tuning.Tuner(c.Log) }
+
+// Orders are what persons order about replicas. It implements admin.ReplicaOperator.
+type Orders struct{ *Keeper }
+
+// PauseLinks implements admin.ReplicaOperator.
+func (o Orders) PauseLinks(ctx context.Context, order admin.PauseLinksOrder, report admin.Report) (admin.Outcome, error) {
+	return o.Tuning.PauseLinks(ctx, order, report)
+}
+
+// SetLinks implements admin.ReplicaOperator.
+func (o Orders) SetLinks(ctx context.Context, order admin.SetLinksOrder, report admin.Report) (admin.Outcome, error) {
+	return o.Tuning.SetLinks(ctx, order, report)
+}

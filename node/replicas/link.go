@@ -18,20 +18,20 @@ import (
 func (c *Copy) pull(ctx context.Context, mend *mend) {
 	for ctx.Err() == nil {
 		asked := c.asked() // looked at before the pause is, so that none is missed
-		if c.standStill(ctx, ofLink) || !mend.await(ctx, asked) || !c.awaitRoom(ctx, asked) || !c.awaitOrder(ctx, asked) {
+		if c.standStill(ctx, ofLink) || !mend.await(ctx, asked) || !c.awaitRoom(ctx, asked) || !c.Tuner().Await(ctx, asked) {
 			continue
 		}
 		c.untilAsked(ctx, asked, func(ctx context.Context) {
 			working, stop := context.WithCancel(ctx)
 			var watching sync.WaitGroup
 			if !c.ID.Control() {
-				c.Tuner().tune() // before the first session begins
+				c.Tuner().Tune() // before the first session begins
 				watching.Go(func() {
 					c.keeper.Disk.AwaitScarcity(working)
 					stop()
 				})
 				watching.Go(func() {
-					c.abide(working)
+					c.Tuner().Abide(working)
 					stop()
 				})
 			}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"geomq/admin"
-	"geomq/node/steps"
 )
 
 // pause is one of a log's link and scrubber, for somebody who works on the copy.
@@ -123,8 +122,8 @@ func (c *Copy) Waits() (why, cause string, since time.Time) {
 	if pause != nil {
 		return "an order has it rest, and lets it go on when it is done", "", pause.since
 	}
-	if order, _ := c.pausedNow(); !order.Until.IsZero() {
-		return "an order has it rest until " + order.Until.Format(time.RFC3339) + steps.Because(order.Reason), admin.LinkPaused, order.At
+	if why, since := c.Tuner().Paused(); why != "" {
+		return why, admin.LinkPaused, since
 	}
 	if !c.ID.Control() {
 		return c.keeper.Disk.Scarcity(), admin.LinkNoRoom, c.keeper.Disk.Now().Since

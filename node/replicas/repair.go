@@ -19,9 +19,6 @@ import (
 	"geomq/node/steps"
 )
 
-// Orders are what persons order about replicas. It implements admin.ReplicaOperator.
-type Orders struct{ *Keeper }
-
 // find finds the replica that a person names, and its stream.
 func (o Orders) find(ctx context.Context, stream string) (*Copy, logs.Stored, error) {
 	c, err := o.Node.Replica(stream)

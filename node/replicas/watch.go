@@ -66,7 +66,7 @@ func (k *Keeper) WatchLag(ctx context.Context) {
 		if time.Since(began) < startSpan {
 			pause = min(pause, openPulse)
 		}
-		k.fund()
+		k.Tuning.Fund()
 		for origin, p := range k.pulls() {
 			if slices.ContainsFunc(p.links, (*mirror.Link).Shut) {
 				pause = min(pause, openPulse)

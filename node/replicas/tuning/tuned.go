@@ -1,4 +1,4 @@
-package replicas
+package tuning
 
 import (
 	"cmp"
@@ -11,16 +11,23 @@ import (
 	"geomq/configs"
 	"geomq/geo/control"
 	"geomq/mirror"
+	"geomq/node/logs"
 )
 
-// tuned is what a copy's link goes by: for each setting the newest order about its log that is not
+// tuned is what a log's link goes by: for each setting the newest order about its log that is not
 // over, else about all of its origin's, else the configuration.
 type tuned struct {
 	rate, first, credit, frame, compression standingOrder // without At: no order
 }
 
-// Tuner tunes a copy's link.
-type Tuner struct{ *Copy }
+// Tuner tunes a log's link.
+type Tuner struct {
+	*logs.Log
+	keeper *Keeper
+}
+
+// Tuner is that of a log's link.
+func (k *Keeper) Tuner(log *logs.Log) Tuner { return Tuner{log, k} }
 
 func (c Tuner) now() (t tuned) {
 	orders, _ := c.keeper.standing.about(c.Log, control.LinkSet)
@@ -54,9 +61,9 @@ func (t *tuned) next() (next time.Time) {
 	return next
 }
 
-// tune has the link go by what holds now, and returns when that may change by itself, zero if it
+// Tune has the link go by what holds now, and returns when that may change by itself, zero if it
 // doesn't.
-func (c Tuner) tune() (next time.Time) {
+func (c Tuner) Tune() (next time.Time) {
 	if c.IsOwn() {
 		return time.Time{}
 	}
@@ -98,19 +105,19 @@ func (p *purses) of(key string) *mirror.Purse {
 	return p.all[key]
 }
 
-// fund gives each purse what orders leave to this node now: of the region's links it runs some. Where
+// Fund gives each purse what orders leave to this node now: of the region's links it runs some. Where
 // its nodes have brokers of their own, each pulls everything.
-func (k *Keeper) fund() {
+func (k *Keeper) Fund() {
 	k.purses.busy.Lock()
 	defer k.purses.busy.Unlock()
 	type part struct{ rate, links, ours uint64 }
 	parts := map[string]*part{}
-	for _, c := range k.Node.Copies() {
+	for _, c := range k.Logs() {
 		if c.ID.Control() || c.IsOwn() {
 			continue
 		}
-		t := c.Tuner().now()
-		key := c.Tuner().purseKey(&t)
+		t := k.Tuner(c).now()
+		key := k.Tuner(c).purseKey(&t)
 		if parts[key] == nil {
 			parts[key] = &part{rate: t.rate.MaxRate}
 		}

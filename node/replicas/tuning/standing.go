@@ -1,4 +1,4 @@
-package replicas
+package tuning
 
 import (
 	"context"
@@ -59,7 +59,7 @@ func (k *Keeper) Hear(r control.Record) {
 		orders = nil // it was over at once
 	}
 	k.standing.put(r.Key, orders)
-	k.fund()
+	k.Fund()
 }
 
 func (s *standing) put(key string, orders []standingOrder) {
@@ -128,11 +128,11 @@ func (s *standing) about(log *logs.Log, kind control.Kind) (orders []standingOrd
 }
 
 // concerned are the logs that an order is about.
-func (o Orders) concerned(from, to geo.Region, log geo.LogName) (named []geo.LogName, err error) {
-	if err := o.Elsewhere(); err != nil {
+func (k *Keeper) concerned(from, to geo.Region, log geo.LogName) (named []geo.LogName, err error) {
+	if err := k.Elsewhere(); err != nil {
 		return nil, err
 	}
-	for _, l := range o.Now().Logs {
+	for _, l := range k.Now().Logs {
 		if (log == "" || log == l.Name) && slices.Contains(l.Regions, from) && slices.Contains(l.Regions, to) {
 			named = append(named, l.Name)
 		}
@@ -145,8 +145,8 @@ func (o Orders) concerned(from, to geo.Region, log geo.LogName) (named []geo.Log
 
 // announce has all nodes of the region hear what stands from now on, by record. what says what that
 // does.
-func (o Orders) announce(ctx context.Context, kind control.Kind, after map[string][]standingOrder, what, reason string, s steps.Steps) error {
-	return s.Do(ctx, "tell all nodes of "+string(o.Config.Region), 0, what, func(ctx context.Context, _ func(uint64)) error {
+func (k *Keeper) announce(ctx context.Context, kind control.Kind, after map[string][]standingOrder, what, reason string, s steps.Steps) error {
+	return s.Do(ctx, "tell all nodes of "+string(k.Config.Region), 0, what, func(ctx context.Context, _ func(uint64)) error {
 		for _, key := range slices.Sorted(maps.Keys(after)) {
 			var payload any = after[key]
 			if kind == control.LinkPaused {
@@ -158,8 +158,8 @@ func (o Orders) announce(ctx context.Context, kind control.Kind, after map[strin
 			}
 			r := control.Record{Kind: kind, Key: key, Text: steps.Reasoned(what, reason), Payload: control.Payload(text)}
 			select {
-			case <-o.Record(r):
-				o.Hear(r)
+			case <-k.Record(r):
+				k.Hear(r)
 			case <-ctx.Done():
 				return context.Cause(ctx)
 			}

@@ -1,4 +1,4 @@
-package replicas
+package tuning
 
 import (
 	"cmp"
@@ -18,28 +18,28 @@ import (
 // mostSets is how many orders about one pair of regions, or one log, are kept to be taken back.
 const mostSets = 10
 
-// SetLinks implements admin.ReplicaOperator.
-func (o Orders) SetLinks(ctx context.Context, order admin.SetLinksOrder, report admin.Report) (admin.Outcome, error) {
-	named, err := o.concerned(order.From, order.To, order.Log)
+// SetLinks is that of admin.ReplicaOperator.
+func (k *Keeper) SetLinks(ctx context.Context, order admin.SetLinksOrder, report admin.Report) (admin.Outcome, error) {
+	named, err := k.concerned(order.From, order.To, order.Log)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
-	before := o.standing.at(standingKey(control.LinkSet, order.From, order.Log))
-	if err := o.mayGoFirst(order, before); err != nil {
+	before := k.standing.at(standingKey(control.LinkSet, order.From, order.Log))
+	if err := k.mayGoFirst(order, before); err != nil {
 		return admin.Outcome{}, err
 	}
 	what := fmt.Sprintf("%s gets %s from %s ", order.To, joined(named), order.From)
-	after, how, undo := changed(order, before, o.standing.under(control.LinkSet, order.From, order.Log))
+	after, how, undo := changed(order, before, k.standing.under(control.LinkSet, order.From, order.Log))
 	if len(after) == 0 {
 		return admin.Outcome{Text: what + "as before: there is no such order"}, nil
 	}
-	if rate := o.lowered(order, before, after); rate > 0 && !order.Anyway {
-		if err := o.safeWith(ctx, order.From, order.Log, rate); err != nil {
+	if rate := k.lowered(order, before, after); rate > 0 && !order.Anyway {
+		if err := k.safeWith(ctx, order.From, order.Log, rate); err != nil {
 			return admin.Outcome{}, err
 		}
 	}
-	err = o.announce(ctx, control.LinkSet, after, what+how, order.Reason, steps.New(report, order.DryRun))
-	return admin.Outcome{Text: what + how + "." + o.lately(order), Undo: undo}, err
+	err = k.announce(ctx, control.LinkSet, after, what+how, order.Reason, steps.New(report, order.DryRun))
+	return admin.Outcome{Text: what + how + "." + k.lately(order), Undo: undo}, err
 }
 
 // changed is what stands after an order, by record, how links go on then, and what undoes it. before
@@ -67,10 +67,10 @@ func changed(order admin.SetLinksOrder, before, standing []standingOrder) (after
 
 // lowered is the rate that an order leaves to its logs, 0 where that is not less than before. A log
 // without a rate of its own shares that of all.
-func (o Orders) lowered(order admin.SetLinksOrder, before []standingOrder, after map[string][]standingOrder) uint64 {
+func (k *Keeper) lowered(order admin.SetLinksOrder, before []standingOrder, after map[string][]standingOrder) uint64 {
 	var shared uint64
 	if order.Log != "" {
-		shared = rateOf(o.standing.at(standingKey(control.LinkSet, order.From, "")))
+		shared = rateOf(k.standing.at(standingKey(control.LinkSet, order.From, "")))
 	}
 	was, is := cmp.Or(rateOf(before), shared), cmp.Or(rateOf(after[standingKey(control.LinkSet, order.From, order.Log)]), shared)
 	if was != 0 && was <= is {
@@ -129,9 +129,9 @@ func listed(values map[string]string, dashes string) string {
 }
 
 // mayGoFirst refuses logs that are not there, and an order that would do nothing.
-func (o Orders) mayGoFirst(order admin.SetLinksOrder, before []standingOrder) error {
+func (k *Keeper) mayGoFirst(order admin.SetLinksOrder, before []standingOrder) error {
 	for _, log := range order.First {
-		if _, err := o.concerned(order.From, order.To, log); err != nil {
+		if _, err := k.concerned(order.From, order.To, log); err != nil {
 			return err
 		}
 	}
@@ -139,7 +139,7 @@ func (o Orders) mayGoFirst(order admin.SetLinksOrder, before []standingOrder) er
 	if len(order.First) == 0 || capped {
 		return nil
 	}
-	return fmt.Errorf("%w: logs go first only where a rate is shared: add --max-rate, %s", admin.ErrRefused, shared(o.carried(order)))
+	return fmt.Errorf("%w: logs go first only where a rate is shared: add --max-rate, %s", admin.ErrRefused, shared(k.carried(order)))
 }
 
 // shared proposes a rate for logs to share, of what came lately. That says nothing of the path where it
@@ -152,19 +152,19 @@ func shared(came float64) string {
 }
 
 // lately tells what a cap would do to what comes now.
-func (o Orders) lately(order admin.SetLinksOrder) string {
+func (k *Keeper) lately(order admin.SetLinksOrder) string {
 	if order.MaxRate == 0 {
 		return ""
 	}
-	if rate := o.carried(order); rate > 1000 {
+	if rate := k.carried(order); rate > 1000 {
 		return fmt.Sprintf(" Lately %s came.", perSecond(rate))
 	}
 	return " Lately hardly anything came."
 }
 
 // carried is how many bytes a second came lately by the links that an order is about, to this node.
-func (o Orders) carried(order admin.SetLinksOrder) (rate float64) {
-	for _, c := range o.Node.Copies() {
+func (k *Keeper) carried(order admin.SetLinksOrder) (rate float64) {
+	for _, c := range k.Logs() {
 		if c.ID.Origin == order.From && !c.ID.Control() && !c.IsOwn() && (order.Log == "" || order.Log == c.ID.Log) {
 			rate += c.Link.Status().Flow.Wire
 		}
