@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -54,10 +53,7 @@ func launch(t *testing.T, cfg *configs.Config) *region {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	r := &region{cfg: cfg, lives: make(chan *node.Node, 9), ended: make(chan error, 1)}
-	var log *slog.Logger
-	if os.Getenv("GEOMQ_TEST_LOG") != "" {
-		log = slog.New(slog.NewTextHandler(os.Stderr, nil))
-	}
+	log := geotest.Log(t)
 	go func() {
 		r.ended <- node.Run(ctx, cfg, node.Options{Version: "test", Log: log}, func(_ context.Context, n *node.Node) { r.lives <- n })
 	}()
@@ -407,7 +403,7 @@ func TestALostRegionComesBack(t *testing.T) {
 	east.FillDefaults()
 	west := *east
 	west.Region, west.Node, west.Data = "eu-west", "", filepath.Join(t.TempDir(), "west")
-	west.Listen.Gossip, west.Advertise = "127.0.0.1:0", configs.Advertise{}
+	west.Listen.Gossip, west.Advertise = geotest.FreePort(t), configs.Advertise{}
 	west.FillDefaults()
 	lost, other := start(t, east), start(t, &west)
 	lost.publish(t, 1, 100)

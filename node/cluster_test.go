@@ -29,11 +29,11 @@ func newCluster(t *testing.T, changes ...func(*configs.Config)) (w *world, broke
 	w = emptyWorld(t)
 	data, seed := t.TempDir(), geotest.FreePort(t)
 	routes := []string{geotest.FreePort(t), geotest.FreePort(t), geotest.FreePort(t)}
-	add := func(name geo.Region, region geo.Region, gossip string, adjust func(*configs.Config)) {
+	add := func(name geo.Region, region geo.Region, adjust func(*configs.Config)) {
 		cfg := configs.Defaults()
 		cfg.Region, cfg.Regions, cfg.Node = region, []geo.Region{"us-east", "eu-west"}, string(name)
 		cfg.Data = filepath.Join(data, string(name))
-		cfg.Listen = configs.Listen{NATS: geotest.FreePort(t), Cluster: "127.0.0.1:0", Gossip: gossip, Admin: "127.0.0.1:0"}
+		cfg.Listen = listen(t)
 		cfg.Gossip.Join = []string{seed}
 		cfg.Link.Heartbeat = heartbeat
 		cfg.Logs = []configs.Log{{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}}}
@@ -45,10 +45,10 @@ func newCluster(t *testing.T, changes ...func(*configs.Config)) (w *world, broke
 		w.cfgs[name] = &cfg
 		w.start(name)
 	}
-	add("eu-west", "eu-west", seed, func(*configs.Config) {})
+	add("eu-west", "eu-west", func(cfg *configs.Config) { cfg.Listen.Gossip = seed })
 	for i := range routes {
 		name := geo.Region(fmt.Sprintf("us-east-%d", i+1))
-		add(name, "us-east", "127.0.0.1:0", func(c *configs.Config) {
+		add(name, "us-east", func(c *configs.Config) {
 			c.Listen.Cluster, c.Broker.Brokers, c.Broker.Routes = routes[i], len(routes), routes
 		})
 		brokers = append(brokers, name)

@@ -34,7 +34,8 @@ func newPairedWorld(t *testing.T, changes ...func(*configs.Config)) *world {
 		cfg := configs.Defaults()
 		cfg.Region, cfg.Node, cfg.Regions = name[:7], string(name), []geo.Region{"us-east", "eu-west"}
 		cfg.Data = filepath.Join(data, string(name))
-		cfg.Listen = configs.Listen{NATS: geotest.FreePort(t), Cluster: "127.0.0.1:0", Gossip: "127.0.0.1:0", Admin: "127.0.0.1:0", Gateway: geotest.FreePort(t)}
+		cfg.Listen = listen(t)
+		cfg.Listen.Gateway = geotest.FreePort(t)
 		cfg.Gossip.Join = []string{seed}
 		cfg.Link.Heartbeat = heartbeat
 		cfg.Logs = []configs.Log{{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}, SlaveReads: true}, {Name: "BILLS", Topics: []geo.Topic{"bills.>"}}}

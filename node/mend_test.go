@@ -87,9 +87,6 @@ func (w *world) up(region geo.Region) {
 func newFilled(t *testing.T) *world {
 	var gossip []string // each finds those before it, whoever of them is down
 	w := newWorld(t, func(c *configs.Config) {
-		if c.Region != "us-east" {
-			c.Listen.Gossip = geotest.FreePort(t)
-		}
 		gossip = append(gossip, c.Listen.Gossip)
 		c.Broker.OpenWait = time.Second
 		c.Gossip.Join = slices.Clone(gossip)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -24,14 +23,6 @@ import (
 	"geomq/node"
 )
 
-// testLog gets what nodes log where GEOMQ_TEST_LOG is set.
-var testLog = func() *slog.Logger {
-	if os.Getenv("GEOMQ_TEST_LOG") == "" {
-		return nil
-	}
-	return slog.New(slog.NewTextHandler(os.Stderr, nil))
-}()
-
 // startPatience is how long a node may take to be ready.
 var startPatience = time.Minute
 
@@ -41,7 +32,7 @@ const heartbeat = time.Second
 
 func emptyWorld(t *testing.T) *world {
 	return &world{
-		t: t, cfgs: map[geo.Region]*configs.Config{}, nodes: map[geo.Region]*node.Node{},
+		t: t, said: geotest.Log(t), cfgs: map[geo.Region]*configs.Config{}, nodes: map[geo.Region]*node.Node{},
 		stops: map[geo.Region]func(){}, lives: map[geo.Region]chan *node.Node{},
 	}
 }
@@ -49,6 +40,7 @@ func emptyWorld(t *testing.T) *world {
 // world is a deployment of one node per region in this process.
 type world struct {
 	t     *testing.T
+	said  *slog.Logger
 	cfgs  map[geo.Region]*configs.Config
 	nodes map[geo.Region]*node.Node
 	stops map[geo.Region]func()
@@ -68,7 +60,7 @@ func newWorld(t *testing.T, adjust func(*configs.Config), regions ...geo.Region)
 		cfg := configs.Defaults()
 		cfg.Region, cfg.Regions = region, regions
 		cfg.Data = filepath.Join(data, string(region))
-		cfg.Listen = configs.Listen{NATS: geotest.FreePort(t), Cluster: "127.0.0.1:0", Gossip: "127.0.0.1:0", Admin: "127.0.0.1:0"}
+		cfg.Listen = listen(t)
 		if i == 0 {
 			cfg.Listen.Gossip = seed
 		}
@@ -86,6 +78,12 @@ func newWorld(t *testing.T, adjust func(*configs.Config), regions ...geo.Region)
 		w.await(region)
 	}
 	return w
+}
+
+// listen is where a node listens. Its port for gossip stays its own: others go on calling a node that has
+// stopped, and would draw whoever is there now, from another test, into their deployment.
+func listen(t *testing.T) configs.Listen {
+	return configs.Listen{NATS: geotest.FreePort(t), Cluster: "127.0.0.1:0", Gossip: geotest.FreePort(t), Admin: "127.0.0.1:0"}
 }
 
 // start returns when the regions' nodes run.
@@ -111,7 +109,7 @@ func (w *world) launch(region geo.Region) (ended chan error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended, lives := make(chan error, 1), make(chan *node.Node, 9)
 	go func() {
-		ended <- node.Run(ctx, w.cfgs[region], node.Options{Version: "test", Log: testLog}, func(_ context.Context, n *node.Node) { lives <- n })
+		ended <- node.Run(ctx, w.cfgs[region], node.Options{Version: "test", Log: w.said}, func(_ context.Context, n *node.Node) { lives <- n })
 	}()
 	w.lives[region] = lives
 	w.stops[region] = func() {
