@@ -91,13 +91,23 @@ func TestAClusterWhoseNodesHaveTroubles(t *testing.T) {
 	w.holds("eu-west", orders.Stream(), last)
 
 	// The control log has lost the fence that its writers need, as when its lead moves
-	// while it is opened.
+	// while it is opened. It loses it once more while its leader puts it up again.
 	control, err := w.nodes[brokers[0]].Broker().Lookup(t.Context(), geo.ControlLog("us-east"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := control.Unfence(t.Context(), []geo.Topic{"nobody.writes.here"}); err != nil {
-		t.Fatal(err)
+	soon, cancel := context.WithTimeout(t.Context(), startPatience)
+	defer cancel()
+	for range 2 {
+		for fenced := false; !fenced && err == nil; time.Sleep(time.Millisecond) {
+			fenced, err = control.Fenced(soon)
+		}
+		if err == nil {
+			err = control.Unfence(soon, []geo.Topic{"nobody.writes.here"})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
 	}
 	for _, name := range brokers {
 		w.nodes[name].Event(note("fence seen by "+string(name), "fence seen by "+string(name)))

@@ -91,8 +91,13 @@ func (l *Origin) KeepFenced(ctx context.Context, held logs.Stored) error {
 	return nil
 }
 
-// controlWatch is how often the node that leads the control log looks at its fence.
-const controlWatch = 2 * time.Second
+const (
+	// controlWatch is how often the node that leads the control log looks at its fence.
+	controlWatch = 2 * time.Second
+	// fencePatience bounds one try to put it up. If it is taken away meanwhile, the broker asks
+	// in vain where the log ends, and would for a minute.
+	fencePatience = 5 * time.Second
+)
 
 // WatchFence keeps the control log of several brokers writable until ctx ends. Whoever
 // leads it puts the fence up that its writers need; a lead that moves in the middle of
@@ -107,7 +112,9 @@ func (l *Origin) WatchFence(ctx context.Context) {
 		held := l.Stored()
 		fenced, err := held.Fenced(ctx)
 		if err == nil && !(kept && fenced) {
-			err = l.KeepFenced(ctx, held)
+			short, cancel := context.WithTimeout(ctx, fencePatience)
+			err = l.KeepFenced(short, held)
+			cancel()
 		}
 		if kept = err == nil; !kept && ctx.Err() == nil {
 			l.Logger.Warn("could not look after the control log's fence, trying again", "error", err)
