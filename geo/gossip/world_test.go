@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"geomq/geo"
+	"geomq/geo/ports"
 )
 
 // patience is how long a test waits for what must happen.
@@ -71,9 +72,15 @@ func config(region string) Config {
 	}
 }
 
-// start opens a node that is closed with the test.
+// start opens a node that is closed with the test. Its port goes to no other test's node
+// afterwards, since others go on calling there.
 func start(t *testing.T, cfg Config) *Members {
 	t.Helper()
+	if cfg.Listen == "127.0.0.1:0" {
+		if err := ports.Addresses(&cfg.Listen); err != nil {
+			t.Fatal(err)
+		}
+	}
 	m, err := Open(cfg)
 	if err != nil {
 		t.Fatal(err)
