@@ -130,24 +130,28 @@ func TestOfEachKeyTheLastRecordStays(t *testing.T) {
 	w.await("us-east")
 	w.nodes["us-east"].Event(note("key 0", "the last of all"))
 	w.awaitEvent("us-east", "us-east", "the last of all")
-	keys, err := w.nodes["us-east"].Learn(t.Context(), "us-east")
-	if err != nil || keys < 3 {
-		t.Fatalf("it has %d keys: %v", keys, err)
-	}
 	geotest.Await(t, startPatience, func(ctx context.Context) error {
+		end := w.ends("us-east", "GEOMQ@us-east")
+		keys, err := w.nodes["us-east"].Learn(ctx, "us-east")
+		if err != nil || keys < 3 {
+			t.Fatalf("it has %d keys: %v", keys, err)
+		}
 		if n, err := w.records(ctx, "us-east"); err != nil || n != keys {
 			return fmt.Errorf("%d keys have %d records: %v", keys, n, err)
 		}
+		if _, err := w.nodes["eu-west"].Orders().Repair(ctx, admin.RepairOrder{Log: "GEOMQ@us-east", Region: "eu-west"}, func(admin.Step) {}); err != nil {
+			t.Fatal(err)
+		}
+		w.holds("eu-west", "GEOMQ@us-east", end)
+		n, err := w.records(ctx, "eu-west")
+		if w.ends("us-east", "GEOMQ@us-east") != end {
+			return errors.New("the node is still telling of its start")
+		}
+		if err != nil || n != keys {
+			t.Errorf("the replica that was made anew holds %d records for %d keys: %v", n, keys, err)
+		}
 		return nil
 	})
-	_, err = w.nodes["eu-west"].Orders().Repair(t.Context(), admin.RepairOrder{Log: "GEOMQ@us-east", Region: "eu-west"}, func(admin.Step) {})
-	if err != nil {
-		t.Fatal(err)
-	}
-	w.holds("eu-west", "GEOMQ@us-east", w.ends("us-east", "GEOMQ@us-east"))
-	if n, err := w.records(t.Context(), "eu-west"); err != nil || n != keys {
-		t.Errorf("the replica that was made anew holds %d records for %d keys: %v", n, keys, err)
-	}
 }
 
 // records is how many records of us-east's control log a region holds.
