@@ -52,6 +52,20 @@ func useOwn(t *testing.T, js jetstream.JetStream, replicas int) {
 			t.Fatalf("%s: %v", what, err)
 		}
 	}
+	// soon repeats what comes too early for a new stream: this broker may hear of it a moment after
+	// the one that has it. A client is told that nobody listens; at a leaf node no answer comes.
+	soon := func(what string, try func(context.Context) error, early ...error) {
+		t.Helper()
+		early = append(early, nats.ErrNoResponders, jetstream.ErrNoStreamResponse, context.DeadlineExceeded)
+		var err error
+		await(t, func() bool {
+			short, cancel := context.WithTimeout(ctx, 5*time.Second)
+			defer cancel()
+			err = try(short)
+			return !slices.ContainsFunc(early, func(e error) bool { return errors.Is(err, e) })
+		})
+		must(what, err)
+	}
 	bucket := jetstream.KeyValueConfig{Bucket: "conf", History: 3, TTL: time.Hour, LimitMarkerTTL: time.Minute, Replicas: replicas}
 	var kv jetstream.KeyValue
 	var err error
@@ -62,23 +76,24 @@ func useOwn(t *testing.T, js jetstream.JetStream, replicas int) {
 	})
 	must("create a bucket", err)
 	var revision uint64
-	await(t, func() bool { // this broker may hear a moment later that another one has the bucket
+	soon("create a key", func(ctx context.Context) error {
 		revision, err = kv.Create(ctx, "color", []byte("red"))
-		return !errors.Is(err, jetstream.ErrNoStreamResponse)
+		return err
 	})
-	must("create a key", err)
 	_, err = kv.Update(ctx, "color", []byte("blue"), revision)
 	must("update it", err)
 	if _, err = kv.Update(ctx, "color", []byte("green"), revision); err == nil {
 		t.Error("an old revision is updated")
 	}
 	var key jetstream.KeyValueEntry
-	await(t, func() bool { // any copy may answer, also one that is a moment behind
-		key, err = kv.Get(ctx, "color")
-		return !errors.Is(err, jetstream.ErrKeyNotFound) && (err != nil || key.Revision() != revision)
-	})
-	if err != nil || string(key.Value()) != "blue" {
-		t.Errorf("the key is %v, %v", key, err)
+	soon("get it", func(ctx context.Context) error { // any copy may answer, also one that is a moment behind
+		if key, err = kv.Get(ctx, "color"); err == nil && key.Revision() == revision {
+			return jetstream.ErrKeyNotFound
+		}
+		return err
+	}, jetstream.ErrKeyNotFound)
+	if string(key.Value()) != "blue" {
+		t.Errorf("the key is %v", key)
 	}
 	watch, err := kv.WatchAll(ctx)
 	must("watch", err)
@@ -98,18 +113,17 @@ func useOwn(t *testing.T, js jetstream.JetStream, replicas int) {
 
 	files, err := js.CreateObjectStore(ctx, jetstream.ObjectStoreConfig{Bucket: "files", Replicas: replicas})
 	must("create an object store", err)
-	await(t, func() bool { // as with the bucket
+	soon("put an object", func(ctx context.Context) error {
 		_, err = files.PutBytes(ctx, "large", make([]byte, 300_000))
-		return !errors.Is(err, nats.ErrNoResponders)
+		return err
 	})
-	must("put an object", err)
 	var got []byte
-	await(t, func() bool { // the copy that JetStream reads may lack its end for a moment
+	soon("get it", func(ctx context.Context) error { // the copy that JetStream reads may lack its end for a moment
 		got, err = files.GetBytes(ctx, "large")
-		return !errors.Is(err, jetstream.ErrDigestMismatch) && !errors.Is(err, jetstream.ErrObjectNotFound)
-	})
-	if err != nil || len(got) != 300_000 {
-		t.Errorf("the object has %d bytes, %v", len(got), err)
+		return err
+	}, jetstream.ErrDigestMismatch, jetstream.ErrObjectNotFound)
+	if len(got) != 300_000 {
+		t.Errorf("the object has %d bytes", len(got))
 	}
 	must("delete it", files.Delete(ctx, "large"))
 
