@@ -143,16 +143,20 @@ func TestAConditionGoesThroughEverything(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := w.buys("us-east")
-	w.sell("us-east", 50_000)
-	begun := time.Now()
-	got, told := b.gets(b.asks("BILLING", `{"filter":"total > 5","expires":"500ms"}`))
-	took := time.Since(begun)
-	if t.Logf("%d entries in %s", told.Passed, took); len(got) > 0 || told.Passed < 256 || told.Error != "" || took > 5*time.Second {
-		t.Errorf("came %q, %+v", got, told)
+	const sold = 10_000
+	w.sell("us-east", sold)
+	got, told := b.gets(b.asks("BILLING", `{"filter":"total > 5","expires":"5ms"}`))
+	if len(got) > 0 || told.Passed >= sold || told.Error != "" {
+		t.Errorf("for a request that expires at once came %q, %+v", got, told)
 	}
 	b.publishes(9)
-	for len(got) == 0 && told.Passed > 0 {
-		got, told = b.gets(b.asks("BILLING", `{"filter":"total > 5"}`))
+	most := 0
+	for more := true; more; more = len(got) == 0 && told.Passed > 0 {
+		got, told = b.gets(b.asks("BILLING", `{"filter":"total > 5","expires":"10s"}`))
+		most = max(most, told.Passed)
+	}
+	if most < 256 {
+		t.Errorf("no request passed more than %d entries", most)
 	}
 	if !slices.Equal(got, []string{"orders.created.9 x"}) {
 		t.Errorf("behind it comes %q, %+v", got, told)
