@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// sendPatience is how long messages may take to be acknowledged.
+	// sendPatience is how long messages may take to be read, and then to be acknowledged.
 	sendPatience = 5 * time.Second
 	// againPause is before one is sent again that wasn't.
 	againPause = time.Second
@@ -122,6 +122,8 @@ func (w *work) send(ctx context.Context, places []later.Place) []error {
 		return slices.Repeat([]error{err}, len(places))
 	}
 	defer js.CleanupPublisher()
+	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), sendPatience) // reading may have used it up
+	defer cancel()
 	acks := make([]jetstream.PubAckFuture, len(places))
 	for i, m := range messages {
 		if failed[i] == nil {
