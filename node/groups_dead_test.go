@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/admin"
+	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/geotest"
 )
@@ -77,5 +79,41 @@ func TestLargeDeadLetters(t *testing.T) {
 		}
 	case <-time.After(20 * time.Second):
 		t.Error("the large one does not come back")
+	}
+}
+
+// TestTheNewestDeadLettersAreListed, whichever region gave them up.
+func TestTheNewestDeadLettersAreListed(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, nil, "us-east", "eu-west")
+	if err := w.create("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1}); err != nil {
+		t.Fatal(err)
+	}
+	newest := func(ctx context.Context, limit int) (from []string) {
+		letters, _ := w.nodes["us-east"].Orders().DeadLetters(ctx, "BILLING", limit) // then none
+		for _, l := range letters {
+			from = append(from, l.From)
+		}
+		return from
+	}
+	for i, region := range []geo.Region{"eu-west", "us-east", "eu-west"} {
+		w.sell(region, 1)
+		js := w.client(region)
+		geotest.Await(t, startPatience, func(ctx context.Context) error {
+			if from := newest(ctx, 10); len(from) > i {
+				return nil
+			}
+			c, err := js.Consumer(ctx, "ORDERS@"+string(region), "BILLING")
+			if err != nil {
+				return err
+			}
+			if m, err := c.Next(jetstream.FetchMaxWait(200 * time.Millisecond)); err == nil {
+				_ = m.Nak()
+			}
+			return fmt.Errorf("%s has not given its entry up", region)
+		})
+	}
+	if got, want := newest(t.Context(), 2), []string{"ORDERS@us-east/1", "ORDERS@eu-west/2"}; !slices.Equal(got, want) {
+		t.Errorf("the newest two are from %q, want %q", got, want)
 	}
 }

@@ -106,6 +106,9 @@ works on them.` + orderHelp,
 			if len(orders) == 0 {
 				return a.printLines([]string{"the group has given nothing up"})
 			}
+			if len(letters) == deadPage {
+				a.notice("Only regions with one of the newest %d dead letters are asked. Run this again for the others.", deadPage)
+			}
 			_, err = a.carryOut(cmd.Context(), d, &f, orders...)
 			return err
 		},

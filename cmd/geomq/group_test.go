@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"reflect"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -44,8 +46,11 @@ func (r *fakeRegion) RepublishDead(_ context.Context, o admin.RepublishDeadOrder
 }
 
 // DeadLetters implements admin.GroupKeeper.
-func (r *fakeRegion) DeadLetters(context.Context, string, int) ([]admin.DeadLetter, error) {
+func (r *fakeRegion) DeadLetters(_ context.Context, name string, limit int) ([]admin.DeadLetter, error) {
 	letter := admin.DeadLetter{Log: "ORDERS-DLQ@eu-west", Offset: 4, From: "ORDERS@us-east/17", Subject: "orders.created.1", Region: "eu-west", Time: noon, Deliveries: 5}
+	if name == "FLOODED" {
+		return slices.Repeat([]admin.DeadLetter{letter}, limit), nil
+	}
 	return []admin.DeadLetter{letter}, nil
 }
 
@@ -53,9 +58,10 @@ func TestDeadLetters(t *testing.T) {
 	d := newDeployment(t, 5)
 	contains(t, runAgainst(t, d, "group", "dead-letters", "ls", "BILLING").out, "ORDERS-DLQ@eu-west/4", "ORDERS@us-east/17", "orders.created.1")
 	r := runAgainst(t, d, "group", "dead-letters", "republish", "BILLING", "--yes")
-	if r.code != exitOK || len(d.regions["eu-west"].changed()) != 1 || len(d.regions["us-east"].changed()) != 0 {
+	if r.code != exitOK || len(d.regions["eu-west"].changed()) != 1 || len(d.regions["us-east"].changed()) != 0 || strings.Contains(r.err, "Run this again") {
 		t.Errorf("exit code %d: %s%s", r.code, r.out, r.err)
 	}
+	contains(t, runAgainst(t, d, "group", "dead-letters", "republish", "FLOODED", "--yes").err, "newest 1000", "Run this again")
 }
 
 func TestWhereAGroupGoesOn(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"geomq/node/steps"
 )
 
-// List has the newest letters of a group, at most limit.
+// List has the newest letters of a group in all regions, at most limit, the newest last.
 func (k *Keeper) List(ctx context.Context, name string, limit int) ([]admin.DeadLetter, error) {
 	var all []admin.DeadLetter
 	for _, d := range k.Logs() {
@@ -37,6 +37,7 @@ func (k *Keeper) List(ctx context.Context, name string, limit int) ([]admin.Dead
 		}
 		all = append(all, some...)
 	}
+	slices.SortStableFunc(all, func(a, b admin.DeadLetter) int { return a.Time.Compare(b.Time) })
 	return all[max(0, len(all)-limit):], nil
 }
 
