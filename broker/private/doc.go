@@ -1,7 +1,7 @@
 // Package private is all that geomq uses of nats-server beside what that exports: it finds the
 // embedded server's own parts by reflection, links its functions by name, and reads a file of
-// its own. Most of the work for an entry would else be to carry it between two parts of one
-// process, which JetStream's own mirrors don't pay either.
+// its own. Through the public API, most of the work for an entry is to carry it between two
+// parts of one process. JetStream's own mirrors don't pay for that either.
 //
 //	store, err := private.StoreOf(s, "APP", "ORDERS@us-east")
 //	if err != nil { ... } // ask JetStream's API instead
@@ -25,7 +25,7 @@
 //	who listens to a subject          listeners.go    an answer that counts clients, too           TestTheServersListenersAreFound
 //	taking imports back               imports.go      what a team may publish shrinks at a restart only  TestTheServersFunctionsAreKnown
 //	bringing entries with a filter    courier.go      requests with a filter find nobody           TestTheServersFunctionsAreKnown
-//	saying why a client is refused    refusal.go      the server's two words                       TestTheServersFunctionsAreKnown
+//	saying why a client is refused    refusal.go      "Authorization Violation" and no more        TestTheServersFunctionsAreKnown
 //	times of elections                election.go     the server's own, some seconds               TestTheServersElectionTimesAreThere
 //	a consumer's state, o.dat         acked.go        groups' positions stay in their region       TestTheServersConsumersAreRead
 //

@@ -1,4 +1,4 @@
-// Package producers has links leave the processors to producers, in all of a process.
+// Package producers gives producers priority over links on the processors of a process.
 //
 //	producers.Wrote(since)                  // from who sees that they write much
 //	producers.First(func() { pack(frame) }) // a link's work

@@ -1,5 +1,5 @@
 // Package copies looks after the copies that several brokers of one region keep of its logs:
-// as many as there are to be, whole, and spoken for by somebody. A broker alone has one copy of
+// that there are enough, that they are whole, and that one leads. A broker alone has one copy of
 // each log, of which only Stored tells something.
 //
 // # Failure

@@ -1,5 +1,5 @@
-// Package ends watches where the open logs of a node end, so that what is promised about
-// their offsets stays ahead of them.
+// Package ends watches where the open logs of a node end, and reserves offsets ahead of each
+// end in the log's note. After a power cut, the note tells which offsets may have been used.
 //
 // # Guarantees
 //

@@ -13,7 +13,7 @@ const closePause = time.Second
 const queuesPause = 50 * time.Millisecond
 
 // Obey closes open logs to producers when there is a reason to, and opens them when there is
-// none any more, until ctx ends. Beside that it has queues come to their logs' generations: both
+// none any more, until ctx ends. It also carries out changes of the number of queues: both
 // fence logs, and must not do so at once.
 func (k *Keeper) Obey(ctx context.Context) {
 	timer := time.NewTimer(0)
