@@ -39,12 +39,17 @@ type Inventory struct {
 	api     *jsapi.Client
 	spoilt  *datafolder.Spoilt
 	heard   heard // of the cluster's logs
-	reports *leads.Reports
+	reports Reports
+}
+
+// Reports returns the latest report of a log's leader. *leads.Reports implements it.
+type Reports interface {
+	Of(geo.CommitLog) leads.Report
 }
 
 // Of is the Inventory of the broker of a name, asked by its own Client. What it is to start
 // without is added to spoilt.
-func Of(name string, api *jsapi.Client, spoilt *datafolder.Spoilt, reports *leads.Reports) *Inventory {
+func Of(name string, api *jsapi.Client, spoilt *datafolder.Spoilt, reports Reports) *Inventory {
 	return &Inventory{name: name, api: api, spoilt: spoilt, reports: reports}
 }
 

@@ -3,27 +3,37 @@ package opening
 import (
 	"context"
 
+	"geomq/broker/leads"
 	"geomq/geo"
 	"geomq/node/ends"
 )
 
+// leaderReports is the part of *leads.Reports that Watch uses.
+type leaderReports interface {
+	Of(geo.CommitLog) leads.Report
+	News() <-chan struct{}
+}
+
 // Watch keeps the notes of this region's open logs ahead of them, until ctx ends.
-func (k *Keeper) Watch(ctx context.Context) {
-	cfg := ends.Config{Open: k.watched, TakenIn: k.Broker.TakenIn, Note: k.Folder.Notes.Seen, Log: k.Log}
+func (k *Keeper) Watch(ctx context.Context) { k.watch(ctx, k.Broker.Reports()) }
+
+func (k *Keeper) watch(ctx context.Context, reports leaderReports) {
+	open := func() []ends.Log { return k.watched(reports) }
+	cfg := ends.Config{Open: open, TakenIn: k.Broker.TakenIn, Note: k.Folder.Notes.Seen, Log: k.Log}
 	if k.Config.Broker.Clustered() {
-		cfg.TakenIn, cfg.News = nil, k.Broker.Reports().News()
+		cfg.TakenIn, cfg.News = nil, reports.News()
 	}
 	ends.Run(ctx, cfg)
 }
 
 // watched lists the logs of this region that are open: a note says that one ever was.
-func (k *Keeper) watched() (open []ends.Log) {
+func (k *Keeper) watched(reports leaderReports) (open []ends.Log) {
 	for _, l := range k.Origins() {
 		if !l.IsOrigin() || !l.Opened() {
 			continue
 		}
 		log := ends.Log{ID: l.ID, Tail: &l.Tail, Extent: func(ctx context.Context) (geo.Extent, error) { return l.Stored().Extent(ctx) }}
-		if report := k.Broker.Reports().Of(l.ID); report.Recent() && !l.Leads.Load() {
+		if report := reports.Of(l.ID); report.Recent() && !l.Leads.Load() {
 			log.Reported, log.ReportedAt = report.End, report.At
 		}
 		if l.Pinned && l.Leads.Load() {
