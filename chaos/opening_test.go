@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
@@ -33,14 +35,15 @@ func TestAReplicaAheadOfItsRestartedOrigin(t *testing.T) {
 	after(t, recall+time.Second)
 	reached(t, load, "eu-west", "us-east", 100)
 	lost := justNow()
-	since := r.PowerCut(t, rng, "us-east")
+	since := powerCutLosingTail(t, r, load, rng, "us-east", "eu-west")
+	lost.to = time.Now().Add(known)
 	left := r.Autopsy(t, "us-east", load.Histories)["us-east"]
 	ahead, err := load.end(t.Context(), "eu-west", "us-east")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if end := lastOf(left); end >= ahead {
-		t.Skipf("this time the disk had all %d entries; another seed takes some", end)
+		t.Fatalf("us-east ends at %d after the power cut and eu-west at %d: the replica is not ahead", end, ahead)
 	}
 	t.Logf("us-east has %d entries left, eu-west %d", lastOf(left), ahead)
 	load.Harmed("us-east", since)
@@ -48,8 +51,55 @@ func TestAReplicaAheadOfItsRestartedOrigin(t *testing.T) {
 	r.Restart(t, "us-east")
 	reached(t, load, "eu-west", "us-east", ahead+100)
 	stop()
-	settled(t, r, load)
+	account := settled(t, r, load)
 	work.judge(t, lost)
+	if account.Ledger > 0 {
+		t.Errorf("%d entries were moved to the ledger instead of being recovered from the replica", account.Ledger)
+	}
+}
+
+// powerCutLosingTail is PowerCut, except that the origin always loses entries that the replica
+// has. PowerCut alone may lose none: it picks a random moment, and it keeps whatever the kernel
+// happened to write back. The origin does not fsync these entries, so losing them is legitimate.
+func powerCutLosingTail(t *testing.T, r *Regions, load *Workload, rng *rand.Rand, origin, replica string) (since time.Time) {
+	t.Helper()
+	dir := filepath.Join(r.site(t, origin).data, "jetstream", "APP", "streams", stream(origin), "msgs")
+	measured := time.Now()
+	before := blockFileSizes(t, dir)
+	var end uint64 // read after the sizes, so those cover no later offset
+	geotest.Await(t, time.Minute, func(ctx context.Context) (err error) {
+		end, err = load.end(ctx, origin, origin)
+		return err
+	})
+	reached(t, load, replica, origin, end+50)
+	since = r.PowerCut(t, rng, origin)
+	for path, size := range blockFileSizes(t, dir) {
+		if err := os.Truncate(path, min(size, before[path])); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if measured.Before(since) {
+		return measured
+	}
+	return since
+}
+
+// blockFileSizes returns the sizes of JetStream's block files in dir, by path.
+func blockFileSizes(t *testing.T, dir string) map[string]int64 {
+	t.Helper()
+	paths, err := filepath.Glob(filepath.Join(dir, "*.blk"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	sizes := map[string]int64{}
+	for _, path := range paths {
+		info, err := os.Stat(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		sizes[path] = info.Size()
+	}
+	return sizes
 }
 
 // hammer publishes into the log of a region on several connections, without waiting
