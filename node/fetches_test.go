@@ -24,7 +24,7 @@ import (
 
 // buyer is a plain client who fetches for a group.
 type buyer struct {
-	t    *testing.T
+	t    testing.TB
 	conn *nats.Conn
 }
 
@@ -297,7 +297,7 @@ func TestATeamFetchesWhatItMayRead(t *testing.T) {
   - {name: ann, team: shop, password: %s}
   - {name: bob, team: stock, password: %[1]s}
 teams:
-  - {name: shop, publish: [orders.>], read: [ORDERS], groups: [BILLING]}
+  - {name: shop, publish: [orders.>], read: [ORDERS], groups: [BILLING, REFUNDS]}
   - {name: stock, groups: [BILLING]}
 `, hash)
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
@@ -320,4 +320,12 @@ teams:
 		t.Errorf("a team gets %q, %+v", got, told)
 	}
 	w.knowsOf("us-east", "ORDERS@us-east", func(p admin.GroupPart) bool { return p.Floor == 3 })
+
+	// These checks of a team's other permissions share the deployment.
+	if err := w.create("us-east", refunds); err != nil {
+		t.Fatal(err)
+	}
+	login := []nats.Option{nats.UserInfo("ann", "secret")}
+	t.Run("dead letter", func(t *testing.T) { teamUserDeadLetters(t, w.nodes["us-east"], login) })
+	t.Run("region health", func(t *testing.T) { teamUserChecksRegionHealth(t, w.nodes["us-east"], login) })
 }
