@@ -8,8 +8,8 @@
 // client that dials a server which is down can't get that very port as its own,
 // connect to itself, and keep the server from coming back.
 //
-// Where loopback has one address only, as on macOS, a port is kept from this process'
-// other draws.
+// Where loopback has only 127.0.0.1, as on macOS, a port in the range of Any is reserved
+// by a UDP socket on a corresponding port above that range.
 package ports
 
 import (
@@ -32,11 +32,11 @@ const (
 // Any draws from first up to end.
 const first, end = 12_000, 32_000
 
-// kept are the listeners of this process, nil where there is no second address.
+// kept holds the socket that reserves each port of this process, or nil if there is none.
 var kept = struct {
 	sync.Mutex
-	ports map[int]net.Listener
-}{ports: map[int]net.Listener{}}
+	ports map[int]io.Closer
+}{ports: map[int]io.Closer{}}
 
 // Keep keeps a port for a server at 127.0.0.1, over TCP and UDP, until Release or the
 // end of this process. The error says why it can't be had; another one may be.
@@ -46,8 +46,8 @@ func Keep(port int) error {
 	if _, taken := kept.ports[port]; taken {
 		return fmt.Errorf("port %d is kept by this process", port)
 	}
-	l, err := net.Listen("tcp", at(guard, port))
-	if err != nil && !errors.Is(err, syscall.EADDRNOTAVAIL) {
+	l, err := reserve(port)
+	if err != nil {
 		return err
 	}
 	if err := free(port); err != nil {
@@ -58,6 +58,18 @@ func Keep(port int) error {
 	}
 	kept.ports[port] = l
 	return nil
+}
+
+// reserve opens the socket that makes Keep fail for this port in other processes.
+func reserve(port int) (io.Closer, error) {
+	l, err := net.Listen("tcp", at(guard, port))
+	switch {
+	case !errors.Is(err, syscall.EADDRNOTAVAIL):
+		return l, err
+	case port >= first && port < end:
+		return net.ListenPacket("udp", at(loopback, port+end-first))
+	}
+	return nil, nil
 }
 
 // Release gives ports back. Who listens there goes on.

@@ -42,9 +42,7 @@ func TestAPortIsKeptForWhoWillListenThere(t *testing.T) {
 	if Keep(port) == nil {
 		t.Error("this process draws it a second time")
 	}
-	if l, err := net.Listen("tcp", at(guard, 0)); err != nil {
-		t.Logf("one address only: other processes aren't kept away: %v", err)
-	} else if l.Close(); keepElsewhere(t, port) {
+	if keepElsewhere(t, port) {
 		t.Error("another process draws it, too")
 	}
 	server, err := net.Listen("tcp", at(loopback, port))
