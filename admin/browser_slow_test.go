@@ -1,4 +1,4 @@
-//go:build slow
+//go:build slow && integration
 
 package admin
 
@@ -8,7 +8,6 @@ import (
 	"errors"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -142,13 +141,12 @@ func (b *browser) until(condition string) {
 	}
 }
 
-// shot writes what the window shows into docs/images.
-func (b *browser) shot(name string) {
+// shot saves a screenshot.
+func (b *browser) shot(path string) {
 	b.t.Helper()
 	var image struct{ Data []byte }
 	b.do("Page.captureScreenshot", map[string]any{"format": "webp", "quality": 80}, &image)
-	path := filepath.Join("..", "docs", "images", name+".webp")
-	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, image.Data, 0o644)); err != nil {
+	if err := os.WriteFile(path, image.Data, 0o644); err != nil {
 		b.t.Fatal(err)
 	}
 }

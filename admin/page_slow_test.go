@@ -1,4 +1,4 @@
-//go:build slow
+//go:build slow && integration
 
 package admin
 
@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -207,10 +208,12 @@ func TestSlowACapInABrowser(t *testing.T) {
 	says("To undo it: " + again)
 }
 
-// TestSlowPicturesOfThePage makes those that the documents show.
+// TestSlowPicturesOfThePage takes the screenshots of the documentation. With GEOMQ_SHOTS=1 it
+// replaces those in docs/images.
 func TestSlowPicturesOfThePage(t *testing.T) {
-	if os.Getenv("GEOMQ_SHOTS") == "" {
-		t.Skip("GEOMQ_SHOTS=1 has them made")
+	dir := t.TempDir()
+	if os.Getenv("GEOMQ_SHOTS") != "" {
+		dir = filepath.Join("..", "docs", "images")
 	}
 	b := browse(t)
 	behind := threeRegions(t, map[geo.Region]Backend{"eu-west": copying("eu-west", 0.4), "ap-south": copying("ap-south", 1230)})
@@ -231,6 +234,6 @@ func TestSlowPicturesOfThePage(t *testing.T) {
 	} {
 		b.open(p.url, p.width, p.language, p.theme)
 		b.until("samples.length > 4 && lags.curves.length")
-		b.shot(p.name)
+		b.shot(filepath.Join(dir, p.name+".webp"))
 	}
 }

@@ -3,6 +3,7 @@
 package backup_test
 
 import (
+	"time"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -105,11 +106,16 @@ func own(t *testing.T, js jetstream.JetStream, owner string) {
 		must(js.Publish(t.Context(), "stock", []byte(owner)))(t)
 	}
 	reader := must(js.CreateConsumer(t.Context(), "STOCK", jetstream.ConsumerConfig{Durable: "reader", AckPolicy: jetstream.AckExplicitPolicy}))(t)
-	for m := range must(reader.Fetch(7))(t).Messages() {
-		if err := m.DoubleAck(t.Context()); err != nil {
-			t.Fatal(err)
+	acked := 0
+	await(t, "the reader has acknowledged 7 messages", func() bool { // a cluster can drop the first pull for a new consumer
+		for m := range must(reader.Fetch(7-acked, jetstream.FetchMaxWait(2*time.Second)))(t).Messages() {
+			if err := m.DoubleAck(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			acked++
 		}
-	}
+		return acked == 7
+	})
 	for i := range readers { // a cluster learns of them one by one, behind their stream
 		must(js.CreateConsumer(t.Context(), "STOCK", jetstream.ConsumerConfig{Durable: fmt.Sprint("reader-", i), AckPolicy: jetstream.AckExplicitPolicy}))(t)
 	}

@@ -12,9 +12,7 @@ import (
 // backups share. The next one does not build on it.
 func TestWhatTheStoreHasLostIsReadAgain(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("a region with a broker of its own is not what a short run is for")
-	}
+	sidebyside.SkipInShort(t)
 	sidebyside.Deploy(t, 1)
 	live := start(t, alone(t))
 	live.publish(t, 1, 1500)

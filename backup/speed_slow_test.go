@@ -13,13 +13,14 @@ import (
 	"geomq/geotest"
 )
 
-// TestSlowMillion backs up a million events, once more when there are 10,000 new ones, proves that, and restores it.
-func TestSlowMillion(t *testing.T) {
+// BenchmarkBackupOfAMillion times a full backup of a million events, an incremental backup of
+// 10,000 more, a check and a restore.
+func BenchmarkBackupOfAMillion(b *testing.B) {
 	const n, later = 1_000_000, 10_000
-	live := start(t, alone(t))
+	live := start(b, alone(b))
 	publish := func(n int) {
-		for i, e := range geotest.Events(t, n) {
-			must(live.js.PublishAsync(fmt.Sprint("orders.created.", i%500), e.Body))(t)
+		for i, e := range geotest.Events(b, n) {
+			must(live.js.PublishAsync(fmt.Sprint("orders.created.", i%500), e.Body))(b)
 			if i%2000 == 0 {
 				<-live.js.PublishAsyncComplete()
 			}
@@ -27,33 +28,34 @@ func TestSlowMillion(t *testing.T) {
 		<-live.js.PublishAsyncComplete()
 	}
 	timed := func(what string, work func() *backup.Index) *backup.Index {
-		began, busy := time.Now(), processor(t)
+		began, busy := time.Now(), processor(b)
 		x := work()
 		took := time.Since(began)
-		busy = processor(t) - busy
+		busy = processor(b) - busy
+		b.ReportMetric(took.Seconds(), what+"-s")
 		messages, bytes := x.Totals()
-		t.Logf("%s: %s, %s of processor time, the node's included; %d messages, %d MB, of which %d MB were read; objects of %d MB", what, took.Round(10*time.Millisecond), busy.Round(10*time.Millisecond), messages, bytes/1e6, x.Written/1e6, x.Size()/1e6)
+		b.Logf("%s: %s, %s of processor time, the node's included; %d messages, %d MB, of which %d MB were read; objects of %d MB", what, took.Round(10*time.Millisecond), busy.Round(10*time.Millisecond), messages, bytes/1e6, x.Written/1e6, x.Size()/1e6)
 		return x
 	}
-	at := t.TempDir()
+	at := b.TempDir()
 	publish(n)
-	timed("first backup", func() *backup.Index { return live.backUp(t, at, 0) })
+	timed("full", func() *backup.Index { return live.backUp(b, at, 0) })
 	publish(later)
-	x := timed("next backup", func() *backup.Index { return live.backUp(t, at, 0) })
+	x := timed("incremental", func() *backup.Index { return live.backUp(b, at, 0) })
 	timed("check", func() *backup.Index {
-		if r := check(t, at, x); len(r.Damage) > 0 || r.Messages < n+later {
-			t.Errorf("%+v", r)
+		if r := check(b, at, x); len(r.Damage) > 0 || r.Messages < n+later {
+			b.Errorf("%+v", r)
 		}
 		return x
 	})
 	timed("restore", func() *backup.Index {
-		must(restoring.Beside(t.Context(), t.TempDir(), restoring.Config{Store: folder(t, at), Index: x}))(t)
+		must(restoring.Beside(b.Context(), b.TempDir(), restoring.Config{Store: folder(b, at), Index: x}))(b)
 		return x
 	})
 }
 
 // processor is what this process has had of the processors.
-func processor(t *testing.T) time.Duration {
+func processor(t testing.TB) time.Duration {
 	var used syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &used); err != nil {
 		t.Fatal(err)

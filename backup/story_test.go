@@ -41,7 +41,7 @@ type region struct {
 	ended chan error
 }
 
-func start(t *testing.T, cfg *configs.Config) *region {
+func start(t testing.TB, cfg *configs.Config) *region {
 	t.Helper()
 	r := launch(t, cfg)
 	r.await(t)
@@ -49,7 +49,7 @@ func start(t *testing.T, cfg *configs.Config) *region {
 }
 
 // launch returns before the node is ready.
-func launch(t *testing.T, cfg *configs.Config) *region {
+func launch(t testing.TB, cfg *configs.Config) *region {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	r := &region{cfg: cfg, lives: make(chan *node.Node, 9), ended: make(chan error, 1)}
@@ -71,7 +71,7 @@ func launch(t *testing.T, cfg *configs.Config) *region {
 }
 
 // await returns when the node answers.
-func (r *region) await(t *testing.T) {
+func (r *region) await(t testing.TB) {
 	t.Helper()
 	select {
 	case r.Node = <-r.lives:
@@ -99,7 +99,7 @@ func must[T any](value T, err error) func(testing.TB) T {
 }
 
 // alone is a deployment of one region.
-func alone(t *testing.T) *configs.Config {
+func alone(t testing.TB) *configs.Config {
 	cfg := configs.Defaults()
 	cfg.Region, cfg.Regions = "us-east", []geo.Region{"us-east"}
 	cfg.Data = filepath.Join(t.TempDir(), "data")
@@ -154,15 +154,15 @@ func (r *region) work(t *testing.T, n int) (last uint64) {
 	return last
 }
 
-func (r *region) source(t *testing.T) *backup.Nodes {
+func (r *region) source(t testing.TB) *backup.Nodes {
 	return &backup.Nodes{Client: must(admin.NewClient(r.Admin()))(t)}
 }
 
-func folder(t *testing.T, path string) store.Store {
+func folder(t testing.TB, path string) store.Store {
 	return must(store.Open(t.Context(), path))(t)
 }
 
-func (r *region) backUp(t *testing.T, to string, keep int) *backup.Index {
+func (r *region) backUp(t testing.TB, to string, keep int) *backup.Index {
 	t.Helper()
 	in := folder(t, to)
 	index := must(backup.Make(t.Context(), backup.Config{Source: r.source(t), Store: in, Keep: keep}))(t)
@@ -172,7 +172,7 @@ func (r *region) backUp(t *testing.T, to string, keep int) *backup.Index {
 	return index
 }
 
-func check(t *testing.T, at string, index *backup.Index) *backup.Report {
+func check(t testing.TB, at string, index *backup.Index) *backup.Report {
 	t.Helper()
 	return must(backup.Check(t.Context(), folder(t, at), index, nil))(t)
 }
@@ -181,9 +181,7 @@ func check(t *testing.T, at string, index *backup.Index) *backup.Report {
 // nothing to do with it.
 func TestARegionComesBackBeside(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("a region with a broker of its own is not what a short run is for")
-	}
+	sidebyside.SkipInShort(t)
 	sidebyside.Deploy(t, 1)
 	cfg := alone(t)
 	cfg.UsersFile = filepath.Join(t.TempDir(), "users.yaml")
@@ -321,9 +319,7 @@ func (f *failing) Messages(ctx context.Context, s saved.Stream, r geo.Range) (io
 // found, and not restored.
 func TestWhatGoesWrongOnTheWay(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("a region with a broker of its own is not what a short run is for")
-	}
+	sidebyside.SkipInShort(t)
 	sidebyside.Deploy(t, 1)
 	live := start(t, alone(t))
 	live.publish(t, 1, 1500)
@@ -394,9 +390,7 @@ func largest(x *backup.Index) string {
 // two entries, and what only the region had is there.
 func TestALostRegionComesBack(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("regions with brokers of their own are not what a short run is for")
-	}
+	sidebyside.SkipInShort(t)
 	sidebyside.Deploy(t, 2)
 	east := alone(t)
 	east.Regions, east.Logs[0].Regions = []geo.Region{"us-east", "eu-west"}, nil

@@ -12,7 +12,7 @@ import (
 func TestBothSidesCatchUpWithEverything(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
-		t.Skip("what is measured under a race detector says nothing")
+		t.Skip("-short: measures speed")
 	}
 	const n, rounds = 3000, 1
 	dir, profiles := t.TempDir(), t.TempDir()
@@ -108,7 +108,7 @@ func TestARatioIsTheMedianOfPairs(t *testing.T) {
 func TestPublishingCountsUntilTheLastAcknowledgement(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
-		t.Skip("what is measured under a race detector says nothing")
+		t.Skip("-short: measures speed")
 	}
 	dir := t.TempDir()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -18,6 +18,7 @@ import (
 	"geomq/broker/jsapi"
 	"geomq/broker/members"
 	"geomq/geo"
+	"geomq/geotest"
 )
 
 var billing = ConsumerConfig{Name: "BILLING", Topic: "orders.>", AckWait: time.Minute, MaxAckPending: 1000}
@@ -162,9 +163,7 @@ func TestAckedIsWhatClientsDid(t *testing.T) {
 	if err := errors.Join(steps...); err != nil {
 		t.Fatal(err)
 	}
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	random := rand.New(rand.NewPCG(seed, 0))
+	random := rand.New(rand.NewPCG(geotest.Seed(t), 0))
 	open, last := map[geo.Offset]bool{}, geo.Offset(5)
 	for _, m := range member(t, b, origin.ID(), 400) {
 		o := offsetsOf(t, []jetstream.Msg{m})[0]

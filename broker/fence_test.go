@@ -18,6 +18,7 @@ import (
 	"geomq/broker/wire"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/geotest"
 )
 
 func TestAppendRefusesWhatDoesNotFollow(t *testing.T) {
@@ -149,9 +150,7 @@ func TestLostConnectionsLeaveNeitherHoleNorDouble(t *testing.T) {
 	t.Parallel()
 	for name, w := range writers {
 		t.Run(name, func(t *testing.T) {
-			seed := uint64(time.Now().UnixNano())
-			t.Logf("seed %d", seed)
-			random := rand.New(rand.NewPCG(seed, 1))
+			random := rand.New(rand.NewPCG(geotest.Seed(t), 1))
 			l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1).as(w)
 			last := geo.Offset(10_000)
 			all := made(1, last)

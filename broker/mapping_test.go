@@ -6,12 +6,12 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/gate"
 	"geomq/geo"
+	"geomq/geotest"
 )
 
 // TestEverySubjectHasOneMappingIntoItsQueue compares what the server makes of the
@@ -20,11 +20,9 @@ import (
 func TestEverySubjectHasOneMappingIntoItsQueue(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
-		t.Skip("a single goroutine has no races")
+		t.Skip("-short: a single goroutine has no races")
 	}
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
-	random := rand.New(rand.NewPCG(seed, 1))
+	random := rand.New(rand.NewPCG(geotest.Seed(t), 1))
 	topics := []geo.Topic{"orders.>", "orders.*.>", "orders", "orders.created", "a.*.b", "a.*.*", "x.*.y.>", "odd.{name}.a*b.*", "a.b.c.d.>"}
 	for _, topic := range topics {
 		for _, s := range []geo.Spread{{Queues: 1}, {Queues: 3}, {Queues: 4, Key: 1}, {Queues: 4, Key: 2}, {Queues: 7, Key: 3}, {Queues: 64, Key: 6}} {

@@ -88,6 +88,6 @@ func TestARegionIsKilledWithMessagesUnderWay(t *testing.T) {
 	}
 	geotest.Await(t, time.Minute, func(context.Context) error { return c.has([]*shop{s}) })
 	if len(c.wrong) > 0 {
-		t.Errorf("%d messages came twice or out of order, first %s", len(c.wrong), c.wrong[0])
+		t.Errorf("I3: %d messages came twice or out of order, first %s", len(c.wrong), c.wrong[0])
 	}
 }

@@ -20,7 +20,7 @@ func goesBack(t *testing.T, brokers int) {
 	before := releases[len(releases)-1]
 	old := released(t, before.commit)
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": brokers}})
-	load := StartWorkload(t, r, 300, seedOf(t))
+	load := StartWorkload(t, r, 300, geotest.Seed(t))
 	work := atWork(t, r)
 	var away []spell
 	for _, run := range []program{runs(old, before.later), geotest.Start} {
@@ -32,7 +32,7 @@ func goesBack(t *testing.T, brokers int) {
 		}
 	}
 	if account := settled(t, r, load); account.Nowhere.Len() > 0 || account.Ledger > 0 {
-		t.Errorf("of what was acknowledged %d are nowhere and %d in a ledger", account.Nowhere.Len(), account.Ledger)
+		t.Errorf("I1: of what was acknowledged %d are nowhere and %d in a ledger", account.Nowhere.Len(), account.Ledger)
 	}
 	work.judge(t, away...)
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"geomq/geotest"
+	"geomq/geotest/sidebyside"
 )
 
 // benchRow is what `geomq bench ha --json` says of a pair of mode and flush.
@@ -37,9 +38,7 @@ func benchHA(t *testing.T, args ...string) []benchRow {
 }
 
 func TestSlowBenchHAMeasuresEitherFlush(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
+	sidebyside.SkipInShort(t)
 	rows := benchHA(t, "--mode", "single", "--kills", "1", "--burst", "200ms", "--rate", "200")
 	if len(rows) != 2 || rows[0].Flush != "async" || rows[1].Flush != "sync" {
 		t.Fatalf("%+v", rows)

@@ -22,7 +22,7 @@ func TestSlowProducersWriteWhatLinksCarry(t *testing.T) {
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: func(c *configs.Config) {
 		c.Logs[0].MaxUnreplicated = configs.MaxUnreplicated{Entries: limit, Regions: 1, Action: configs.ActionSlow}
 	}})
-	w := StartWorkload(t, r, 10, seedOf(t), "eu-west")
+	w := StartWorkload(t, r, 10, geotest.Seed(t), "eu-west")
 	r.Rate(t, "us-east", "eu-west", carried*1000)
 	c := behindAGateway(t, r, "us-east")
 	var senders sync.WaitGroup

@@ -18,7 +18,7 @@ import (
 // One broker of three comes back without its disk's contents, and later has to lead.
 func TestSlowABrokerLosesItsDataFolder(t *testing.T) {
 	r := cluster(t, configs.FlushAsync, false)
-	load := StartWorkload(t, r, 400, seedOf(t), "us-east")
+	load := StartWorkload(t, r, 400, geotest.Seed(t), "us-east")
 	reached(t, load, "us-east", "us-east", 1000)
 	broken := r.Master(t, "us-east")
 	r.Kill(t, broken)
@@ -34,7 +34,7 @@ func TestSlowABrokerHasADamagedBlock(t *testing.T) {
 		Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": 3},
 		Configure: func(c *configs.Config) { c.Logs[0].Retention.MaxBytes = 12 << 20 }, // makes blocks of 3 MB
 	})
-	load := StartWorkload(t, r, 400, seedOf(t), "us-east")
+	load := StartWorkload(t, r, 400, geotest.Seed(t), "us-east")
 	reached(t, load, "us-east", "us-east", 5000)
 	broken := r.Master(t, "us-east")
 	r.Kill(t, broken)
@@ -55,7 +55,7 @@ func leadsAndTellsAll(t *testing.T, r *Regions, load *Workload, broken string) {
 	t.Helper()
 	leads(t, r, load, broken)
 	if account := settled(t, r, load); account.Nowhere.Len() > 0 {
-		t.Errorf("%d acknowledged entries are nowhere", account.Nowhere.Len())
+		t.Errorf("I1: %d acknowledged entries are nowhere", account.Nowhere.Len())
 	}
 }
 

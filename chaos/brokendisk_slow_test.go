@@ -45,7 +45,7 @@ func TestSlowABrokersDiskIsReadOnly(t *testing.T) {
 // mounted again, and it starts with what that holds.
 func diskBreaks(t *testing.T, how func(*testing.T, *volume) (mended func())) {
 	r := cluster(t, configs.FlushAsync, false)
-	load := StartWorkload(t, r, 400, seedOf(t), "us-east")
+	load := StartWorkload(t, r, 400, geotest.Seed(t), "us-east")
 	reached(t, load, "us-east", "us-east", 1000)
 	broken := r.Master(t, "us-east")
 	r.Kill(t, broken)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"geomq/configs"
+	"geomq/geotest"
 )
 
 // A broker of several is started in a second place while it runs: the second process ends, and
@@ -18,7 +19,7 @@ func TestSlowABrokerOfSeveralIsStartedTwice(t *testing.T) {
 	r := cluster(t, configs.FlushAsync, false)
 	master := r.Master(t, "us-east")
 	first := r.site(t, master)
-	load := StartWorkload(t, r, 200, seedOf(t), "us-east")
+	load := StartWorkload(t, r, 200, geotest.Seed(t), "us-east")
 	progress(t, load)
 
 	second := r.replace(t, master)
@@ -38,6 +39,6 @@ func TestSlowABrokerOfSeveralIsStartedTwice(t *testing.T) {
 	second.awaitReady(t)
 	*first = *second
 	if account := settled(t, r, load); account.Nowhere.Len() > 0 || account.Ledger > 0 {
-		t.Errorf("of what was acknowledged %d are nowhere and %d in a ledger", account.Nowhere.Len(), account.Ledger)
+		t.Errorf("I1: of what was acknowledged %d are nowhere and %d in a ledger", account.Nowhere.Len(), account.Ledger)
 	}
 }

@@ -30,7 +30,7 @@ const (
 func TestSlowCampaign(t *testing.T) {
 	path := os.Getenv(campaignVariable)
 	if path == "" {
-		t.Skipf("%s names no file", campaignVariable)
+		t.Skipf("%s is not set", campaignVariable)
 	}
 	var first, last uint64
 	if _, err := fmt.Sscanf(cmp.Or(os.Getenv(seedsVariable), "1-5"), "%d-%d", &first, &last); err != nil {

@@ -25,15 +25,14 @@ func cluster(t *testing.T, flush configs.Flush, powerCuts bool) *Regions {
 }
 
 // The broker that leads a log of three dies, again and again, while messages are
-// published and another region follows. TestSlowMastersAreKilled does so fifty
-// times with either flush.
+// published and another region follows.
 func TestMastersAreKilled(t *testing.T) {
 	t.Parallel()
 	mastersAreKilled(t, configs.FlushAsync, 2)
 }
 
 func mastersAreKilled(t *testing.T, flush configs.Flush, kills int) {
-	seed := seedOf(t)
+	seed := geotest.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	r := cluster(t, flush, false)
 	load := StartWorkload(t, r, 400, seed, "us-east")
@@ -51,7 +50,7 @@ func mastersAreKilled(t *testing.T, flush configs.Flush, kills int) {
 		t.Errorf("the log never went on sooner than %s after its master had died", fastest)
 	}
 	if account := settled(t, r, load); account.Nowhere.Len() > 0 || account.Ledger > 0 {
-		t.Errorf("of what was acknowledged %d are nowhere and %d in a ledger", account.Nowhere.Len(), account.Ledger)
+		t.Errorf("I1: of what was acknowledged %d are nowhere and %d in a ledger", account.Nowhere.Len(), account.Ledger)
 	}
 }
 

@@ -17,7 +17,7 @@ import (
 // others go on without it, and it is one of three copies again when it is there.
 func TestSlowAMachineStaysAwayAfterAPowerCut(t *testing.T) {
 	t.Parallel()
-	seed := seedOf(t)
+	seed := geotest.Seed(t)
 	r := cluster(t, configs.FlushAsync, true)
 	load := StartWorkload(t, r, 400, seed, "us-east")
 	reached(t, load, "eu-west", "us-east", 1500)

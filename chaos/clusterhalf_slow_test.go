@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"geomq/configs"
+	"geomq/geotest"
 )
 
 // Two of three machines lose power at once, while the third lacks what these two had
@@ -16,7 +17,7 @@ import (
 // and goes on where no offset was given.
 func TestSlowTwoMachinesOfThreeLosePower(t *testing.T) {
 	t.Parallel()
-	seed := seedOf(t)
+	seed := geotest.Seed(t)
 	r := cluster(t, configs.FlushAsync, true)
 	load := StartWorkload(t, r, 400, seed, "us-east")
 	reached(t, load, "eu-west", "us-east", 500)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"geomq/configs"
+	"geomq/geotest"
 )
 
 // All machines of a region lose power. With `flush: async` what was lost is fetched
@@ -18,7 +19,7 @@ func TestSlowAllMachinesOfARegionLosePower(t *testing.T) {
 }
 
 func allMachinesLosePower(t *testing.T, flush configs.Flush) {
-	seed := seedOf(t)
+	seed := geotest.Seed(t)
 	r := cluster(t, flush, true)
 	load := StartWorkload(t, r, 400, seed, "us-east")
 	reached(t, load, "eu-west", "us-east", 1500)
@@ -42,6 +43,6 @@ func allMachinesLosePower(t *testing.T, flush configs.Flush) {
 	progress(t, load)
 	account := settled(t, r, load)
 	if lost := account.Nowhere.Len(); flush == configs.FlushSync && lost > 0 {
-		t.Errorf("%d acknowledged entries are nowhere", lost)
+		t.Errorf("I1: %d acknowledged entries are nowhere", lost)
 	}
 }

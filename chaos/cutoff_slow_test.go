@@ -8,6 +8,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo/states"
+	"geomq/geotest"
 )
 
 // A region is killed, and stood in for; it comes home. Then one is cut off from all
@@ -16,7 +17,7 @@ import (
 func TestSlowALostRegionAndOneThatIsCutOff(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Configure: func(c *configs.Config) { c.Failover.HomeAfter = 2 * time.Second }})
-	load := StartWorkload(t, r, 100, seedOf(t))
+	load := StartWorkload(t, r, 100, geotest.Seed(t))
 	all := []string{"us-east", "eu-west", "ap-south"}
 	joined(t, r, all...)
 	r.Kill(t, "us-east")

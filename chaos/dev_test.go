@@ -55,13 +55,13 @@ func TestABusyDefaultPortShifts(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:4222")
 	if err == nil {
 		defer l.Close()
-	} // else somebody else keeps it busy
+	} // else another process holds it
 	data := t.TempDir()
 	d := &Dev{data: data, args: []string{"dev", "--data", data, "--regions", "solo"}}
 	d.Restart(t)
 	if strings.HasSuffix(d.Regions[0].NATS, ":4222") {
 		if err != nil {
-			t.Skip("who kept the port busy has given it up meanwhile")
+			t.Skip("another process released port 4222 during the test")
 		}
 		t.Errorf("listens on the busy port: %s", d.Regions[0].NATS)
 	}

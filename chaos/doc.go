@@ -19,7 +19,7 @@
 //
 // TestLab draws faults from a seed that it prints; GEOMQ_SEED draws the same ones
 // again, in the same order and for the same times, though processes will not
-// meet them at the same instruction. TestSlowLab (build tag slow) gives each of seven
+// meet them at the same instruction. TestSlowLab (build tag slow) gives each of the
 // mixes of faults GEOMQ_LAB_SECONDS; TestSlowCampaign does so for many seeds and
 // keeps the results in the file that GEOMQ_CAMPAIGN names, where it also finds what
 // need not be done again. GEOMQ_BINARY names a program that is built already, such

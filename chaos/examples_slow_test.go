@@ -188,12 +188,12 @@ func TestSlowAnOrderAndItsMessageNeverPart(t *testing.T) {
 		t.Logf("%d messages", len(came))
 		for _, id := range strings.Fields(string(reply.Data)) {
 			if !came[id] {
-				err = errors.Join(err, fmt.Errorf("order %s was paid, and has no message", id))
+				err = errors.Join(err, fmt.Errorf("I1: order %s was paid, and has no message", id))
 			}
 			delete(came, id)
 		}
 		for id := range came {
-			err = errors.Join(err, fmt.Errorf("message %s is there without an order that was paid", id))
+			err = errors.Join(err, fmt.Errorf("I2: message %s is there without an order that was paid", id))
 		}
 		return err
 	})

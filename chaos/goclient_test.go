@@ -105,12 +105,12 @@ func (c *customer) has(shops []*shop) error {
 		defer s.mu.Unlock()
 		for id := range s.made {
 			if all++; !c.seen[id] {
-				return fmt.Errorf("%s has %d messages, and %s of %s is missing", c.name, len(c.seen), id, s.name)
+				return fmt.Errorf("I1: %s has %d messages, and %s of %s is missing", c.name, len(c.seen), id, s.name)
 			}
 		}
 	}
 	if len(c.seen) != all {
-		return fmt.Errorf("%s has %d messages, and %d were made", c.name, len(c.seen), all)
+		return fmt.Errorf("I1: %s has %d messages, and %d were made", c.name, len(c.seen), all)
 	}
 	return nil
 }
@@ -165,7 +165,7 @@ func TestProgramsInGoThroughTheLossOfARegion(t *testing.T) {
 	for _, c := range customers {
 		geotest.Await(t, time.Minute, func(context.Context) error { return c.has(shops) })
 		if len(c.wrong) > 0 {
-			t.Errorf("%s got %d messages twice or out of order, first %s", c.name, len(c.wrong), c.wrong[0])
+			t.Errorf("I3: %s got %d messages twice or out of order, first %s", c.name, len(c.wrong), c.wrong[0])
 		}
 	}
 	t.Logf("%d messages, of which eu-west took %d in place of us-east", len(customers[0].seen), away())

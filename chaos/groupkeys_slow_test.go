@@ -87,7 +87,7 @@ func TestSlowGroupWorksOncePerKey(t *testing.T) {
 		t.Errorf("only %d messages stand in two logs: that shows nothing", copies)
 	}
 	if twice > copies/20 {
-		t.Errorf("%d of %d messages that stand in two logs were worked on twice", twice, copies)
+		t.Errorf("I6: %d of %d messages that stand in two logs were worked on twice", twice, copies)
 	}
 }
 

@@ -172,7 +172,7 @@ func (l *labour) await(t *testing.T, want int, region string, since time.Time) {
 // at a time, while a group works. Nothing is left out, and in the end each region does
 // its own work.
 func TestSlowGroupThroughFaults(t *testing.T) {
-	seed := seedOf(t)
+	seed := geotest.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	r := StartRegions(t, Options{CutGossip: true})
 	l := atWork(t, r)

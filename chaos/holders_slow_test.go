@@ -23,7 +23,7 @@ func TestSlowARelayStandsInForACutPath(t *testing.T) {
 	for _, how := range []Cut{CutReset, CutBlackHole} {
 		t.Run(string(how), func(t *testing.T) {
 			r := StartRegions(t, Options{CutGossip: true})
-			load := StartWorkload(t, r, 200, seedOf(t))
+			load := StartWorkload(t, r, 200, geotest.Seed(t))
 			reached(t, load, "ap-south", "us-east", 200)
 			began := time.Now()
 			r.Cut(t, "us-east", "ap-south", how)
@@ -59,7 +59,7 @@ func TestSlowReplicasOfADeadOriginBecomeEqual(t *testing.T) {
 		t.Run(behind+" is behind", func(t *testing.T) {
 			ahead := map[string]string{"eu-west": "ap-south", "ap-south": "eu-west"}[behind]
 			r := StartRegions(t, Options{})
-			load := StartWorkload(t, r, 400, seedOf(t), "us-east")
+			load := StartWorkload(t, r, 400, geotest.Seed(t), "us-east")
 			reached(t, load, behind, "us-east", 500)
 			r.Cut(t, "us-east", behind, CutReset)
 			r.Cut(t, ahead, behind, CutReset)

@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"testing"
 	"time"
 
@@ -16,7 +15,6 @@ import (
 )
 
 // TestKill kills all regions at once while events are imported, twice.
-// TestSlowKill does so twenty times.
 func TestKill(t *testing.T) {
 	t.Parallel()
 	killWhileImporting(t, 2, 2000)
@@ -27,15 +25,7 @@ func TestKill(t *testing.T) {
 // What the import was told must be there in every region, once, in order and at
 // the offset it was told; and no region may ever have shown anything else there.
 func killWhileImporting(t *testing.T, kills, events int) {
-	seed := uint64(time.Now().UnixNano())
-	if text := os.Getenv("GEOMQ_SEED"); text != "" {
-		var err error
-		if seed, err = strconv.ParseUint(text, 10, 64); err != nil {
-			t.Fatal(err)
-		}
-	}
-	t.Logf("seed %d; GEOMQ_SEED=%d runs it again", seed, seed)
-	rng := rand.New(rand.NewPCG(seed, 0))
+	rng := rand.New(rand.NewPCG(geotest.Seed(t), 0))
 
 	d := StartDev(t, t.TempDir())
 	h := NewHistory()

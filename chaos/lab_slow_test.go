@@ -18,7 +18,7 @@ func TestSlowLab(t *testing.T) {
 	for _, m := range mixes {
 		t.Run(m.name, func(t *testing.T) {
 			t.Parallel()
-			m.run(t, seedOf(t), labTime(t))
+			m.run(t, geotest.Seed(t), labTime(t))
 		})
 	}
 }
@@ -44,7 +44,7 @@ func TestSlowLabLinksAreBackAfterTheHeal(t *testing.T) {
 	for _, how := range []Cut{CutReset, CutBlackHole} {
 		t.Run(string(how), func(t *testing.T) {
 			r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
-			load := StartWorkload(t, r, 200, seedOf(t))
+			load := StartWorkload(t, r, 200, geotest.Seed(t))
 			geotest.Await(t, healPatience, func(ctx context.Context) error {
 				return load.Reached(ctx, map[string]uint64{"us-east": 100, "eu-west": 100})
 			})

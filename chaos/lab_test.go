@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"strconv"
 	"testing"
 	"time"
 
@@ -18,10 +16,7 @@ import (
 // TestSlowLab gives every mix its time.
 func TestLab(t *testing.T) {
 	sidebyside.Long(t)
-	if testing.Short() {
-		t.Skip("three regions and their faults take their time under the race detector")
-	}
-	mixes[len(mixes)-1].run(t, seedOf(t), 6*time.Second)
+	mixes[len(mixes)-1].run(t, geotest.Seed(t), 6*time.Second)
 }
 
 // healPatience is how long replicas may take to be equal after the last heal
@@ -40,20 +35,6 @@ type lab struct {
 	// away are the times in which a region was lost, or not home yet. The last one has
 	// no end while one is.
 	away []spell
-}
-
-// seedOf is GEOMQ_SEED, or another one each time.
-func seedOf(t *testing.T) uint64 {
-	t.Helper()
-	seed := uint64(time.Now().UnixNano())
-	if text := os.Getenv("GEOMQ_SEED"); text != "" {
-		var err error
-		if seed, err = strconv.ParseUint(text, 10, 64); err != nil {
-			t.Fatalf("GEOMQ_SEED: %v", err)
-		}
-	}
-	t.Logf("seed %d; GEOMQ_SEED=%d draws the same faults again", seed, seed)
-	return seed
 }
 
 // run harms a deployment under load for at least that long, heals it, and checks

@@ -21,7 +21,7 @@ func TestSlowMessagesWaitInARegionThatIsCutOff(t *testing.T) {
 	t.Logf("the last one came %s late", late)
 	p.rejoin(t, "us-east")
 	p.atHome(t)
-	t.Logf("%d messages stand in two logs", p.twice(t))
+	t.Logf("I2: %d messages stand in two logs", p.twice(t))
 }
 
 // TestSlowMessagesWaitThroughAnOldDisk: us-east gets a copy of its disk back that is older than some messages, and than
@@ -38,7 +38,7 @@ func TestSlowMessagesWaitThroughAnOldDisk(t *testing.T) {
 	p.come(t, time.Time{})
 	p.atHome(t)
 	if twice := p.twice(t); twice > 10 { // us-east may have sent a few, and told nobody
-		t.Errorf("%d messages stand in two logs", twice)
+		t.Errorf("I2: %d messages stand in two logs", twice)
 	}
 }
 

@@ -178,7 +178,7 @@ func (p *postponed) twice(t testing.TB) (twice int) {
 	}
 	for id := range p.due {
 		if all[id] == 0 {
-			t.Errorf("%s is lost", id)
+			t.Errorf("I1: %s is lost", id)
 		}
 		if all[id] > 1 {
 			twice++
@@ -213,7 +213,7 @@ func (p *postponed) arrivals(ctx context.Context, t testing.TB, at, origin strin
 			id = m.Headers().Get("Gq-Nats-Msg-Id") // a copy's
 		}
 		if _, twice := came[id]; twice {
-			t.Fatalf("%s stands in %s twice", id, stream(origin))
+			t.Fatalf("I2: %s stands in %s twice", id, stream(origin))
 		}
 		came[id] = meta.Timestamp
 	}
@@ -255,6 +255,6 @@ func TestMessagesWaitThroughTheLossOfTheirRegion(t *testing.T) {
 		}
 	}
 	if twice := p.twice(t); twice > 10 { // us-east may have sent a few, and told nobody
-		t.Errorf("%d messages stand in two logs", twice)
+		t.Errorf("I2: %d messages stand in two logs", twice)
 	}
 }

@@ -1,9 +1,11 @@
-//go:build slow && linux
+//go:build slow && load && linux
 
 package chaos
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -64,7 +66,60 @@ func lostAtFullRate(t *testing.T, o Options, lose, back func(*Regions, testing.T
 		c.stop()
 	}
 	if account := settled(t, r, w); account.Ledger > 0 || account.Nowhere.Len() > 0 {
-		t.Errorf("of what was acknowledged %d entries are in a ledger only, and %d nowhere", account.Ledger, account.Nowhere.Len())
+		t.Errorf("I1: of what was acknowledged %d entries are in a ledger only, and %d nowhere", account.Ledger, account.Nowhere.Len())
 	}
 	l.judge(t, may)
+}
+
+// The clients of a lost region publish again elsewhere within 5 s, at the median of
+// twenty losses by kill -9, and of twenty by silence, after which the region wakes as a zombie.
+// Meanwhile 2,000 messages a second are published in each region, through gateways.
+// The regions are lost in turn, so that each has been well for a while before. What becomes
+// of each message is shown by TestSlowARegionIsLostAtFullRate.
+func TestSlowClientsOfALostRegionPublishElsewhere(t *testing.T) {
+	whole := t // regions live as long as it
+	r := StartRegions(t, Options{Configure: func(c *configs.Config) { c.Failover.HomeAfter = time.Second }})
+	all := []string{"us-east", "eu-west", "ap-south"}
+	joined(t, r, all...)
+	clients := publishEverywhere(t, r, nil, func(region string) string { return startGateway(t, r, region) })
+	took := map[string][]time.Duration{}
+	for i := range 40 {
+		how, lose, back := "killed", (*Regions).Kill, (*Regions).Launch
+		if i%2 == 1 {
+			how, lose, back = "silent", (*Regions).Stop, (*Regions).Continue
+		}
+		lost, standIn := all[i%3], all[(i+1)%3]
+		ok := t.Run(fmt.Sprintf("%s is %s, loss %d", lost, how, i+1), func(t *testing.T) {
+			c := behindAGateway(t, r, lost)
+			c.until(t, lost)
+			keepUp(t, clients[i%3:i%3+1])
+			lose(r, t, lost)
+			began := time.Now()
+			for err := c.elsewhere(t.Context(), lost); err != nil; err = c.elsewhere(t.Context(), lost) {
+				if time.Since(began) > time.Minute {
+					t.Fatal(err)
+				}
+				after(t, 20*time.Millisecond)
+			}
+			took[how] = append(took[how], time.Since(began))
+			r.AwaitStanding(t, 30*time.Second, lost, standIn, standIn, all[(i+2)%3])
+			back(r, whole, lost)
+			r.AwaitStanding(t, time.Minute, lost, lost, all...)
+		})
+		if !ok {
+			return // the region is still lost
+		}
+	}
+	for _, c := range clients {
+		c.stop()
+	}
+	verified(t, r)
+	for how, each := range took {
+		slices.Sort(each)
+		t.Logf("where a region was %s its clients published elsewhere after %v at the median, %v to %v",
+			how, each[len(each)/2], each[0], each[len(each)-1])
+		if each[len(each)/2] > 5*time.Second {
+			t.Errorf("the median is not within 5 s: %v", each)
+		}
+	}
 }

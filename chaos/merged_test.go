@@ -13,6 +13,7 @@ import (
 
 	"geomq/client"
 	"geomq/configs"
+	"geomq/geotest"
 )
 
 // TestAViewIsKilledWhileItMerges: no key is missing from it then, and none is there
@@ -25,7 +26,7 @@ func TestAViewIsKilledWhileItMerges(t *testing.T) {
 // killMerging kills a region so often while it merges what is written there and
 // elsewhere. Every third message is sent in both regions, under one key.
 func killMerging(t *testing.T, kills int) {
-	random := rand.New(rand.NewPCG(seedOf(t), 0))
+	random := rand.New(rand.NewPCG(geotest.Seed(t), 0))
 	r := StartRegions(t, Options{
 		Regions:   []string{"us-east", "eu-west"},
 		Configure: func(c *configs.Config) { c.Logs[0].View = true },
@@ -158,7 +159,7 @@ func TestAViewLosesPower(t *testing.T) {
 }
 
 func cutViewsPower(t *testing.T, cuts int) {
-	random := rand.New(rand.NewPCG(seedOf(t), 0))
+	random := rand.New(rand.NewPCG(geotest.Seed(t), 0))
 	r := StartRegions(t, Options{
 		Regions: []string{"us-east", "eu-west"}, PowerCuts: true,
 		Configure: func(c *configs.Config) { c.Logs[0].View = true },

@@ -139,7 +139,7 @@ func (w *logs) judge(t *testing.T) {
 		}
 		account, err := h.Judge(holdings, terms)
 		if err != nil || account.Nowhere.Len() > 0 {
-			t.Errorf("%s: %d acknowledged entries are nowhere, %v", log, account.Nowhere.Len(), err)
+			t.Errorf("I1: %s: %d acknowledged entries are nowhere, %v", log, account.Nowhere.Len(), err)
 		}
 		t.Logf("%s: %d acknowledged, %d held", log, account.Acked, len(holdings[0].Entries))
 	}

@@ -2,7 +2,11 @@
 
 package chaos
 
-import "testing"
+import (
+	"testing"
+
+	"geomq/geotest"
+)
 
 // An image of an origin's disk is put back that was taken a while before: nothing tells
 // but the files themselves, and nobody lost power.
@@ -10,7 +14,7 @@ func TestSlowAnOldImageOfAnOriginIsPutBack(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Configure: soonHome})
 	work := atWork(t, r)
-	load := StartWorkload(t, r, 400, seedOf(t))
+	load := StartWorkload(t, r, 400, geotest.Seed(t))
 	reached(t, load, "eu-west", "us-east", 100)
 	image := r.Image(t, "us-east")
 	reached(t, load, "eu-west", "us-east", 300)

@@ -27,7 +27,7 @@ import (
 // the replica first: else offsets that the replica has shown would get other entries.
 func TestAReplicaAheadOfItsRestartedOrigin(t *testing.T) {
 	sidebyside.Long(t)
-	seed := seedOf(t)
+	seed := geotest.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, PowerCuts: true})
 	work := atWork(t, r)
@@ -142,7 +142,7 @@ func TestAWipedOrigin(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Configure: soonHome})
 	work := atWork(t, r)
-	load := StartWorkload(t, r, 400, seedOf(t))
+	load := StartWorkload(t, r, 400, geotest.Seed(t))
 	reached(t, load, "eu-west", "us-east", 300)
 	lost := justNow()
 	r.Kill(t, "us-east")
@@ -200,7 +200,7 @@ func nodeAt(t *testing.T, r *Regions, at string) *admin.Client {
 // acknowledged and is on none is counted; its offsets stay unused.
 func TestPowerCutOfAllMachines(t *testing.T) {
 	t.Parallel()
-	powerCutOfAllMachines(t, seedOf(t))
+	powerCutOfAllMachines(t, geotest.Seed(t))
 }
 
 func powerCutOfAllMachines(t *testing.T, seed uint64) {
@@ -229,7 +229,7 @@ func powerCutOfAllMachines(t *testing.T, seed uint64) {
 // alone goes to its ledger when it is back.
 func TestAnOriginOpensWithoutARegionThatIsAhead(t *testing.T) {
 	t.Parallel()
-	seed := seedOf(t)
+	seed := geotest.Seed(t)
 	r := StartRegions(t, Options{PowerCuts: true, Configure: soonHome})
 	work := atWork(t, r)
 	load := StartWorkload(t, r, 400, seed, "us-east")

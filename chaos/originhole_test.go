@@ -197,11 +197,11 @@ func TestAHoleOfAnOriginThatNobodyCanFill(t *testing.T) {
 	fill(t, r, h, 241, 250)
 	account := equal(t, r, h, 250-len(nowhere), holes)
 	if account.Nowhere.Len() != uint64(len(nowhere)) {
-		t.Errorf("%d are nowhere, and %d are counted", len(nowhere), account.Nowhere.Len())
+		t.Errorf("I8: %d are nowhere, and %d are counted", len(nowhere), account.Nowhere.Len())
 	}
 	out, _ := geotest.Run(t, "events", "--admin", r.All()[0].Admin)
 	if told := offsetsWrittenOff(out)["us-east"]; !slices.Equal(told, holes) {
-		t.Errorf("events tell of %v, lost are %v:\n%s", told, holes, out)
+		t.Errorf("I5: events tell of %v, lost are %v:\n%s", told, holes, out)
 	}
 }
 

@@ -38,7 +38,7 @@ func TestSlowMasterStandsStill(t *testing.T) {
 	}
 	p.publishFor(time.Second)
 	if lost := p.settled(); lost < zombie {
-		t.Errorf("%d were acknowledged by a master that had been replaced, and the ledger has %d", zombie, lost)
+		t.Errorf("I8: %d were acknowledged by a master that had been replaced, and the ledger has %d", zombie, lost)
 	}
 	t.Logf("%d were acknowledged on waking", zombie)
 	if now, _ := p.master(); now != slave {
@@ -59,7 +59,7 @@ func throughout(t *testing.T, long time.Duration, condition func(context.Context
 // TestSlowFailovers kills the master again and again under load, or both nodes at once.
 func TestSlowFailovers(t *testing.T) {
 	p := startPair(t, true)
-	rng := rand.New(rand.NewPCG(seedOf(t), 0))
+	rng := rand.New(rand.NewPCG(geotest.Seed(t), 0))
 	for range 8 {
 		master, slave := p.master()
 		p.through(slave)

@@ -66,9 +66,7 @@ func startPairWith(t testing.TB, witness bool, configure func(*configs.Config)) 
 // layPair prepares a pair that is yet to be launched.
 func layPair(t testing.TB, witness bool, configure func(*configs.Config)) *pair {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("processes are not what a short run is for")
-	}
+	sidebyside.SkipInShort(t)
 	p := &pair{t: t, nodes: map[string]*site{}, gates: map[string]string{}, History: NewHistory(), order: placeOf}
 	p.paths, p.voices = map[string]*proxy.Proxy{}, map[string]*proxy.Proxy{}
 	p.Origin = "us-east"
@@ -271,7 +269,7 @@ func (p *pair) settledLog(history *History, stream string, region, all []string)
 	}
 	account, err := history.Judge(holdings, Terms{Order: p.order, Ledger: ledger, Spare: true})
 	if err != nil || account.Nowhere.Len() > 0 && !p.forgets {
-		p.t.Fatalf("%v; nowhere: %v\n%s", err, account.Nowhere, p.said())
+		p.t.Fatalf("I1: %v; nowhere: %v\n%s", err, account.Nowhere, p.said())
 	}
 	p.t.Logf("%s: %d acknowledged, %d of them in a ledger, %d nowhere, epochs %s", stream, account.Acked, account.Ledger, account.Nowhere.Len(), holdings[0].Epochs)
 	return account.Ledger

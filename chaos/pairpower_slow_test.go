@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"geomq/configs"
+	"geomq/geotest"
 )
 
 // powerCut takes the power from nodes of us-east at once.
@@ -41,7 +42,7 @@ func (p *pair) record() {
 func TestSlowMastersLosePower(t *testing.T) {
 	for _, flush := range []configs.Flush{configs.FlushSync, configs.FlushAsync} {
 		t.Run(string(flush), func(t *testing.T) {
-			seed := seedOf(t)
+			seed := geotest.Seed(t)
 			rng := rand.New(rand.NewPCG(seed, 0))
 			p := startPairOf(t, true, flush)
 			p.record()

@@ -20,7 +20,7 @@ import (
 // are equal in the end, what was acknowledged is in them or in a ledger, and every region
 // shows each key's entries in their order.
 func TestSlowAMastersQueuesChangeThroughKills(t *testing.T) {
-	seed := seedOf(t)
+	seed := geotest.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	p := startPairWith(t, true, func(c *configs.Config) { c.Logs[0].Queues, c.Logs[0].Key.Token = 2, 3 })
 	w := keyWriter{pair: p, histories: map[string]*History{}}

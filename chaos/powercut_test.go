@@ -10,15 +10,14 @@ import (
 )
 
 // A replica's machine loses power: its replica comes back shorter, or with files
-// from another moment, and is filled again. TestSlowPowerCutOfAReplica does so for
-// many seeds.
+// from another moment, and is filled again.
 func TestPowerCutOfAReplica(t *testing.T) {
 	t.Parallel()
 	powerCutsOfAReplica(t, 2)
 }
 
 func powerCutsOfAReplica(t *testing.T, cuts int) {
-	seed := seedOf(t)
+	seed := geotest.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, PowerCuts: true})
 	work := atWork(t, r)

@@ -29,7 +29,7 @@ func TestSlowQueuesChangeWhileBrokersAreKilled(t *testing.T) { changeQueues(t, c
 func TestSlowMultiMasterQueuesChange(t *testing.T) { changeQueues(t, configs.ModeMultiMaster, 2) }
 
 func changeQueues(t *testing.T, mode configs.Mode, least int) {
-	seed := seedOf(t)
+	seed := geotest.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	r := StartRegions(t, Options{
 		Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": 3},
@@ -220,10 +220,10 @@ func keeps(t *testing.T, broker Region, all writtenKeys) {
 			for offset, want := range left {
 				m, err := stream.GetMsg(ctx, offset)
 				if err != nil {
-					return fmt.Errorf("%q was acknowledged at offset %d of %s, and %s lacks it: %w", want, offset, name, broker.Name, err)
+					return fmt.Errorf("I1: %q was acknowledged at offset %d of %s, and %s lacks it: %w", want, offset, name, broker.Name, err)
 				}
 				if got := m.Subject + " " + string(m.Data); got != want {
-					t.Fatalf("%q was acknowledged at offset %d of %s, where %s has %q", want, offset, name, broker.Name, got)
+					t.Fatalf("I4: %q was acknowledged at offset %d of %s, where %s has %q", want, offset, name, broker.Name, got)
 				}
 				delete(left, offset)
 			}

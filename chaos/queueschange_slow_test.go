@@ -24,7 +24,7 @@ import (
 // killed somewhere in the middle. The order is carried out all the same;
 // nothing acknowledged is lost, and every region shows each key's entries in their order.
 func TestSlowQueuesChangeThroughKills(t *testing.T) {
-	seed := seedOf(t)
+	seed := geotest.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	r := StartRegions(t, Options{
 		Regions:   []string{"us-east", "eu-west"},

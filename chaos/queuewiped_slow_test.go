@@ -67,7 +67,7 @@ func TestSlowAWipedBrokerWithASingleLog(t *testing.T) {
 		Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": 3},
 		Configure: func(c *configs.Config) { c.Logs[0].Mode = configs.ModeSingle },
 	})
-	load := StartWorkload(t, r, 400, seedOf(t), "us-east")
+	load := StartWorkload(t, r, 400, geotest.Seed(t), "us-east")
 	reached(t, load, "eu-west", "us-east", 1000)
 	home := r.Master(t, "us-east")
 	r.Kill(t, home)

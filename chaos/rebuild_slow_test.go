@@ -51,7 +51,7 @@ func rebuild(t *testing.T, brokers int, how func(*Regions)) {
 	joined(t, r, all...)
 	group := startLabour(t, r, 5*time.Second)
 	group.hire(t, r)
-	load := StartWorkload(t, r, 200, seedOf(t))
+	load := StartWorkload(t, r, 200, geotest.Seed(t))
 	reached(t, load, "eu-west", "us-east", 1000)
 	how(r)
 	r.AwaitStanding(t, 3*time.Minute, "us-east", "us-east", all...)
@@ -63,7 +63,7 @@ func rebuild(t *testing.T, brokers int, how func(*Regions)) {
 		return nil
 	})
 	if account := settled(t, r, load); account.Nowhere.Len() > 0 || account.Ledger > 0 {
-		t.Errorf("of what was acknowledged %d are nowhere, %d in a ledger", account.Nowhere.Len(), account.Ledger)
+		t.Errorf("I1: of what was acknowledged %d are nowhere, %d in a ledger", account.Nowhere.Len(), account.Ledger)
 	}
 	entries, twice, err := group.account(t.Context(), homePatience)
 	if err == nil {

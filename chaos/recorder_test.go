@@ -142,7 +142,7 @@ func TestAPowerCutLeavesWhatWasFsynced(t *testing.T) {
 	}
 	r := newRecorder(data)
 	if r.tells = tellsDirty(r.shadow); !r.tells {
-		t.Skip("this system does not tell what is on disk")
+		t.Skip("the kernel has no cachestat")
 	}
 	grow := func(name string, sync bool) {
 		t.Helper()

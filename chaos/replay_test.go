@@ -15,6 +15,7 @@ import (
 
 	"geomq/admin"
 	"geomq/bench/proxy"
+	"geomq/geotest"
 )
 
 // Somebody on the path has recorded a session of a link and sends all its messages
@@ -23,7 +24,7 @@ import (
 func TestMessagesOfACaptureAreSentAgain(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
-	load := StartWorkload(t, r, 200, seedOf(t), "us-east")
+	load := StartWorkload(t, r, 200, geotest.Seed(t), "us-east")
 	reached(t, load, "eu-west", "us-east", 100)
 	path := r.path(t, "eu-west", "us-east")
 	old := capture(t, r, load, path)

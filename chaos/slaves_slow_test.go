@@ -81,6 +81,6 @@ func TestSlowTheFurthestOfTwoSlaves(t *testing.T) {
 	p.launch(region[0])
 	p.publishFor(time.Second)
 	if lost := p.settledAt(region, region); lost > 0 {
-		t.Errorf("%d entries that a slave had are in a ledger", lost)
+		t.Errorf("I1: %d entries that a slave had are in a ledger", lost)
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/geotest"
 )
 
 // TestSlowSoleCopiesLosePower: no other broker and no other region has what a broker keeps that
@@ -30,7 +31,7 @@ func TestSlowSoleCopiesLosePower(t *testing.T) {
 }
 
 func soleCopiesLosePower(t *testing.T, mode configs.Mode, brokers int, flush configs.Flush) {
-	rng := rand.New(rand.NewPCG(seedOf(t), 0))
+	rng := rand.New(rand.NewPCG(geotest.Seed(t), 0))
 	r := StartRegions(t, Options{
 		Regions: []string{"us-east"}, Brokers: map[string]int{"us-east": brokers}, PowerCuts: true,
 		Configure: func(c *configs.Config) {
@@ -77,7 +78,7 @@ func soleCopiesLosePower(t *testing.T, mode configs.Mode, brokers int, flush con
 // keeps all that was acknowledged. The other one doesn't, and knows it: none of its offsets
 // has another message.
 func TestSlowLogsOfBothKindsLosePower(t *testing.T) {
-	rng := rand.New(rand.NewPCG(seedOf(t), 0))
+	rng := rand.New(rand.NewPCG(geotest.Seed(t), 0))
 	r := StartRegions(t, Options{Regions: []string{"us-east"}, PowerCuts: true, Configure: func(c *configs.Config) {
 		c.Logs[0].Flush = configs.FlushSync
 		clicks := c.Logs[0]
@@ -123,7 +124,7 @@ func missing(t *testing.T, broker Region, all writtenKeys) int {
 					if got == "" && err == nil {
 						lost.Add(1)
 					} else if err == nil && got != want {
-						t.Errorf("%q was acknowledged at offset %d of %s, which has %q", want, offset, name, got)
+						t.Errorf("I4: %q was acknowledged at offset %d of %s, which has %q", want, offset, name, got)
 					}
 					return err
 				})

@@ -76,7 +76,7 @@ func (c *crowd) publish(js jetstream.JetStream) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if before := c.took[ack.Sequence]; before != "" {
-		c.t.Errorf("offset %d was acknowledged by %s, and by %s for another message", ack.Sequence, before, node)
+		c.t.Errorf("I4: offset %d was acknowledged by %s, and by %s for another message", ack.Sequence, before, node)
 	}
 	c.took[ack.Sequence] = node
 	if n := len(c.turns); n == 0 || c.turns[n-1] != node {
@@ -122,13 +122,13 @@ func (c *crowd) oneWriterEach() {
 			continue // behind the end of a master that was replaced: the ledger has it
 		}
 		if other := writers[epoch]; other != "" && other != node {
-			c.t.Fatalf("%s and %s have both written epoch %d", other, node, epoch)
+			c.t.Fatalf("I7: %s and %s have both written epoch %d", other, node, epoch)
 		}
 		writers[epoch] = node
 	}
 	c.t.Logf("%d acknowledged; who wrote which epoch: %v", len(c.took), writers)
 	if len(c.turns) > len(held.Epochs) {
-		c.t.Errorf("%d times another node acknowledged, in %d epochs: there were two masters at once", len(c.turns)-1, len(held.Epochs))
+		c.t.Errorf("I7: %d times another node acknowledged, in %d epochs: there were two masters at once", len(c.turns)-1, len(held.Epochs))
 	}
 }
 
@@ -220,7 +220,7 @@ func TestSlowNodesLoseEachOther(t *testing.T) {
 			before := c.AckCount()
 			throughout(t, 6*time.Second, stand)
 			if more := c.AckCount() - before; !split.witness && more > 0 {
-				t.Errorf("%d messages were acknowledged while nobody was master", more)
+				t.Errorf("I7: %d messages were acknowledged while nobody was master", more)
 			}
 			if split.witness {
 				if now, _ := p.master(); (now == slave) != split.lonely {

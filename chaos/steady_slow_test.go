@@ -84,8 +84,10 @@ func (l *steadyLoad) publish(t *testing.T, js jetstream.JetStream, key string) {
 		history.Sent(key)
 	}
 	m := &nats.Msg{Subject: "orders.created", Data: []byte("order " + key), Header: nats.Header{"Nats-Msg-Id": {key}}}
-	for t.Context().Err() == nil {
-		trying, cancel := context.WithTimeout(t.Context(), time.Second)
+	// The timeout backs off. Otherwise the retries after an outage can keep the latency above it
+	// until the deduplication window has passed, and then every message is stored again.
+	for timeout := time.Second; t.Context().Err() == nil; timeout = min(2*timeout, 16*time.Second) {
+		trying, cancel := context.WithTimeout(t.Context(), timeout)
 		ack, err := js.PublishMsg(trying, m, jetstream.WithRetryAttempts(0))
 		cancel()
 		if err == nil {

@@ -92,7 +92,7 @@ func TestSlowTakeoverIsLeftToAPerson(t *testing.T) {
 func twoSites(t *testing.T, configure func(*configs.Config)) (*Regions, *Workload, *labour) {
 	t.Helper()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: configure})
-	return r, StartWorkload(t, r, 100, seedOf(t)), atWork(t, r)
+	return r, StartWorkload(t, r, 100, geotest.Seed(t)), atWork(t, r)
 }
 
 // With on_silence: takeover each of two sites that lose each other does the other's work, and

@@ -66,7 +66,7 @@ func startChange(t *testing.T, configure func(*change, *configs.Config), regions
 		cfg.Logs = append(cfg.Logs, configs.Log{Name: "AUDIT", Topics: []geo.Topic{"audit.>"}})
 		configure(c, cfg)
 	}})
-	c.load = StartWorkload(t, c.regions, 30, seedOf(t))
+	c.load = StartWorkload(t, c.regions, 30, geotest.Seed(t))
 	var urls []string
 	for _, r := range c.regions.All() {
 		urls = append(urls, r.NATS)

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -18,33 +19,37 @@ import (
 	"geomq/geotest"
 )
 
-// releases are the commits of main that count as released, each with the options that came
-// after it: its program doesn't know them.
-var releases = []struct {
+// A release is a commit of main that counts as released.
+type release struct {
 	commit string
-	later  []string
-}{
+	later  []string // options that were added after it, and that its binary rejects
+}
+
+// releases are ordered from oldest to newest. The gate upgrades from the first and the last.
+var releases = []release{
 	{"3ae2784", []string{"status", "own"}},
 	{"c7b992d", []string{"own"}},
 	{"e5fa6fb", nil},
+	{"673c428", nil},
 }
 
-// TestSlowNodesAreUpgradedOneByOne: nobody stops a deployment to upgrade it. Old and new nodes
-// carry each other's logs meanwhile, and old and new commands ask both.
-func TestSlowNodesAreUpgradedOneByOne(t *testing.T) { upgrades(t, 1) }
+func TestSlowUpgradeFromInterimReleases(t *testing.T) {
+	for _, brokers := range []int{1, 3} {
+		t.Run(fmt.Sprint(brokers, " brokers"), func(t *testing.T) { upgrades(t, brokers, releases[1:len(releases)-1]...) })
+	}
+}
 
-// TestSlowBrokersAreUpgradedOneByOne does so with three brokers in a region.
-func TestSlowBrokersAreUpgradedOneByOne(t *testing.T) { upgrades(t, 3) }
-
-func upgrades(t *testing.T, brokers int) {
-	for _, release := range releases {
+func upgrades(t *testing.T, brokers int, from ...release) {
+	for _, release := range from {
 		t.Run(release.commit, func(t *testing.T) { upgrade(t, released(t, release.commit), release.later, brokers) })
 	}
 }
 
+// upgrade replaces the binary of one node at a time under load. Meanwhile old and new nodes replicate
+// each other's logs, and old and new commands query both.
 func upgrade(t *testing.T, old string, later []string, brokers int) {
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": brokers}, run: runs(old, later)})
-	load := StartWorkload(t, r, 300, seedOf(t))
+	load := StartWorkload(t, r, 300, geotest.Seed(t))
 	work := atWork(t, r)
 	var away []spell
 	for _, s := range r.sites {
@@ -56,7 +61,7 @@ func upgrade(t *testing.T, old string, later []string, brokers int) {
 		}
 	}
 	if account := settled(t, r, load); account.Nowhere.Len() > 0 || account.Ledger > 0 {
-		t.Errorf("of what was acknowledged %d are nowhere and %d in a ledger", account.Nowhere.Len(), account.Ledger)
+		t.Errorf("I1: of what was acknowledged %d are nowhere and %d in a ledger", account.Nowhere.Len(), account.Ledger)
 	}
 	work.judge(t, away...)
 	if out, code := geotest.Run(t, "events", "--kind", "link.halted", "--admin", r.admin("us-east")); code != 0 || strings.Contains(out, "halted") {
@@ -104,24 +109,36 @@ func commandsAnswer(t *testing.T, program, node string) {
 	}
 }
 
-// released builds the program of a commit.
+// released returns the binary of a release. It is built once and kept in the user's cache directory.
 func released(t testing.TB, commit string) string {
 	t.Helper()
-	folder := t.TempDir()
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		t.Fatal(err)
+	}
+	program := filepath.Join(cache, "geomq", "geomq-"+commit)
+	if err := os.MkdirAll(filepath.Dir(program), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	// Tests in other processes need the same binary at the same time.
+	lock, err := os.Create(program + ".lock")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lock.Close()
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(program); err == nil {
+		return program
+	}
 	source, err := exec.Command("git", "-C", "..", "archive", commit).Output()
 	if err != nil {
-		t.Skipf("this checkout doesn't have commit %s: %v", commit, err)
+		t.Skipf("needs commit %s in the git history: %v", commit, err)
 	}
-	unpacking := exec.Command("tar", "-x", "-C", folder)
-	unpacking.Stdin = bytes.NewReader(source)
-	if out, err := unpacking.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	program := filepath.Join(folder, "geomq-"+commit)
-	// As a release is built. So the folder doesn't count, and Go's cache has it for the next test.
-	building := exec.Command("go", "build", "-trimpath", "-o", program, "./cmd/geomq")
-	building.Dir, building.Env = folder, append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := building.CombinedOutput(); err != nil {
+	build := exec.Command("sh", "-c", `tar -x && go build -o "$0.tmp" ./cmd/geomq && mv "$0.tmp" "$0"`, program)
+	build.Dir, build.Stdin = t.TempDir(), bytes.NewReader(source)
+	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build %s: %v\n%s", commit, err, out)
 	}
 	return program

@@ -20,7 +20,7 @@ func world(t *testing.T, configure func(*configs.Config)) (*Regions, *Workload, 
 	r := StartRegions(t, Options{Configure: configure})
 	all := []string{"us-east", "eu-west", "ap-south"}
 	work := atWork(t, r)
-	load := StartWorkload(t, r, 100, seedOf(t))
+	load := StartWorkload(t, r, 100, geotest.Seed(t))
 	joined(t, r, all...)
 	return r, load, work, all
 }

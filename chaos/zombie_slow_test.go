@@ -5,6 +5,8 @@ package chaos
 import (
 	"testing"
 	"time"
+
+	"geomq/geotest"
 )
 
 // A whole region stands still for 20 seconds and goes on as if nothing had been:
@@ -12,7 +14,7 @@ import (
 func TestSlowZombie(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{CutGossip: true})
-	load := StartWorkload(t, r, 400, seedOf(t))
+	load := StartWorkload(t, r, 400, geotest.Seed(t))
 	for _, zombie := range []string{"us-east", "eu-west"} {
 		reached(t, load, "ap-south", zombie, 500)
 		r.Stop(t, zombie)

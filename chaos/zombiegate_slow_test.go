@@ -52,7 +52,7 @@ func TestSlowGatewaysLeaveAMasterBeforeItWakes(t *testing.T) {
 		cancel()
 		p.publishFor(2 * time.Second)
 		if lost := p.settled(); lost > 0 || acked > 0 {
-			t.Errorf("by way of gateway %s, %d were acknowledged by a master that had been replaced, and %d are in its ledger", gate, acked, lost)
+			t.Errorf("I8: by way of gateway %s, %d were acknowledged by a master that had been replaced, and %d are in its ledger", gate, acked, lost)
 		}
 	}
 }

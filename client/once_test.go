@@ -13,6 +13,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/geotest"
 )
 
 // uuidAt is a UUIDv7 that was made at t.
@@ -61,9 +62,7 @@ func twoReplicas(t *testing.T) (*testBroker, *region, map[string]bool) {
 // with what was saved together with the work.
 func TestConsumeThroughCrashes(t *testing.T) {
 	b, _, keys := twoReplicas(t)
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
-	random := rand.New(rand.NewPCG(seed, 0))
+	random := rand.New(rand.NewPCG(geotest.Seed(t), 0))
 	worked, last := map[string]bool{}, map[string]geo.Offset{}
 	var saved []byte
 	crash := errors.New("crash")

@@ -57,7 +57,7 @@ func TestAClockIsKnownByWhatComesInTime(t *testing.T) {
 func TestAPlainKeyWhoseFirstCopyComesTwoHoursLater(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
-		t.Skip("a single goroutine has no races")
+		t.Skip("-short: a single goroutine has no races")
 	}
 	const (
 		many = 20_000 // in two hours

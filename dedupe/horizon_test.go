@@ -134,7 +134,7 @@ func TestEachKeyIsFreshOnce(t *testing.T) {
 func TestTheFirstCopySurfacesTwoHoursLater(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
-		t.Skip("a single goroutine has no races")
+		t.Skip("-short: a single goroutine has no races")
 	}
 	for _, off := range []time.Duration{0, time.Hour, -time.Hour} {
 		for _, restarts := range []bool{false, true} {

@@ -1,4 +1,4 @@
-//go:build slow
+//go:build slow && packaging
 
 package deploy
 
@@ -108,7 +108,7 @@ func (m *machine) journal() string {
 	return out
 }
 
-// needs skips a test where tools are missing that .ci/run installs.
+// needs skips a test where tools are missing that .ci/full installs.
 func needs(t *testing.T, tools ...string) {
 	t.Helper()
 	if os.Geteuid() != 0 {

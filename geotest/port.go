@@ -18,6 +18,14 @@ func FreePort(t testing.TB) string {
 	return address
 }
 
+// NeedLoopbackRange skips the test where loopback has no address but 127.0.0.1, as on macOS.
+func NeedLoopbackRange(t testing.TB) {
+	t.Helper()
+	if err := ports.Try("127.0.0.2:0"); err != nil {
+		t.Skip("loopback has only 127.0.0.1")
+	}
+}
+
 // StartProxy listens on loopback and passes everything on to target, until the
 // test ends.
 func StartProxy(t testing.TB, target string) *proxy.Proxy {

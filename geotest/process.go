@@ -59,6 +59,7 @@ func Start(t testing.TB, args ...string) *Process {
 // StartCommand runs any program until the test ends.
 func StartCommand(t testing.TB, cmd *exec.Cmd) *Process {
 	t.Helper()
+	sidebyside.RealNodes(t)
 	p, err := children.Run(cmd)
 	if err != nil {
 		t.Fatalf("start %v: %v", cmd.Args, err)

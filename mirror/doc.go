@@ -55,6 +55,6 @@
 // implement them in memory, and whole links run on those inside of
 // testing/synctest. The state machines are played by the scripts in testdata,
 // which `go test -run Script -update` rewrites; read the difference before you
-// keep it. -chaos.seed runs one random schedule of faults again, and -tags slow
-// tries whether deliberate mistakes turn the tests red.
+// keep it. -chaos.seed runs one random schedule of faults again, and -tags slow,mutation
+// checks that the tests detect deliberate bugs.
 package mirror

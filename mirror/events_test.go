@@ -114,11 +114,11 @@ func pack(entries []entry.Entry, as packedAs) (frames []*Frame) {
 
 func TestRealEventsAreSmallOnTheWire(t *testing.T) {
 	if testing.Short() {
-		t.Skip("measures bytes, in one goroutine")
+		t.Skip("-short: a single goroutine has no races")
 	}
 	entries := realEvents(t)
 	if entries == nil {
-		t.Skip("neither -events nor GEOMQ_EVENTS names a file")
+		t.Skip("GEOMQ_EVENTS is not set")
 	}
 	for _, as := range allWays {
 		each := onTheWire(t, entries, as)

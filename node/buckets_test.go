@@ -50,6 +50,7 @@ func (w *world) sees(kv jetstream.KeyValue, key, value string, revision uint64) 
 // TestABucketIsOneInAllRegions: written and watched anywhere by plain clients, decided at home, through restarts,
 // until it is deleted everywhere.
 func TestABucketIsOneInAllRegions(t *testing.T) {
+	sidebyside.RunInShort(t)
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
 	kv := w.bucket("conf", "us-east", "us-east", "eu-west")

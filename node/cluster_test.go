@@ -22,9 +22,7 @@ import (
 // regions in the world, and a region eu-west of one.
 func newCluster(t *testing.T, changes ...func(*configs.Config)) (w *world, brokers []geo.Region) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("regions with brokers of their own are not what a short run is for")
-	}
+	sidebyside.SkipInShort(t)
 	sidebyside.Deploy(t, 4)
 	w = emptyWorld(t)
 	data, seed := t.TempDir(), geotest.FreePort(t)
@@ -167,6 +165,7 @@ func TestAClusterWhoseNodesHaveTroubles(t *testing.T) {
 
 // TestLogsOfSeveralBrokers shares one cluster among its stories: it takes seconds to start.
 func TestLogsOfSeveralBrokers(t *testing.T) {
+	sidebyside.RunInShort(t)
 	sidebyside.Long(t)
 	w, brokers := newCluster(t)
 	eachBrokerKeepsItsNoteAhead(t, w, brokers)

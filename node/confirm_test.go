@@ -12,6 +12,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/confirm"
+	"geomq/geotest/sidebyside"
 )
 
 // ask asks as any NATS client would.
@@ -44,6 +45,7 @@ func states(a confirm.Answer) map[geo.Region]confirm.State {
 // TestOtherRegionsConfirmAMessage, say whether it is on their disks, and tell the
 // truth when one of them is away.
 func TestOtherRegionsConfirmAMessage(t *testing.T) {
+	sidebyside.RunInShort(t)
 	t.Parallel()
 	w := newWorld(t, func(c *configs.Config) {
 		if c.Region == "ap-south" {

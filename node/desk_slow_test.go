@@ -26,27 +26,27 @@ import (
 // serving are the functions that answer people and monitoring, and those that count for them.
 const serving = `^geomq/admin|^net/http\.\(\*conn\)\.serve|prometheus|^geomq/mirror\.\(\*(meter|starving)\)|^geomq/node/status|\(\*Keeper\)\.WatchLag`
 
-// TestSlowTheDeskCostsLittle: eu-west gets 100,000 entries a second. Its page is open in a browser, and
-// metrics are fetched each 15 s. What us-east answers for that counts, too: it is in this process.
-func TestSlowTheDeskCostsLittle(t *testing.T) {
+// BenchmarkDashboardCost measures the CPU that an open dashboard and a metrics scrape every 15 s use
+// while eu-west replicates 100,000 messages a second. It includes us-east, which is in the same process.
+func BenchmarkDashboardCost(b *testing.B) {
 	const (
 		n, links = 2_000_000, 100 // entries, and links in both directions
 		wire     = 920_000        // bytes a second, for 100,000 entries
 		bound    = 2.0            // per cent of a core, for two nodes
 	)
-	w := newWorld(t, func(c *configs.Config) {
+	w := newWorld(b, func(c *configs.Config) {
 		for i := range links/2 - 1 {
 			c.Logs = append(c.Logs, configs.Log{Name: geo.LogName(fmt.Sprintf("LOG%dX", i)), Topics: []geo.Topic{geo.Topic(fmt.Sprintf("log%d.>", i))}})
 		}
 	}, "us-east", "eu-west")
 	w.holds("eu-west", "ORDERS@us-east", 0)
 	steady := admin.SetLinksOrder{From: "us-east", To: "eu-west", Log: "ORDERS", LinkSettings: admin.LinkSettings{MaxRate: wire}}
-	ordered(t, 0)(w.nodes["eu-west"].Orders().SetLinks(t.Context(), steady, silent))
+	ordered(b, 0)(w.nodes["eu-west"].Orders().SetLinks(b.Context(), steady, silent))
 	w.stops["eu-west"]()
 	js := w.client("us-east")
 	for i := range n {
 		if _, err := js.PublishAsync("orders.created."+strconv.Itoa(i%500), fmt.Appendf(nil, `{"id":%d,"state":"created","customer":%d}`, i, i*7919%100_003)); err != nil {
-			t.Fatal(err)
+			b.Fatal(err)
 		}
 		if i%2000 == 0 {
 			<-js.PublishAsyncComplete()
@@ -56,24 +56,24 @@ func TestSlowTheDeskCostsLittle(t *testing.T) {
 	w.start("eu-west")
 	w.await("eu-west")
 
-	path := filepath.Join(t.TempDir(), "cpu.pprof")
+	path := filepath.Join(b.TempDir(), "cpu.pprof")
 	profile, err := os.Create(path)
 	if err != nil {
-		t.Fatal(err)
+		b.Fatal(err)
 	}
 	orders := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
 	first, began := w.linkOf("eu-west", orders), time.Now()
 	if err := pprof.StartCPUProfile(profile); err != nil {
-		t.Fatal(err)
+		b.Fatal(err)
 	}
-	looking, stop := context.WithCancel(t.Context())
+	looking, stop := context.WithCancel(b.Context())
 	var lookers sync.WaitGroup
 	for path, pause := range map[string]time.Duration{
 		"/api/v1/desk?scope=all": time.Second, "/api/v1/lags?scope=all": 10 * time.Second, "/metrics": 15 * time.Second,
 	} {
 		lookers.Go(func() { look(looking, w.nodes["eu-west"].Admin()+path, pause) })
 	}
-	geotest.Await(t, 3*time.Minute, func(context.Context) error {
+	geotest.Await(b, 3*time.Minute, func(context.Context) error {
 		if l := w.linkOf("eu-west", orders); l.Applied < n {
 			return fmt.Errorf("at %d", l.Applied)
 		}
@@ -84,13 +84,14 @@ func TestSlowTheDeskCostsLittle(t *testing.T) {
 	lookers.Wait()
 	pprof.StopCPUProfile()
 	if err := profile.Close(); err != nil {
-		t.Fatal(err)
+		b.Fatal(err)
 	}
-	desk, all := spent(t, path, serving)
+	desk, all := spent(b, path, serving)
 	part := 100 * desk.Seconds() / took.Seconds()
-	t.Logf("%.0f entries/s for %.0f s: %s of %s of processor time, %.2f %% of a core", float64(n-first.Applied)/took.Seconds(), took.Seconds(), desk, all, part)
+	b.Logf("%.0f entries/s for %.0f s: %s of %s of processor time, %.2f %% of a core", float64(n-first.Applied)/took.Seconds(), took.Seconds(), desk, all, part)
+	b.ReportMetric(part, "%core")
 	if part > bound {
-		t.Errorf("metrics, history and status cost %.2f %% of a core at both nodes, more than %.0f %%", part, bound)
+		b.Errorf("metrics, history and status cost %.2f %% of a core at both nodes, more than %.0f %%", part, bound)
 	}
 }
 
@@ -112,7 +113,7 @@ func look(ctx context.Context, url string, pause time.Duration) {
 
 // spent is the processor time of a profile in which functions ran that match, or what they called, and
 // that of all.
-func spent(t *testing.T, profile, functions string) (matching, all time.Duration) {
+func spent(t testing.TB, profile, functions string) (matching, all time.Duration) {
 	t.Helper()
 	text, err := exec.CommandContext(t.Context(), "go", "tool", "pprof", "-top", "-nodecount=100000", "-nodefraction=0", "-focus="+functions, "-ignore=node_test", profile).CombinedOutput()
 	found := regexp.MustCompile(`accounting for (\S+), .* of (\S+) total`).FindSubmatch(text)

@@ -126,9 +126,7 @@ func brokerProcesses(t *testing.T, adjust ...func(*configs.Config)) (processes m
 // once and start again, and when the one it is at is killed.
 func TestClientsOfGatewaysOutliveTheirBrokers(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
+	sidebyside.SkipInShort(t)
 	processes, cfgs := brokerProcesses(t)
 	alone, args := geotest.FreePort(t), []string{"gateway", "--region", "us-east"}
 	for _, cfg := range cfgs {

@@ -18,6 +18,7 @@ import (
 	"geomq/geo"
 	geostates "geomq/geo/states"
 	"geomq/geotest"
+	"geomq/geotest/sidebyside"
 )
 
 // TestTheNumberOfQueuesChanges takes a log from one queue to three, to two by a header,
@@ -26,6 +27,7 @@ import (
 // carried out by the next start; a configuration that says another number undoes nothing,
 // and is told of.
 func TestTheNumberOfQueuesChanges(t *testing.T) {
+	sidebyside.RunInShort(t)
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
 	writer := w.write("orders", "us-east")
@@ -89,7 +91,7 @@ func TestTheNumberOfQueuesChanges(t *testing.T) {
 // writer publishes ascending numbers under ten keys, each when the one before was
 // acknowledged or refused, and leaves the machine time for what is tried meanwhile.
 type writer struct {
-	t     *testing.T
+	t     testing.TB
 	ended chan struct{}
 	done  chan struct{}
 
@@ -172,7 +174,7 @@ func (w *writer) stop() []int {
 
 // reader follows what us-east writes of a log.
 type reader struct {
-	t  *testing.T
+	t  testing.TB
 	at geo.Region
 
 	mu   sync.Mutex     // guards what follows

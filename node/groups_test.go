@@ -19,6 +19,7 @@ import (
 	"geomq/geo/group"
 	decided "geomq/geo/states"
 	"geomq/geotest"
+	"geomq/geotest/sidebyside"
 )
 
 var threeRegions = []geo.Region{"us-east", "eu-west", "ap-south"}
@@ -264,6 +265,7 @@ func TestAGroupWorksOnceOrEverywhere(t *testing.T) {
 // TestAnotherRegionTakesOver: us-east is lost under way; its stand-in goes on where it
 // was, and gives the work back.
 func TestAnotherRegionTakesOver(t *testing.T) {
+	sidebyside.RunInShort(t)
 	t.Parallel()
 	w := newWorld(t, nil, threeRegions...)
 	did := &work{done: map[string][]geo.Region{}}
@@ -428,6 +430,7 @@ func TestAGroupIsReset(t *testing.T) {
 // TestDeadLetters: what members can't do is kept with its cause, known everywhere, and
 // comes back when it is told to.
 func TestDeadLetters(t *testing.T) {
+	sidebyside.RunInShort(t)
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
 	if err := w.create("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 2, AckWait: time.Second}); err != nil {

@@ -27,9 +27,7 @@ import (
 // everything acknowledged is there, once and in order.
 func TestMultiMaster(t *testing.T) {
 	sidebyside.Long(t)
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
+	sidebyside.SkipInShort(t)
 	spread := geo.Spread{Queues: 6, Key: 3}
 	processes, cfgs := brokerProcesses(t, func(c *configs.Config) {
 		c.Logs[0].Mode, c.Logs[0].Queues, c.Logs[0].Key.Token = configs.ModeMultiMaster, spread.Queues, spread.Key

@@ -165,6 +165,7 @@ func TestMessagesComeOnceThroughARestart(t *testing.T) {
 
 // TestCommitAndDropFromTwoRegions at once: one of them wins, and both learn which.
 func TestCommitAndDropFromTwoRegions(t *testing.T) {
+	sidebyside.RunInShort(t)
 	t.Parallel()
 	w := newWorld(t, postpones, "us-east", "eu-west")
 	us := w.client("us-east")

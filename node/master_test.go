@@ -24,9 +24,7 @@ import (
 // one that is their witness. Nodes go by their names.
 func newPairedWorld(t *testing.T, changes ...func(*configs.Config)) *world {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("regions with brokers of their own are not what a short run is for")
-	}
+	sidebyside.SkipInShort(t)
 	sidebyside.Deploy(t, 3)
 	w := emptyWorld(t)
 	data, seed := t.TempDir(), geotest.FreePort(t)
@@ -77,6 +75,7 @@ func (w *world) master() (master, slave geo.Region) {
 // TestASlaveBecomesMasterInPlace: a master is stopped in order. Its slave has all that it
 // had, goes on behind it, and the other region's link goes on by itself.
 func TestASlaveBecomesMasterInPlace(t *testing.T) {
+	sidebyside.RunInShort(t)
 	t.Parallel()
 	w := newPairedWorld(t)
 	master, slave := w.master()

@@ -12,6 +12,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geotest"
+	"geomq/geotest/sidebyside"
 	"geomq/node/marks"
 )
 
@@ -114,6 +115,7 @@ func (w *world) settled(region geo.Region) {
 // its middle. It is the same as its origin again without a person, and only where a
 // power cut can be the reason.
 func TestAReplicaWithAHoleMakesItselfAnew(t *testing.T) {
+	sidebyside.RunInShort(t)
 	t.Parallel()
 	w := newFilled(t)
 	js := w.client("us-east")

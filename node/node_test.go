@@ -30,7 +30,7 @@ var startPatience = time.Minute
 // one has links of a busy machine begin again and again, which keeps it busy.
 const heartbeat = time.Second
 
-func emptyWorld(t *testing.T) *world {
+func emptyWorld(t testing.TB) *world {
 	return &world{
 		t: t, said: geotest.Log(t), cfgs: map[geo.Region]*configs.Config{}, nodes: map[geo.Region]*node.Node{},
 		stops: map[geo.Region]func(){}, lives: map[geo.Region]chan *node.Node{},
@@ -39,7 +39,7 @@ func emptyWorld(t *testing.T) *world {
 
 // world is a deployment of one node per region in this process.
 type world struct {
-	t     *testing.T
+	t     testing.TB
 	said  *slog.Logger
 	cfgs  map[geo.Region]*configs.Config
 	nodes map[geo.Region]*node.Node
@@ -47,11 +47,9 @@ type world struct {
 	lives map[geo.Region]chan *node.Node // of nodes that begin anew by order
 }
 
-func newWorld(t *testing.T, adjust func(*configs.Config), regions ...geo.Region) *world {
+func newWorld(t testing.TB, adjust func(*configs.Config), regions ...geo.Region) *world {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("regions with brokers of their own are not what a short run is for")
-	}
+	sidebyside.SkipInShort(t)
 	sidebyside.Deploy(t, len(regions))
 	w := emptyWorld(t)
 	data := t.TempDir()
@@ -82,7 +80,7 @@ func newWorld(t *testing.T, adjust func(*configs.Config), regions ...geo.Region)
 
 // listen is where a node listens. Its port for gossip stays its own: others go on calling a node that has
 // stopped, and would draw whoever is there now, from another test, into their deployment.
-func listen(t *testing.T) configs.Listen {
+func listen(t testing.TB) configs.Listen {
 	return configs.Listen{NATS: geotest.FreePort(t), Cluster: "127.0.0.1:0", Gossip: geotest.FreePort(t), Admin: "127.0.0.1:0"}
 }
 
@@ -155,7 +153,7 @@ func (w *world) client(region geo.Region) jetstream.JetStream {
 }
 
 // dial connects until the test ends.
-func dial(t *testing.T, url string, options ...nats.Option) jetstream.JetStream {
+func dial(t testing.TB, url string, options ...nats.Option) jetstream.JetStream {
 	t.Helper()
 	nc, err := nats.Connect(url, options...)
 	if err != nil {
@@ -186,6 +184,7 @@ func (w *world) holds(region geo.Region, stream string, last uint64) {
 }
 
 func TestEveryLogReachesEveryRegionAtTheSameOffsets(t *testing.T) {
+	sidebyside.RunInShort(t)
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west", "ap-south")
 	const n = 3000

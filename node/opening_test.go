@@ -13,6 +13,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geotest"
+	"geomq/geotest/sidebyside"
 )
 
 // TestAnOriginWithAnOldDisk: its data folder is put back to what it was 100 entries
@@ -20,6 +21,7 @@ import (
 // what it has comes back, and the log goes on where no offset was ever given. Retries of what
 // came back are known, after another start, too.
 func TestAnOriginWithAnOldDisk(t *testing.T) {
+	sidebyside.RunInShort(t)
 	t.Parallel()
 	w := newWorld(t, waits(t), "us-east", "eu-west")
 	w.publish(w.client("us-east"), 100)

@@ -13,6 +13,7 @@ import (
 	"geomq/geo"
 	geostates "geomq/geo/states"
 	"geomq/geotest"
+	"geomq/geotest/sidebyside"
 )
 
 // publishes tells whether a region takes entries from producers.
@@ -23,6 +24,7 @@ func (w *world) publishes(region geo.Region) error {
 
 // TestARegionIsDrainedAndBroughtHome, and what makes no sense meanwhile is refused.
 func TestARegionIsDrainedAndBroughtHome(t *testing.T) {
+	sidebyside.RunInShort(t)
 	t.Parallel()
 	w := newWorld(t, quickFailover, "us-east", "eu-west", "ap-south")
 	for region := range w.nodes {

@@ -14,6 +14,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geotest"
+	"geomq/geotest/sidebyside"
 )
 
 // held are the entries that a region holds of us-east's log.
@@ -67,7 +68,7 @@ func (w *world) wants(got, want []geo.Offset) {
 }
 
 // ordered checks what an order did.
-func ordered(t *testing.T, entries uint64) func(admin.Outcome, error) {
+func ordered(t testing.TB, entries uint64) func(admin.Outcome, error) {
 	return func(o admin.Outcome, err error) {
 		t.Helper()
 		if err != nil || o.Entries != entries {
@@ -81,6 +82,7 @@ func silent(admin.Step) {}
 // TestPurge: what an order to purge leaves is the same everywhere, and what is kept
 // of the newest entries is entries, not holes.
 func TestPurge(t *testing.T) {
+	sidebyside.RunInShort(t)
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
 	w.publish(w.client("us-east"), 100) // subjects orders.created.0 to 6

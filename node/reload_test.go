@@ -15,6 +15,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geotest"
+	"geomq/geotest/sidebyside"
 )
 
 // reloads has nodes read their files again, in which something has changed.
@@ -65,6 +66,7 @@ var payments = configs.Log{Name: "PAYMENTS", Topics: []geo.Topic{"payments.>"}}
 // as soon as the file says so; producers of others notice nothing. What needs a restart is named, and a file with a
 // mistake changes nothing.
 func TestANodeGoesByItsFileWhileItRuns(t *testing.T) {
+	sidebyside.RunInShort(t)
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
 	js := w.client("us-east")

@@ -21,27 +21,27 @@ import (
 	"geomq/geotest"
 )
 
-// TestSlowLatency measures the time from an event's ack at the origin until a
+// BenchmarkReplicationLatency measures the time from an event's ack at the origin until a
 // plain NATS client in another region has it, at 1,000 events/s.
-func TestSlowLatency(t *testing.T) {
+func BenchmarkReplicationLatency(b *testing.B) {
 	const n, bound = 5000, 20 * time.Millisecond
-	w := newWorld(t, nil, "us-east", "eu-west", "ap-south")
-	events := geotest.Events(t, n)
+	w := newWorld(b, nil, "us-east", "eu-west", "ap-south")
+	events := geotest.Events(b, n)
 	js := w.client("us-east")
-	if _, err := js.Publish(t.Context(), "orders.created.0", []byte("first")); err != nil {
-		t.Fatal(err)
+	if _, err := js.Publish(b.Context(), "orders.created.0", []byte("first")); err != nil {
+		b.Fatal(err)
 	}
 	w.holds("eu-west", "ORDERS@us-east", 1)
 	arrived := make([]time.Time, n)
 	done := make(chan error, 1)
-	consumer, err := w.client("eu-west").OrderedConsumer(t.Context(), "ORDERS@us-east", jetstream.OrderedConsumerConfig{
+	consumer, err := w.client("eu-west").OrderedConsumer(b.Context(), "ORDERS@us-east", jetstream.OrderedConsumerConfig{
 		DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: 2})
 	if err != nil {
-		t.Fatal(err)
+		b.Fatal(err)
 	}
 	messages, err := consumer.Messages()
 	if err != nil {
-		t.Fatal(err)
+		b.Fatal(err)
 	}
 	defer messages.Stop()
 	go func() {
@@ -59,29 +59,47 @@ func TestSlowLatency(t *testing.T) {
 	defer ticker.Stop()
 	for i, e := range events {
 		<-ticker.C
-		if _, err := js.Publish(t.Context(), fmt.Sprintf("orders.created.%d", i%100), e.Body); err != nil {
-			t.Fatal(err)
+		if _, err := js.Publish(b.Context(), fmt.Sprintf("orders.created.%d", i%100), e.Body); err != nil {
+			b.Fatal(err)
 		}
 		acked[i] = time.Now()
 	}
 	if err := <-done; err != nil {
-		t.Fatal(err)
+		b.Fatal(err)
 	}
 	took := make([]time.Duration, n)
 	for i := range took {
 		took[i] = arrived[i].Sub(acked[i])
 	}
 	slices.Sort(took)
-	t.Logf("from ack to readable in the replica: p50 %s, p99 %s, max %s", took[n/2], took[n*99/100], took[n-1])
+	b.ReportMetric(took[n/2].Seconds()*1000, "p50-ms")
+	b.ReportMetric(took[n*99/100].Seconds()*1000, "p99-ms")
 	if took[n*99/100] > bound {
-		t.Errorf("p99 is %s, more than %s", took[n*99/100], bound)
+		b.Errorf("p99 is %s, more than %s", took[n*99/100], bound)
 	}
 }
 
-// TestSlowCatchUp lets a region that was away catch up on 200,000 events and
-// measures what crosses the wire.
+// TestSlowCatchUp bounds the bytes on the wire per event when a replica catches up.
 func TestSlowCatchUp(t *testing.T) {
-	const n, bound = 200_000, 80
+	bound := 80.0
+	if os.Getenv(geotest.EventsVariable) == "" {
+		bound = 1000 // generated events are more random than real ones
+	}
+	if perEvent, _ := catchUp(t); perEvent > bound {
+		t.Errorf("%.1f bytes on the wire per event, want at most %.0f", perEvent, bound)
+	}
+}
+
+// BenchmarkCatchUp measures how fast a replica catches up, including the start of its node.
+func BenchmarkCatchUp(b *testing.B) {
+	perEvent, rate := catchUp(b)
+	b.ReportMetric(perEvent, "wire-B/event")
+	b.ReportMetric(rate, "events/s")
+}
+
+// catchUp publishes 200,000 events while a region is down, restarts it, and waits for its replica.
+func catchUp(t testing.TB) (bytesPerEvent, eventsPerSecond float64) {
+	const n = 200_000
 	w := newWorld(t, nil, "us-east", "eu-west")
 	w.holds("eu-west", "ORDERS@eu-west", 0)
 	w.stops["eu-west"]()
@@ -114,12 +132,7 @@ func TestSlowCatchUp(t *testing.T) {
 	l := w.linkOf("eu-west", orders)
 	perEntry := float64(l.WireBytes) / float64(n)
 	t.Logf("%d events of %d bytes: %.1f bytes on the wire each, %.0f/s, %d frames", n, size/n, perEntry, n/took.Seconds(), l.Frames)
-	if os.Getenv(geotest.EventsVariable) == "" {
-		return // the bound is for real events; made-up ones are more random
-	}
-	if perEntry > bound {
-		t.Errorf("%.1f bytes on the wire per event, more than %d", perEntry, bound)
-	}
+	return perEntry, n / took.Seconds()
 }
 
 // linkOf is the link into a region's replica of a log: a region has one for each
@@ -133,21 +146,6 @@ func (w *world) linkOf(region geo.Region, log geo.CommitLog) admin.Link {
 	}
 	w.t.Fatalf("region %s has no link of %s", region, log)
 	return admin.Link{}
-}
-
-// TestSlowIdle measures what idle links cost: six between three regions, with
-// the default heartbeat of a second.
-func TestSlowIdle(t *testing.T) {
-	w := newWorld(t, func(c *configs.Config) { c.Link.Heartbeat = time.Second }, "us-east", "eu-west", "ap-south")
-	for at := range w.cfgs {
-		for origin := range w.cfgs {
-			w.holds(at, "ORDERS@"+string(origin), 0)
-		}
-	}
-	const d = 10 * time.Second
-	before := processor(t)
-	<-time.After(d)
-	t.Logf("three idle regions with six links use %.2f %% of a core", 100*(processor(t)-before).Seconds()/d.Seconds())
 }
 
 // stream waits until all links stream.
@@ -164,7 +162,7 @@ func (w *world) stream() {
 	})
 }
 
-func processor(t *testing.T) time.Duration {
+func processor(t testing.TB) time.Duration {
 	var usage syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
 		t.Fatal(err)
@@ -172,12 +170,12 @@ func processor(t *testing.T) time.Duration {
 	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
 
-// TestSlowIdleLink measures what one more idle link costs: the same regions with
+// BenchmarkIdleLink measures what one more idle link costs: the same regions with
 // 1 and with 41 logs.
-func TestSlowIdleLink(t *testing.T) {
+func BenchmarkIdleLink(b *testing.B) {
 	const bound, more = 0.1, 40 // per cent of a core; logs, and links in each of two directions
 	idle := func(logs int) float64 {
-		w := newWorld(t, func(c *configs.Config) {
+		w := newWorld(b, func(c *configs.Config) {
 			c.Link.Heartbeat = time.Second
 			c.Logs = nil
 			for i := range logs {
@@ -192,30 +190,31 @@ func TestSlowIdleLink(t *testing.T) {
 		defer w.stops["eu-west"]()
 		w.stream() // to open a session costs more than to keep it for long
 		const d = 8 * time.Second
-		before := processor(t)
+		before := processor(b)
 		<-time.After(d)
-		return 100 * (processor(t) - before).Seconds() / d.Seconds()
+		return 100 * (processor(b) - before).Seconds() / d.Seconds()
 	}
 	few, many := idle(1), idle(1+more)
 	perLink := (many - few) / (2 * more)
-	t.Logf("two idle regions use %.2f %% of a core with 2 links, %.2f %% with %d: %.3f %% per link", few, many, 2+2*more, perLink)
+	b.ReportMetric(few, "%core/2-regions")
+	b.ReportMetric(perLink, "%core/link")
 	if perLink > bound {
-		t.Errorf("an idle link uses %.3f %% of a core, more than %.1f %%", perLink, bound)
+		b.Errorf("an idle link uses %.3f %% of a core, more than %.1f %%", perLink, bound)
 	}
 }
 
-// TestSlowIdleMemory measures what a process holds with 200 idle links in it: two
+// BenchmarkIdleMemory measures what a process holds with 200 idle links in it: two
 // regions with 100 logs each.
-func TestSlowIdleMemory(t *testing.T) {
+func BenchmarkIdleMemory(b *testing.B) {
 	const logs, bound = 100, 300 << 20
-	w := newWorld(t, func(c *configs.Config) {
+	w := newWorld(b, func(c *configs.Config) {
 		c.Link.Heartbeat = time.Second
 		c.Logs = nil
 		for i := range logs {
 			c.Logs = append(c.Logs, configs.Log{Name: geo.LogName(fmt.Sprintf("LOG%dX", i)), Topics: []geo.Topic{geo.Topic(fmt.Sprintf("log%d.>", i))}})
 		}
 	}, "us-east", "eu-west")
-	geotest.Await(t, 5*time.Minute, func(context.Context) error {
+	geotest.Await(b, 5*time.Minute, func(context.Context) error {
 		for region, n := range w.nodes {
 			for _, l := range n.Links() {
 				if l.State != admin.LinkStreaming {
@@ -226,18 +225,17 @@ func TestSlowIdleMemory(t *testing.T) {
 		return nil
 	})
 	defer debug.SetGCPercent(debug.SetGCPercent(50)) // as geomq has it at rest
-	for range 6 {
-		<-time.After(10 * time.Second)
-		resident, heap := resident(t)
-		t.Logf("two idle regions with %d links hold %d MB, %d MB of it in objects", 2*logs, resident>>20, heap>>20)
-	}
-	if held, _ := resident(t); held > bound {
-		t.Errorf("%d MB, more than %d", held>>20, bound>>20)
+	<-time.After(time.Minute)
+	held, heap := resident(b)
+	b.ReportMetric(float64(held>>20), "resident-MiB")
+	b.ReportMetric(float64(heap>>20), "heap-MiB")
+	if held > bound {
+		b.Errorf("%d MB, more than %d", held>>20, bound>>20)
 	}
 }
 
 // resident is what the process has in memory, and what its objects take, in bytes.
-func resident(t *testing.T) (all, objects uint64) {
+func resident(t testing.TB) (all, objects uint64) {
 	text, err := os.ReadFile("/proc/self/statm")
 	if err != nil {
 		t.Skip("no /proc: ", err)

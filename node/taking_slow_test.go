@@ -67,28 +67,28 @@ func TestSlowThreeBrokersTakeOverAStream(t *testing.T) {
 	}
 }
 
-// TestSlowTakingSpeed tells how fast a region takes over 100,000 events, which GEOMQ_EVENTS may name.
-func TestSlowTakingSpeed(t *testing.T) {
+// BenchmarkStreamMigration measures how fast a log copies 100,000 events from another NATS server,
+// and how long the cutover takes.
+func BenchmarkStreamMigration(b *testing.B) {
 	const n = 100_000
-	w := newSales(t, "us-east")
-	old := oldServer(t)
-	there := dial(t, old.ClientURL())
-	sales(t, there, 0)
-	for _, e := range geotest.Events(t, n) {
+	w := newSales(b, "us-east")
+	old := oldServer(b)
+	there := dial(b, old.ClientURL())
+	sales(b, there, 0)
+	for _, e := range geotest.Events(b, n) {
 		if _, err := there.PublishAsync("sales.new", e.Body); err != nil {
-			t.Fatal(err)
+			b.Fatal(err)
 		}
 	}
 	<-there.PublishAsyncComplete()
 	began := time.Now()
 	if out, err := w.take("us-east", admin.TakeOrder{From: old.ClientURL()}); err != nil || out.Entries != n {
-		t.Fatal(out, err)
+		b.Fatal(out, err)
 	}
-	took := time.Since(began)
-	t.Logf("%d events taken over in %v: %.0f/s", n, took, n/took.Seconds())
+	b.ReportMetric(n/time.Since(began).Seconds(), "events/s")
 	began = time.Now()
 	if out, err := w.take("us-east", admin.TakeOrder{CutOver: true}); err != nil {
-		t.Fatal(out, err)
+		b.Fatal(out, err)
 	}
-	t.Logf("cut over in %v", time.Since(began))
+	b.ReportMetric(time.Since(began).Seconds(), "cutover-s")
 }

@@ -20,7 +20,7 @@ import (
 )
 
 // oldServer is a plain NATS server of somebody's.
-func oldServer(t *testing.T, change ...func(*server.Options)) *server.Server {
+func oldServer(t testing.TB, change ...func(*server.Options)) *server.Server {
 	t.Helper()
 	opts := &server.Options{ServerName: "old", Host: "127.0.0.1", Port: -1, JetStream: true, StoreDir: t.TempDir(), NoLog: true, NoSigs: true}
 	for _, c := range change {
@@ -39,7 +39,7 @@ func oldServer(t *testing.T, change ...func(*server.Options)) *server.Server {
 }
 
 // sales publishes n numbered messages, and deletes some.
-func sales(t *testing.T, js jetstream.JetStream, n int, gone ...uint64) jetstream.Stream {
+func sales(t testing.TB, js jetstream.JetStream, n int, gone ...uint64) jetstream.Stream {
 	t.Helper()
 	s, err := js.CreateOrUpdateStream(t.Context(), jetstream.StreamConfig{Name: "SALES", Subjects: []string{"sales.>"}})
 	if err != nil {
@@ -65,7 +65,7 @@ func sales(t *testing.T, js jetstream.JetStream, n int, gone ...uint64) jetstrea
 	return s
 }
 
-func newSales(t *testing.T, regions ...geo.Region) *world {
+func newSales(t testing.TB, regions ...geo.Region) *world {
 	return newWorld(t, func(c *configs.Config) {
 		c.Logs = []configs.Log{{Name: "SALES", Topics: []geo.Topic{"sales.>"}}, {Name: "ORDERS", Topics: []geo.Topic{"orders.>"}}}
 	}, regions...)

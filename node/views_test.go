@@ -15,6 +15,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geotest"
+	"geomq/geotest/sidebyside"
 )
 
 // readView takes entries of a region's view as any NATS client does, from the
@@ -48,6 +49,7 @@ func (w *world) readView(region geo.Region, count int) []jetstream.Msg {
 // TestTheMergedViewHasEachKeyOnce in every region, though some stand in the logs of
 // several, and nobody can write into it.
 func TestTheMergedViewHasEachKeyOnce(t *testing.T) {
+	sidebyside.RunInShort(t)
 	t.Parallel()
 	regions := []geo.Region{"us-east", "eu-west"}
 	w := newWorld(t, func(c *configs.Config) { c.Logs[0].View = true }, regions...)
@@ -71,7 +73,7 @@ func TestTheMergedViewHasEachKeyOnce(t *testing.T) {
 		seen := map[string]bool{}
 		for _, m := range w.readView(region, 500) {
 			if key := string(m.Data()); seen[key] || m.Headers().Get("Gq-Nats-Msg-Id") != key || !strings.Contains(m.Headers().Get("Merged"), "ORDERS@") {
-				t.Fatalf("%s: %v came twice or is not as it was: %v", region, key, m.Headers())
+				t.Fatalf("I2: %s: %v came twice or is not as it was: %v", region, key, m.Headers())
 			}
 			seen[string(m.Data())] = true
 		}

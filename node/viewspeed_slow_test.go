@@ -15,15 +15,15 @@ import (
 	"geomq/geotest"
 )
 
-// TestSlowViewSpeed measures how fast a view is built of a log that is there.
-func TestSlowViewSpeed(t *testing.T) {
+// BenchmarkViewBuild measures how fast a view is built from an existing log.
+func BenchmarkViewBuild(b *testing.B) {
 	const entries = 200_000
-	w := newWorld(t, func(c *configs.Config) {}, "us-east")
+	w := newWorld(b, func(c *configs.Config) {}, "us-east")
 	js := w.client("us-east")
 	body := make([]byte, 400)
 	for n := range entries {
 		if _, err := js.PublishAsync(fmt.Sprintf("orders.%d", n%50), body, jetstream.WithMsgID(uuid.Must(uuid.NewV7()).String())); err != nil {
-			t.Fatal(err)
+			b.Fatal(err)
 		}
 	}
 	<-js.PublishAsyncComplete()
@@ -33,12 +33,12 @@ func TestSlowViewSpeed(t *testing.T) {
 	w.await("us-east")
 	began := time.Now()
 	js = w.client("us-east")
-	geotest.Await(t, 5*time.Minute, func(ctx context.Context) error {
+	geotest.Await(b, 5*time.Minute, func(ctx context.Context) error {
 		stream, err := js.Stream(ctx, "ORDERS@all")
 		if err == nil && stream.CachedInfo().State.Msgs < entries {
 			err = fmt.Errorf("%d merged", stream.CachedInfo().State.Msgs)
 		}
 		return err
 	})
-	t.Logf("%d entries in %s: %.0f/s", entries, time.Since(began), entries/time.Since(began).Seconds())
+	b.ReportMetric(entries/time.Since(began).Seconds(), "messages/s")
 }

@@ -56,7 +56,7 @@ func decodeSlices(t testing.TB, bufferSize, maxMessage int, slices ...[]byte) (o
 
 func TestTheSameStreamSplitAnywhereGivesTheSameOperations(t *testing.T) {
 	if testing.Short() {
-		t.Skip("a single goroutine has no races")
+		t.Skip("-short: a single goroutine has no races")
 	}
 	stream := []byte(everyOperation)
 	want, err := decodeSlices(t, 4096, 1<<20, stream)

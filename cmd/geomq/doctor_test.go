@@ -12,15 +12,14 @@ import (
 	"time"
 
 	"geomq/geotest"
+	"geomq/geotest/sidebyside"
 	"geomq/node/doctor"
 )
 
 // TestDoctor: a region joins another one that runs. Its files come from `geomq init`; then they are spoilt
 // one after the other, and the node starts in the end.
 func TestDoctor(t *testing.T) {
-	if testing.Short() {
-		t.Skip("processes are not what a short run is for")
-	}
+	sidebyside.SkipInShort(t)
 	t.Parallel()
 	port, folder, data := portOfNodes(t), filepath.Join(t.TempDir(), "deployment"), filepath.Join(t.TempDir(), "data")
 	c := newCLI(nil)

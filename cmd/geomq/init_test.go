@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -15,6 +14,7 @@ import (
 	"geomq/configs/layout"
 	"geomq/geo/ports"
 	"geomq/geotest"
+	"geomq/geotest/sidebyside"
 )
 
 // started is a deployment of `geomq init`, whose nodes run on addresses of loopback.
@@ -82,11 +82,7 @@ func (s *started) await(t *testing.T, says string, args ...string) {
 // portOfNodes is a port for NATS that is free with those which follow from it.
 func portOfNodes(t *testing.T) int {
 	t.Helper()
-	if l, err := net.Listen("tcp", "127.0.0.21:0"); err != nil {
-		t.Skip("this machine has one loopback address")
-	} else {
-		l.Close()
-	}
+	geotest.NeedLoopbackRange(t)
 	for range 100 {
 		port, err := ports.Any()
 		if err != nil {
@@ -118,9 +114,7 @@ func (s *started) travels(t *testing.T) {
 
 // A master with its slave, another site and a witness: as it comes out of the command, with certificates.
 func TestADeploymentOfInitStarts(t *testing.T) {
-	if testing.Short() {
-		t.Skip("processes are not what a short run is for")
-	}
+	sidebyside.SkipInShort(t)
 	t.Parallel()
 	s := startLayout(t, "--region", "us-east=@1,@2", "--region", "eu-west=@3", "--witness", "office=@4")
 	s.travels(t)

@@ -9,13 +9,12 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo/gateway"
+	"geomq/geotest/sidebyside"
 )
 
 // twoProcesses are two NATS servers in processes of their own, each with a stream.
 func twoProcesses(t *testing.T) (*backendProcess, *backendProcess) {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
+	sidebyside.SkipInShort(t)
 	a, b := startProcess(t, ""), startProcess(t, "")
 	addStream(t, a.address)
 	addStream(t, b.address)

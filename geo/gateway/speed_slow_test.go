@@ -21,25 +21,25 @@ const (
 	singles = 300
 )
 
-// What the way through a gateway costs, against a direct connection to the same
+// BenchmarkGatewayOverhead compares a gateway with a direct connection to the same
 // server: throughput with acks of one client that keeps many publishes under way,
 // and the round trip of single publishes. Many short rounds take turns, in turned
 // order, and the medians over pairs count. On a busy machine single pairs differ by
 // a factor; so the interval is shown in which the median lies with 95 %, and the
 // test fails where all of it misses the bound. Where the interval holds the bound,
 // the run has decided nothing.
-func TestSlowAGatewayCostsLittle(t *testing.T) {
+func BenchmarkGatewayOverhead(b *testing.B) {
 	const pairs, least, latest = 120, 0.95, 200 * time.Microsecond
-	s := startProcess(t, "")
-	addStream(t, s.address)
-	gateway, through := launch(t, gatewayEnv+"="+s.address)
-	sides := [2]jetstream.JetStream{streamAt(t, s.address), streamAt(t, through)}
+	s := startProcess(b, "")
+	addStream(b, s.address)
+	gateway, through := launch(b, gatewayEnv+"="+s.address)
+	sides := [2]jetstream.JetStream{streamAt(b, s.address), streamAt(b, through)}
 	for _, js := range sides {
-		throughput(t, js) // to warm up
+		throughput(b, js) // to warm up
 	}
 	var ratios, extra []float64
 	work := func() [2]time.Duration {
-		return [2]time.Duration{processor(t, gateway.Process.Pid), processor(t, s.cmd.Process.Pid) + processor(t, os.Getpid())}
+		return [2]time.Duration{processor(b, gateway.Process.Pid), processor(b, s.cmd.Process.Pid) + processor(b, os.Getpid())}
 	}
 	var gatewayWork, restWork time.Duration // in bursts through the gateway
 	for pair := range pairs {
@@ -48,31 +48,33 @@ func TestSlowAGatewayCostsLittle(t *testing.T) {
 		for i := range sides {
 			side := (i + pair) % 2
 			before := work()
-			rate[side] = throughput(t, sides[side])
+			rate[side] = throughput(b, sides[side])
 			if after := work(); side == 1 {
 				gatewayWork += after[0] - before[0]
 				restWork += after[1] - before[1]
 			}
-			trip[side] = roundTrip(t, sides[side])
+			trip[side] = roundTrip(b, sides[side])
 		}
 		ratios = append(ratios, rate[1]/rate[0])
 		extra = append(extra, float64(trip[1]-trip[0]))
 	}
 	low, ratio, high := interval(ratios)
 	fast, added, slow := interval(extra)
-	t.Logf("throughput %.1f %% of direct (%.1f to %.1f)", 100*ratio, 100*low, 100*high)
-	t.Logf("p50 %s more than direct (%s to %s)", time.Duration(added), time.Duration(fast), time.Duration(slow))
-	t.Logf("processor in bursts through the gateway: %s for it, %s for client and server: %.1f %%",
+	b.Logf("throughput %.1f %% of direct (%.1f to %.1f)", 100*ratio, 100*low, 100*high)
+	b.Logf("p50 %s more than direct (%s to %s)", time.Duration(added), time.Duration(fast), time.Duration(slow))
+	b.Logf("processor in bursts through the gateway: %s for it, %s for client and server: %.1f %%",
 		gatewayWork, restWork, 100*float64(gatewayWork)/float64(restWork))
+	b.ReportMetric(100*ratio, "%throughput")
+	b.ReportMetric(added/1000, "added-µs")
 	if high < least {
-		t.Errorf("the gateway costs at least %.1f %% of the throughput", 100*(1-high))
+		b.Errorf("the gateway costs at least %.1f %% of the throughput", 100*(1-high))
 	}
 	if time.Duration(fast) > latest {
-		t.Errorf("the gateway adds at least %s", time.Duration(fast))
+		b.Errorf("the gateway adds at least %s", time.Duration(fast))
 	}
 }
 
-func streamAt(t *testing.T, address string) jetstream.JetStream {
+func streamAt(t testing.TB, address string) jetstream.JetStream {
 	t.Helper()
 	js, err := jetstream.New(connect(t, address), jetstream.WithPublishAsyncMaxPending(4000))
 	if err != nil {
@@ -82,7 +84,7 @@ func streamAt(t *testing.T, address string) jetstream.JetStream {
 }
 
 // throughput is acks per second.
-func throughput(t *testing.T, js jetstream.JetStream) float64 {
+func throughput(t testing.TB, js jetstream.JetStream) float64 {
 	t.Helper()
 	body := make([]byte, 256)
 	began := time.Now()
@@ -100,7 +102,7 @@ func throughput(t *testing.T, js jetstream.JetStream) float64 {
 }
 
 // roundTrip is the median of single publishes.
-func roundTrip(t *testing.T, js jetstream.JetStream) time.Duration {
+func roundTrip(t testing.TB, js jetstream.JetStream) time.Duration {
 	t.Helper()
 	trips := make([]time.Duration, singles)
 	for i := range trips {
@@ -123,7 +125,7 @@ func interval(all []float64) (low, middle, high float64) {
 }
 
 // processor is the time that a process has used, 0 where the system doesn't tell.
-func processor(t *testing.T, pid int) time.Duration {
+func processor(t testing.TB, pid int) time.Duration {
 	t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {

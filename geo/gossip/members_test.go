@@ -159,7 +159,7 @@ func TestLeaveOfWhoIsNotAnswered(t *testing.T) {
 	closeAll(t, a)
 	silent, err := net.Listen("tcp", a.Addr())
 	if err != nil {
-		t.Skip("its port is taken:", err)
+		t.Fatal(err)
 	}
 	defer silent.Close()
 	if err := b.Leave(50 * time.Millisecond); !errors.Is(err, ErrLeave) {

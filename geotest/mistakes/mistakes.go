@@ -54,13 +54,14 @@ func None(t *testing.T, args ...string) {
 	}
 }
 
-// run tests properties without looking for the smallest example, and leaves no files behind.
+// run uses a fixed seed for property tests, so that whether a mutation is detected does not depend
+// on chance. It does not shrink counterexamples and leaves no files behind.
 func run(t *testing.T, args []string) (out string, green bool) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	args = append([]string{"test", "-vet", "off"}, args...)
-	cmd := exec.CommandContext(ctx, "go", append(args, "-rapid.shrinktime", "1ms", "-rapid.nofailfile")...)
+	cmd := exec.CommandContext(ctx, "go", append(args, "-rapid.seed", "1", "-rapid.shrinktime", "1ms", "-rapid.nofailfile")...)
 	cmd.Dir = root(t)
 	text, err := cmd.CombinedOutput()
 	if exit := (*exec.ExitError)(nil); err != nil && !errors.As(err, &exit) || ctx.Err() != nil {

@@ -21,6 +21,7 @@
 // The sh blocks of the guides run the same way, each guide in a session and a
 // folder of its own unless it goes on with the deployment of another one, and each
 // block must end with exit code 0. Where they
-// use 127.0.0.11 and the like as machines, these are in a network of the run's own. Blocks marked text
-// are not run. There must be a bash; without one these tests are skipped.
+// use 127.0.0.11 and the like as machines, these are in a network of the run's own; such blocks
+// are skipped where loopback has only 127.0.0.1. Blocks marked text are not run.
+// There must be a bash; without one these tests are skipped.
 package readme

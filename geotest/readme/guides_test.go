@@ -8,8 +8,11 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	"geomq/geotest"
 )
 
 // sequels are pages whose blocks go on with the deployments of another page, behind all of its blocks.
@@ -96,6 +99,9 @@ var (
 )
 
 func (s *story) tell(t *testing.T) {
+	if slices.ContainsFunc(s.blocks, func(b script) bool { return machines.MatchString(b.text()) }) {
+		geotest.NeedLoopbackRange(t)
+	}
 	shell := openSession(t)
 	if err := os.CopyFS(filepath.Join(shell.folder, "configs"), os.DirFS(filepath.Join(module(), "configs"))); err != nil {
 		t.Fatal(err)

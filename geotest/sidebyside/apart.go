@@ -4,6 +4,7 @@ import (
 	"flag"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -17,7 +18,7 @@ func Apart(t *testing.T) (done bool) {
 	t.Helper()
 	if os.Getenv(apart) == "" {
 		t.Parallel()
-		again(t, "-test.run=^"+t.Name()+"$")
+		runChild(t, t.Name())
 		return true
 	}
 	return false
@@ -38,15 +39,25 @@ func Examples(t *testing.T) {
 	for _, name := range names {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			again(t, "-test.run=^"+name+"$")
+			runChild(t, name)
 		})
 	}
 }
 
-// again runs this program with a flag, and returns what it says.
-func again(t *testing.T, with string) string {
+// runChild runs a test or example in a child process. If the child skips it, t is skipped too.
+func runChild(t *testing.T, name string) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), os.Args[0], with)
+	RealNodes(t)
+	skipped := regexp.MustCompile(`\.go:\d+: (.*)\n--- SKIP: ` + name + ` `)
+	if found := skipped.FindStringSubmatch(again(t, "-test.v", "-test.run=^"+name+"$")); found != nil {
+		t.Skip(found[1])
+	}
+}
+
+// again runs this test binary with the given flags and returns its output.
+func again(t *testing.T, flags ...string) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), os.Args[0], flags...)
 	for _, name := range []string{"test.short", "test.timeout"} {
 		cmd.Args = append(cmd.Args, "-"+name+"="+flag.Lookup(name).Value.String())
 	}

@@ -51,6 +51,7 @@ func Long(t *testing.T) {
 // brokers would miss their deadlines. Long ones go first, and then those of most brokers.
 func Deploy(t testing.TB, brokers int) {
 	t.Helper()
+	RealNodes(t)
 	turns.Lock()
 	defer turns.Unlock()
 	rank := brokers

@@ -227,7 +227,7 @@ func TestAnEntryTooManyIsDropped(t *testing.T) {
 
 func TestTheNewestBlocksComeFirstAfterAStart(t *testing.T) {
 	if testing.Short() {
-		t.Skip("takes a log of 300 blocks")
+		t.Skip("-short: needs a log of 300 blocks")
 	}
 	inTime(t, 300*geo.BlockSize, func(s *setting) {
 		s.cfg.Recent = 270 * geo.BlockSize * time.Second // one entry a second

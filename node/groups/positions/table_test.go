@@ -11,6 +11,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/geotest"
 )
 
 func definition(name string, revision uint64) *group.Definition {
@@ -136,9 +137,7 @@ func TestADeletedGroupIsForgotten(t *testing.T) {
 
 // TestAllTablesAgreeInTheEnd: whatever is told in which order.
 func TestAllTablesAgreeInTheEnd(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	random := rand.New(rand.NewPCG(seed, 0))
+	random := rand.New(rand.NewPCG(geotest.Seed(t), 0))
 	regions := []geo.Region{"ap-south", "eu-west", "us-east"}
 	tables, cursors := []*Table{}, make([]Cursor, 9)
 	for _, r := range regions {

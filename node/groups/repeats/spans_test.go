@@ -5,15 +5,15 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"geomq/geotest"
 )
 
 // TestCopiesAreLookedForNearbyFirst: at thousands of messages a second there is no time to
 // read minutes of them before members get their work, and who lost a region has published
 // again within seconds.
 func TestCopiesAreLookedForNearbyFirst(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	random := rand.New(rand.NewPCG(seed, 0))
+	random := rand.New(rand.NewPCG(geotest.Seed(t), 0))
 	start := time.Unix(1_700_000_000, 0)
 	at := func() time.Time { return start.Add(time.Duration(random.Int64N(int64(2 * time.Hour)))) }
 	for range 100 {

@@ -1,0 +1,52 @@
+# Shared by .ci/run and .ci/full. See docs/testing.md.
+cd "$(dirname "$0")/.."
+
+step() { printf '\n== %s (%ss)\n' "$*" "$SECONDS"; }
+
+# The commit determines the seeds, so a run can be repeated.
+commit=$(git rev-parse HEAD)
+export GEOMQ_SEED=${GEOMQ_SEED:-$((16#${commit:0:12}))}
+export RAPID_SEED=$GEOMQ_SEED
+export GEOMQ_LAB_SECONDS=${GEOMQ_LAB_SECONDS:-40}
+
+# Use real events if a directory next to the checkout has some. Otherwise tests generate events.
+for file in ../*/data/*.json.gz; do
+  if [ -f "$file" ]; then export GEOMQ_EVENTS=${GEOMQ_EVENTS:-$(realpath "$file")}; fi
+done
+
+scratch=$(mktemp -d)
+background= # the process group of a background job
+finish() {
+  [ -z "$background" ] || kill -- "-$background" 2>/dev/null || true
+  if [ -s "$scratch/results" ]; then
+    step "summary of commit ${commit:0:12} with GEOMQ_SEED=$GEOMQ_SEED"
+    ci report
+  fi
+  rm -rf "$scratch"
+}
+trap finish EXIT
+
+go build -o "$scratch/ci" ./geotest/ci
+ci() { "$scratch/ci" -results "$scratch/results" "$@" </dev/null; }
+
+# need COMMAND:PACKAGE... installs the Debian package of each command that is missing.
+need() {
+  local tool missing=()
+  for tool; do
+    command -v "${tool%:*}" >/dev/null || missing+=("${tool#*:}")
+  done
+  [ ${#missing[@]} -gt 0 ] || return 0
+  echo "installing ${missing[*]}"
+  timeout 300 apt-get update -qq
+  DEBIAN_FRONTEND=noninteractive timeout 900 apt-get install -y -qq --no-install-recommends "${missing[@]}" </dev/null >/dev/null
+}
+
+# prepare_slow provides what the upgrade tests and the slow-N suites need.
+prepare_slow() {
+  need node:nodejs npm:npm ip:iproute2 mkfs.ext4:e2fsprogs
+  [ -d chaos/natsjs/node_modules ] || timeout 300 npm ci --prefix chaos/natsjs --prefer-offline --ignore-scripts --no-audit --no-fund
+  if [ "$(git rev-parse --is-shallow-repository)" = true ]; then git fetch --quiet --unshallow; fi
+}
+
+echo "$(go version), commit ${commit:0:12}, GEOMQ_SEED=$GEOMQ_SEED"
+go mod download || go mod download || go mod download

@@ -1,0 +1,76 @@
+package main
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"testing/fstest"
+)
+
+func TestEveryTestBelongsToASuite(t *testing.T) {
+	tests, err := inventory(os.DirFS("../.."))
+	if err != nil {
+		t.Fatal(err)
+	}
+	all, err := suites(tests)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range all {
+		if len(s.tests) == 0 {
+			t.Errorf("suite %s selects no tests", s.name)
+		}
+	}
+}
+
+func TestSuitesSelectByTagAndModule(t *testing.T) {
+	file := func(text string) *fstest.MapFile { return &fstest.MapFile{Data: []byte(text)} }
+	tree := fstest.MapFS{
+		"a/a_test.go": file(`package a
+			func TestMain(m *testing.M) {}
+			func Testify() {}
+			func TestPlain(t *testing.T) {}
+			func FuzzDecode(f *testing.F) {}
+			func BenchmarkSpeed(b *testing.B) {}
+			func ExampleCompiled() {}
+			func ExampleRun() {
+				// Output: 1
+			}`),
+		"a/slow_test.go":            file("//go:build slow && linux\n\npackage a\nfunc TestAnyName(t *testing.T) {}"),
+		"a/upgrade_test.go":         file("//go:build upgrade && slow\n\npackage a\nfunc TestUpgrade(t *testing.T) {}"),
+		"a/testdata/ignore_test.go": file("not Go"),
+	}
+	tests, err := inventory(tree)
+	if err != nil {
+		t.Fatal(err)
+	}
+	all, err := suites(tests)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, s := range all {
+		for _, test := range s.tests {
+			got = append(got, s.name+":"+test.Name)
+		}
+	}
+	want := strings.Fields(`unit:TestPlain unit:FuzzDecode unit:ExampleRun upgrade:TestUpgrade slow-1:TestAnyName
+		portable:TestPlain portable:FuzzDecode portable:ExampleRun fuzz:FuzzDecode benchmarks:BenchmarkSpeed`)
+	if !slices.Equal(got, want) {
+		t.Errorf("got  %v\nwant %v", got, want)
+	}
+
+	tree["a/typo_test.go"] = file("//go:build slwo\n\npackage a\nfunc TestMisspeltTag(t *testing.T) {}")
+	tree["b/go.mod"] = file("module geomq/b")
+	tree["b/c/c_test.go"] = file("package c\nfunc TestNewModule(t *testing.T) {}")
+	if tests, err = inventory(tree); err != nil {
+		t.Fatal(err)
+	}
+	_, err = suites(tests)
+	for _, orphan := range []string{"TestMisspeltTag", "TestNewModule"} {
+		if err == nil || !strings.Contains(err.Error(), orphan) {
+			t.Errorf("got %v, want an error that names %s", err, orphan)
+		}
+	}
+}

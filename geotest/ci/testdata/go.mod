@@ -1,0 +1,3 @@
+module geomq
+
+go 1.26.0
