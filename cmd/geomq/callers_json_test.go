@@ -1,0 +1,88 @@
+package main
+
+import (
+	"cmp"
+	"go/ast"
+	"go/types"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// jsonPrefix starts a line that lists the keys of one JSON object. The line does not name the Go
+// type, which is private and may be renamed.
+const jsonPrefix = "json "
+
+// jsonLines describes the JSON objects that this command declares or prints, and the objects nested in
+// them. It skips the types of the Go API, whose lines include their struct tags.
+func jsonLines(t *testing.T, m *goModule, api *goAPI) []string {
+	w := &jsonWalker{api: api, seen: map[types.Type]bool{}}
+	m.inspect(t, "geomq/cmd/geomq", func(node ast.Node, info *types.Info) {
+		switch node := node.(type) {
+		case *ast.StructType:
+			if slices.ContainsFunc(node.Fields.List, func(f *ast.Field) bool { return f.Tag != nil && strings.Contains(f.Tag.Value, "json:") }) {
+				w.walk(info.TypeOf(node))
+			}
+		case *ast.CallExpr:
+			if method, ok := node.Fun.(*ast.SelectorExpr); ok && strings.HasPrefix(method.Sel.Name, "printJSON") {
+				w.walk(info.TypeOf(node.Args[0]))
+			}
+		}
+	})
+	return w.lines
+}
+
+type jsonWalker struct {
+	api   *goAPI
+	seen  map[types.Type]bool
+	lines []string
+}
+
+func (w *jsonWalker) walk(t types.Type) {
+	if w.seen[t] {
+		return
+	}
+	w.seen[t] = true
+	if named, ok := types.Unalias(t).(*types.Named); ok && (!inModule(named.Obj().Pkg()) || w.api.described[named.Obj().Pkg()]) {
+		return
+	}
+	switch t := t.Underlying().(type) {
+	case interface{ Elem() types.Type }:
+		w.walk(t.Elem())
+	case *types.Struct:
+		if keys := w.keys(t); len(keys) > 0 {
+			slices.Sort(keys)
+			w.lines = append(w.lines, jsonPrefix+strings.Join(slices.Compact(keys), " "))
+		}
+	}
+}
+
+// keys returns the JSON keys of a struct, including those of embedded structs, and walks their values.
+func (w *jsonWalker) keys(s *types.Struct) (keys []string) {
+	for i := range s.NumFields() {
+		field := s.Field(i)
+		key, _, _ := strings.Cut(reflect.StructTag(s.Tag(i)).Get("json"), ",")
+		if embedded := embeddedStruct(field); embedded != nil && key == "" {
+			keys = append(keys, w.keys(embedded)...)
+		} else if field.Exported() && key != "-" {
+			keys = append(keys, cmp.Or(key, field.Name()))
+			w.walk(field.Type())
+		}
+	}
+	return keys
+}
+
+// hasJSONSuperset reports whether line describes a JSON object and list has an object with all of its keys.
+func hasJSONSuperset(list []string, line string) bool {
+	if !strings.HasPrefix(line, jsonPrefix) {
+		return false
+	}
+	return slices.ContainsFunc(list, func(other string) bool {
+		if !strings.HasPrefix(other, jsonPrefix) {
+			return false
+		}
+		keys := strings.Fields(other)
+		return !slices.ContainsFunc(strings.Fields(line), func(key string) bool { return !slices.Contains(keys, key) })
+	})
+}
