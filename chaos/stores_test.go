@@ -26,37 +26,62 @@ import (
 	"geomq/geotest"
 )
 
-// A release's store is a file of testdata/stores: the data folders of two regions, which
-// ended orderly, and what users saw in them (contents). The program of that release wrote
-// it, see stores_slow_test.go. Every later one has to show the same.
+// Each file in testdata/stores is a fixture written by a release: the data directories of two
+// regions after a clean shutdown, and what clients saw in them (contents). It is named
+// NUMBER-COMMIT.tar.gz after the commit of that release. TestSlowAStoreIsWritten writes a new one.
 
-// contents are what users see of a deployment.
+// contents is what clients see of a deployment.
 type contents struct {
-	// Streams are by region and name: each message's digest, by offset.
+	// Streams has the digest of each message by region, stream and offset.
 	Streams map[string]map[string]map[uint64]string
-	// Left is what the group has yet to do in each log.
+	// Left is the backlog of storedGroup in each log.
 	Left map[string]uint64
-	// DeadLetters and Ledger are the ids of what the group gave up, and of what the ledgers
-	// keep.
+	// DeadLetters and Ledger identify the group's dead letters and the entries of the ledgers.
 	DeadLetters, Ledger []string
+
+	// The following are absent from fixtures 1 to 3.
+
+	// Delayed has the delayed messages and open transactions.
+	Delayed *delayedContents `json:",omitempty"`
+	// Bucket has the history of storedBucket, which is the same in both regions.
+	Bucket []string `json:",omitempty"`
+	// TeamStream has the digests of the messages in storedTeamStream.
+	TeamStream map[uint64]string `json:",omitempty"`
+	// Backup reports whether backupDir has a backup of each region with these contents.
+	Backup bool `json:",omitempty"`
 }
 
-const contentsFile = "contents.json"
+// Files and directories of a fixture, besides one data directory per region.
+const (
+	contentsFile    = "contents.json"
+	storedUsersFile = "users.yaml"
+	backupDir       = "backups"
+)
 
-// storedRegions are those of a release's store, and storedGroup is its group.
+const (
+	storedGroup     = "MAILER"
+	storedGossipKey = "MDEyMzQ1Njc4OWFiY2RlZg=="
+)
+
 var storedRegions = []string{"us-east", "eu-west"}
 
-const storedGroup = "MAILER"
-
-func storedLogs(c *configs.Config) {
-	c.Logs = []configs.Log{
+// configureStore sets the options with which the fixture in dir was written.
+func (c contents) configureStore(cfg *configs.Config, dir string) {
+	cfg.Data = filepath.Join(dir, string(cfg.Region))
+	cfg.Logs = []configs.Log{
 		{Name: Log, Topics: []geo.Topic{Topic}, Queues: 2, Key: configs.Key{Token: 2}},
 		{Name: "EVENTS", Topics: []geo.Topic{"events.>"}, View: true},
 	}
+	if c.Delayed != nil {
+		cfg.Logs = append(cfg.Logs, delayedLogConfig())
+	}
+	if c.TeamStream != nil {
+		cfg.UsersFile, cfg.Gossip.Key = filepath.Join(dir, storedUsersFile), storedGossipKey
+	}
 }
 
-// TestStoresOfReleasesOpen: whoever upgrades finds every message, position and dead letter
-// as it was, and goes on behind them.
+// TestStoresOfReleasesOpen checks that data directories and backups written by releases have the
+// same contents after an upgrade, and accept new writes.
 func TestStoresOfReleasesOpen(t *testing.T) {
 	t.Parallel()
 	stores, err := filepath.Glob("testdata/stores/*.tar.gz")
@@ -66,32 +91,86 @@ func TestStoresOfReleasesOpen(t *testing.T) {
 	for _, store := range stores {
 		t.Run(strings.TrimSuffix(filepath.Base(store), ".tar.gz"), func(t *testing.T) {
 			t.Parallel()
-			folder := t.TempDir()
-			unpack(t, store, folder)
-			var want contents
-			if text, err := os.ReadFile(filepath.Join(folder, contentsFile)); err != nil || json.Unmarshal(text, &want) != nil {
-				t.Fatalf("%s is not what users saw: %v", contentsFile, err)
-			}
-			if store == "testdata/stores/1.tar.gz" {
-				// That release left in the view what was purged from its log. It goes now.
-				for offset := range uint64(9) {
-					want.Streams["us-east"]["EVENTS@all"][offset+1] = ""
-				}
-			}
-			r := StartRegions(t, Options{Regions: storedRegions, Configure: func(c *configs.Config) {
-				storedLogs(c)
-				c.Data = filepath.Join(folder, string(c.Region))
-			}})
-			geotest.Await(t, healPatience, func(ctx context.Context) error { return want.differs(contentsOf(ctx, t, r)) })
-			publish(t, r, "us-east", 3)
-			verified(t, r)
+			checkStore(t, store)
 		})
 	}
 }
 
-// differs says what is another one than it was. Logs may have grown since.
+// checkStore checks the data directories and the backup of a fixture in parallel subtests.
+func checkStore(t *testing.T, store string) {
+	dir := t.TempDir()
+	unpack(t, store, dir)
+	var want contents
+	text, err := os.ReadFile(filepath.Join(dir, contentsFile))
+	if err := errors.Join(err, json.Unmarshal(text, &want)); err != nil {
+		t.Fatalf("read %s: %v", contentsFile, err)
+	}
+	if filepath.Base(store) == "1-3ae2784.tar.gz" {
+		// That release kept messages in the view after they were purged from their log. Later ones remove them.
+		for offset := range uint64(9) {
+			want.Streams["us-east"]["EVENTS@all"][offset+1] = ""
+		}
+	}
+	t.Run("data", func(t *testing.T) {
+		t.Parallel()
+		want.check(t, StartRegions(t, Options{Regions: storedRegions, Configure: func(c *configs.Config) { want.configureStore(c, dir) }}))
+	})
+	if want.Backup {
+		t.Run("backup", func(t *testing.T) {
+			t.Parallel()
+			want.check(t, startFromBackup(t, filepath.Join(dir, backupDir)))
+		})
+	}
+}
+
+// startFromBackup checks and restores the backup of each region, and starts the copies with the
+// logs, users and gossip key of their restored configurations.
+func startFromBackup(t *testing.T, backups string) *Regions {
+	if testing.Short() {
+		t.Skip("starts processes")
+	}
+	dir := t.TempDir()
+	for _, region := range storedRegions {
+		mustRun(t, "backup", "check", filepath.Join(backups, region))
+		mustRun(t, "restore", filepath.Join(backups, region), dir)
+	}
+	return StartRegions(t, Options{Regions: storedRegions, Configure: func(c *configs.Config) {
+		restored, err := configs.Load(filepath.Join(dir, string(c.Region), "geomq.yaml"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Data, c.Logs, c.UsersFile, c.Gossip.Key = restored.Data, restored.Logs, restored.UsersFile, restored.Gossip.Key
+	}})
+}
+
+// mustRun runs geomq and fails the test unless it exits with 0.
+func mustRun(t *testing.T, args ...string) {
+	t.Helper()
+	if out, code := geotest.Run(t, args...); code != 0 {
+		t.Fatalf("geomq %s exits with %d:\n%s", strings.Join(args, " "), code, out)
+	}
+}
+
+// check verifies that a deployment has these contents and accepts new writes.
+func (c contents) check(t *testing.T, r *Regions) {
+	geotest.Await(t, healPatience, func(ctx context.Context) error { return c.differs(contentsOf(ctx, t, r)) })
+	if c.Delayed != nil {
+		c.Delayed.check(t, r)
+	}
+	if c.Bucket != nil {
+		checkStoredBucket(t, r, c.Bucket)
+	}
+	if c.TeamStream != nil {
+		checkStoredTeam(t, r, c.TeamStream)
+		checkStoredRoles(t, r)
+	}
+	publish(t, r, "us-east", 3)
+	verified(t, r)
+}
+
+// differs returns the differences in messages, backlog, dead letters and ledgers. Logs may have grown.
 func (c contents) differs(now contents, err error) error {
-	if err != nil { // who could not read everything knows nothing of the rest
+	if err != nil { // incomplete contents cannot be compared
 		return err
 	}
 	var errs []error
@@ -166,33 +245,41 @@ func streamsOf(ctx context.Context, t *testing.T, region Region) (map[string]map
 	return all, names.Err()
 }
 
+// readAll returns the digests of a stream's messages by offset.
 func readAll(ctx context.Context, js jetstream.JetStream, log string) (map[uint64]string, error) {
 	all := map[uint64]string{}
+	err := forEachMessage(ctx, js, log, func(m jetstream.Msg, meta *jetstream.MsgMetadata) {
+		all[meta.Sequence.Stream] = digestOf(m, meta.Timestamp)
+	})
+	return all, err
+}
+
+func forEachMessage(ctx context.Context, js jetstream.JetStream, log string, visit func(jetstream.Msg, *jetstream.MsgMetadata)) error {
 	stream, err := js.Stream(ctx, log)
 	if err != nil || stream.CachedInfo().State.Msgs == 0 {
-		return all, err
+		return err
 	}
 	reader, err := stream.OrderedConsumer(ctx, jetstream.OrderedConsumerConfig{})
 	if err != nil {
-		return nil, err
+		return err
 	}
 	messages, err := reader.Messages() // Next of the reader itself makes a consumer for each message
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer messages.Stop()
 	for {
 		m, err := messages.Next(jetstream.NextContext(ctx))
 		if err != nil {
-			return nil, err
+			return err
 		}
 		meta, err := m.Metadata()
 		if err != nil {
-			return nil, err
+			return err
 		}
-		all[meta.Sequence.Stream] = digestOf(m, meta.Timestamp)
+		visit(m, meta)
 		if meta.NumPending == 0 {
-			return all, nil
+			return nil
 		}
 	}
 }
