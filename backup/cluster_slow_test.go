@@ -3,12 +3,12 @@
 package backup_test
 
 import (
-	"time"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 

@@ -24,6 +24,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geotest"
+	"geomq/geotest/sidebyside"
 )
 
 // Each file in testdata/stores is a fixture written by a release: the data directories of two
@@ -126,9 +127,7 @@ func checkStore(t *testing.T, store string) {
 // startFromBackup checks and restores the backup of each region, and starts the copies with the
 // logs, users and gossip key of their restored configurations.
 func startFromBackup(t *testing.T, backups string) *Regions {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
+	sidebyside.SkipInShort(t)
 	dir := t.TempDir()
 	for _, region := range storedRegions {
 		mustRun(t, "backup", "check", filepath.Join(backups, region))

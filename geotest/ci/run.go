@@ -131,7 +131,7 @@ func (r *runner) runOne(ctx context.Context, t test) []result {
 	results := r.execute(cmd, []test{t}, io.Discard)
 	if own := &results[0]; own.Status != failed {
 		own.Seconds = time.Since(began).Seconds() // benchmarks report no duration
-		r.printf("%-4s  %s  %.0fs\n", own.Status, t, own.Seconds)
+		r.printf("%-4s  %s  %.0fs (%.1fs CPU)\n", own.Status, t, own.Seconds, (cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds())
 	}
 	return results
 }
