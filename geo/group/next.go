@@ -113,6 +113,8 @@ func (v *View) work() Step {
 		return Hold
 	case floor > v.End:
 		return Rest
+	case v.Here.Life == v.Progress.Life && v.Here.Open > 0 && !v.Settled:
+		return Rest // Serve would redeliver the messages that members are still processing
 	}
 	return Serve
 }

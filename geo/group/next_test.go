@@ -287,3 +287,28 @@ func TestNewsMergeInAnyOrder(t *testing.T) {
 		}
 	})
 }
+
+// A restarted region with outdated region states can take the turn and return it at once. The
+// members of the region that was interrupted still have messages in flight.
+func TestReturnedTurnWaitsForMessagesInFlight(t *testing.T) {
+	interrupted := View{
+		Self: "a", Worker: "a", End: 100,
+		Progress: Progress{Life: 1, Turn: Turn{Number: 4, Region: "a"}, Done: UpTo(48)},
+		Here:     Here{Exists: true, Paused: true, Life: 1, Turn: 2, Done: UpTo(48), Open: 20},
+	}
+	for name, c := range map[string]struct {
+		change func(*View)
+		want   Step
+	}{
+		"in flight":           {func(*View) {}, Rest},
+		"all acknowledged":    {func(v *View) { v.Here.Open = 0 }, Serve},
+		"grace period passed": {func(v *View) { v.Settled = true }, Serve},
+		"group was reset":     {func(v *View) { v.Progress.Life = 2 }, Serve},
+	} {
+		v := interrupted
+		c.change(&v)
+		if got := Next(v); got != c.want {
+			t.Errorf("%s: got step %q, want %q", name, got, c.want)
+		}
+	}
+}

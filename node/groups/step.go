@@ -97,7 +97,7 @@ func (w *work) step(ctx context.Context, g *group.Definition, state *consumer, v
 		state.moved = true
 		return p, w.resume(ctx, w.held, g.Name)
 	case group.Serve:
-		if !state.informed || !w.hasArrived() || w.occupied(g, state, v) {
+		if !state.informed || !w.hasArrived() || w.occupied(g, state, v) || time.Since(state.paused) < stillPause {
 			return p, nil
 		}
 		if p.Owes(v.Self) {
