@@ -58,14 +58,11 @@ func TestAReplicaAheadOfItsRestartedOrigin(t *testing.T) {
 	}
 }
 
-// powerCutLosingTail is PowerCut, except that the origin always loses entries that the replica
-// has. PowerCut alone may lose none: it picks a random moment, and it keeps whatever the kernel
-// happened to write back. The origin does not fsync these entries, so losing them is legitimate.
+// powerCutLosingTail is PowerCut, except that the origin always loses entries that the replica has.
 func powerCutLosingTail(t *testing.T, r *Regions, load *Workload, rng *rand.Rand, origin, replica string) (since time.Time) {
 	t.Helper()
-	dir := filepath.Join(r.site(t, origin).data, "jetstream", "APP", "streams", stream(origin), "msgs")
 	measured := time.Now()
-	before := blockFileSizes(t, dir)
+	loseTail := markTail(t, r.site(t, origin), stream(origin))
 	var end uint64 // read after the sizes, so those cover no later offset
 	geotest.Await(t, time.Minute, func(ctx context.Context) (err error) {
 		end, err = load.end(ctx, origin, origin)
@@ -73,15 +70,27 @@ func powerCutLosingTail(t *testing.T, r *Regions, load *Workload, rng *rand.Rand
 	})
 	reached(t, load, replica, origin, end+50)
 	since = r.PowerCut(t, rng, origin)
-	for path, size := range blockFileSizes(t, dir) {
-		if err := os.Truncate(path, min(size, before[path])); err != nil {
-			t.Fatal(err)
-		}
-	}
+	loseTail()
 	if measured.Before(since) {
 		return measured
 	}
 	return since
+}
+
+// markTail returns a function that removes, after a power cut, everything that a stream with
+// flush: async stores from now on. PowerCut alone may lose nothing: it picks a random moment, and
+// it keeps whatever the kernel happened to write back.
+func markTail(t *testing.T, s *site, stream string) (lose func()) {
+	t.Helper()
+	dir := filepath.Join(s.data, "jetstream", "APP", "streams", stream, "msgs")
+	before := blockFileSizes(t, dir)
+	return func() {
+		for path, size := range blockFileSizes(t, dir) {
+			if err := os.Truncate(path, min(size, before[path])); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
 }
 
 // blockFileSizes returns the sizes of JetStream's block files in dir, by path.

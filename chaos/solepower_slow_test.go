@@ -50,8 +50,12 @@ func soleCopiesLosePower(t *testing.T, mode configs.Mode, brokers int, flush con
 	go func() { written <- writeKeys(ctx, clients...) }()
 	nodes := r.Nodes("us-east")
 	for _, cut := range [][]string{nodes[:1], nodes} {
-		after(t, 3*time.Second+time.Duration(rng.Int64N(int64(time.Second))))
-		r.PowerCut(t, rng, cut...)
+		after(t, 2*time.Second)
+		loseTail := markTail(t, r.sites[0], stream("us-east"))
+		after(t, time.Second+time.Duration(rng.Int64N(int64(time.Second))))
+		if r.PowerCut(t, rng, cut...); flush == configs.FlushAsync {
+			loseTail()
+		}
 		launched := time.Now()
 		for _, name := range cut {
 			r.Launch(t, name)
@@ -66,8 +70,9 @@ func soleCopiesLosePower(t *testing.T, mode configs.Mode, brokers int, flush con
 	all := <-written
 	lost := missing(t, r.site(t, nodes[0]).Region, all)
 	t.Logf("%d messages were acknowledged in %d streams, and %d of them are lost", all.count(), len(all.streams), lost)
-	if (lost > 0) != (flush == configs.FlushAsync) || len(all.streams) != brokers {
-		t.Error("that is not what is promised")
+	checkLoss(t, flush, lost)
+	if len(all.streams) != brokers {
+		t.Errorf("%d streams were written, want %d", len(all.streams), brokers)
 	}
 	if flush == configs.FlushSync {
 		recorded(t, r, nodes[0], control.LogEpoch, "No acknowledged entry is missing")
@@ -92,8 +97,11 @@ func TestSlowLogsOfBothKindsLosePower(t *testing.T) {
 		client := connect(t, r.sites[0].Region)
 		go func() { written <- writeKeysTo(ctx, topic, client) }()
 	}
-	after(t, 4*time.Second+time.Duration(rng.Int64N(int64(time.Second))))
+	after(t, 3*time.Second)
+	loseTail := markTail(t, r.sites[0], "CLICKS@us-east")
+	after(t, time.Second+time.Duration(rng.Int64N(int64(time.Second))))
 	r.PowerCut(t, rng, "us-east")
+	loseTail()
 	r.Restart(t, "us-east")
 	after(t, time.Second)
 	stop()
@@ -101,9 +109,21 @@ func TestSlowLogsOfBothKindsLosePower(t *testing.T) {
 		all := <-written
 		lost := missing(t, r.sites[0].Region, all)
 		t.Logf("%s: %d messages were acknowledged, and %d of them are lost", topic, all.count(), lost)
-		if (lost > 0) != (topic == "clicks.") || len(all.streams) != 1 {
-			t.Error("that is not what is promised")
+		checkLoss(t, map[string]configs.Flush{"orders.created.": configs.FlushSync, "clicks.": configs.FlushAsync}[topic], lost)
+		if len(all.streams) != 1 {
+			t.Errorf("%s: %d streams were written, want 1", topic, len(all.streams))
 		}
+	}
+}
+
+// checkLoss requires that a power cut lost acknowledged messages if and only if the log has flush: async.
+func checkLoss(t *testing.T, flush configs.Flush, lost int) {
+	t.Helper()
+	if flush == configs.FlushSync && lost > 0 {
+		t.Errorf("I1: a log with flush: sync lost %d acknowledged messages", lost)
+	}
+	if flush == configs.FlushAsync && lost == 0 {
+		t.Error("the power cut lost nothing of a log with flush: async, so recovery was not tested")
 	}
 }
 
