@@ -16,15 +16,19 @@ done
 
 scratch=$(mktemp -d)
 background= # the process group of a background job
+failed=     # the steps that failed
 finish() {
+  local status=$?
   [ -z "$background" ] || kill -- "-$background" 2>/dev/null || true
   if [ -s "$scratch/results" ]; then
     step "summary of commit ${commit:0:12} with GEOMQ_SEED=$GEOMQ_SEED"
     ci report
   fi
   rm -rf "$scratch"
+  [ "$status" = 0 ] || echo "$0 failed${failed:+: $failed}"
 }
 trap finish EXIT
+trap 'exit 130' INT TERM
 
 go build -o "$scratch/ci" ./geotest/ci
 ci() { "$scratch/ci" -results "$scratch/results" "$@" </dev/null; }

@@ -78,7 +78,7 @@ func TestSlowAClusterComesBack(t *testing.T) {
 		isBack(t, js, owner)
 	}
 	if ack := must(again[2].js.Publish(t.Context(), "orders.1", nil))(t); ack.Sequence <= 3000 {
-		t.Errorf("offset %d is given again", ack.Sequence)
+		t.Errorf("I2: offset %d is given again", ack.Sequence)
 	}
 }
 

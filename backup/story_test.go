@@ -431,7 +431,7 @@ func TestALostRegionComesBack(t *testing.T) {
 	}
 	ack := must(back.js.Publish(t.Context(), "orders.1", []byte("new")))(t)
 	if ack.Sequence <= 150 {
-		t.Errorf("offset %d is given again", ack.Sequence)
+		t.Errorf("I2: offset %d is given again", ack.Sequence)
 	}
 	if e := must(must(back.js.KeyValue(t.Context(), "conf"))(t).Get(t.Context(), "a"))(t); string(e.Value()) != "b" {
 		t.Errorf("the bucket has %q", e.Value())

@@ -112,7 +112,7 @@ func wipedAlone(t *testing.T, r *Regions, alive, lost string) {
 				return err
 			}
 			if ack.Sequence <= before[ack.Stream] {
-				t.Errorf("offset %d of %s is given again: it had reached %d", ack.Sequence, ack.Stream, before[ack.Stream])
+				t.Errorf("I2: offset %d of %s is given again: it had reached %d", ack.Sequence, ack.Stream, before[ack.Stream])
 			}
 			after[ack.Stream] = ack.Sequence
 			return nil

@@ -105,7 +105,7 @@ func TestASlaveBecomesMasterInPlace(t *testing.T) {
 	}
 	t.Logf("the first new ack took %s", acknowledged(t, js, 20*time.Second))
 	if again := w.sent(js, "once"); again != sent {
-		t.Errorf("a retry is stored at %d, though the slave had the message at %d", again, sent)
+		t.Errorf("I2: a retry is stored at %d, though the slave had the message at %d", again, sent)
 	}
 	w.holdsEntries("eu-west-1", 101)
 	w.start(master)

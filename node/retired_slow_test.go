@@ -80,7 +80,7 @@ func TestSlowALogLeavesAnElectedMaster(t *testing.T) {
 	w.restarts(withLogs(orders, bills), "us-east-1", "us-east-2", "eu-west-1")
 	master, _ = w.master()
 	if offset := w.taken(w.client(master)); offset <= last {
-		t.Errorf("offset %d is used again", offset)
+		t.Errorf("I2: offset %d is used again", offset)
 	}
 
 	order := admin.RetireOrder{Log: "ORDERS", Region: "us-east"}

@@ -110,7 +110,7 @@ func TestALogLeavesARegionAndComesBack(t *testing.T) {
 	}
 	w.restarts(withLogs(log), "ap-south")
 	if offset := w.taken(w.client("ap-south")); offset <= 3 {
-		t.Errorf("offset %d is used again", offset)
+		t.Errorf("I2: offset %d is used again", offset)
 	}
 	w.awaitEvent("ap-south", "ap-south", "Nothing is missing but what was removed by order")
 }

@@ -31,7 +31,7 @@ func TestABurstDoesNotOutrunItsNote(t *testing.T) {
 			t.Fatal(err)
 		}
 		if promised := w.nodes["us-east"].Promised(orders); promised <= geo.Offset(ack.Sequence) {
-			t.Fatalf("offset %d is acknowledged, those from %d on would be given again", ack.Sequence, promised)
+			t.Fatalf("I2: offset %d is acknowledged, those from %d on would be given again", ack.Sequence, promised)
 		}
 	}
 	geotest.Await(t, startPatience, func(context.Context) error {

@@ -74,7 +74,7 @@ func moduleOf(root fs.FS, dir string) string {
 
 var (
 	testFunc = regexp.MustCompile(`^(Test|Fuzz|Benchmark)(\P{Ll}|$)`)
-	buildTag = regexp.MustCompile(`[\w.]+`)
+	buildTag = regexp.MustCompile(`!?[\w.]+`)
 )
 
 // testNames returns the functions of a file that go test runs.

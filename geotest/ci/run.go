@@ -45,22 +45,39 @@ func (r *runner) run(ctx context.Context) []result {
 	} else {
 		r.runIsolated(ctx)
 	}
-	// Retries wait until the suite is over, so that each has the machine to itself.
-	for i, first := range r.results {
-		if !first.retryable {
+	r.retry(ctx)
+	return r.results
+}
+
+// retry runs the failed tests again, unless one of the failures is not retryable. It repeats the whole
+// process that a test failed in, because the failure may depend on the other tests in it.
+func (r *runner) retry(ctx context.Context) {
+	failures := slices.DeleteFunc(slices.Clone(r.results), func(res result) bool { return res.Status != failed })
+	if slices.ContainsFunc(failures, func(res result) bool { return !res.retryable }) {
+		return
+	}
+	repeated := map[test]bool{}
+	for _, failure := range failures {
+		if repeated[failure.test] {
 			continue
 		}
-		fmt.Fprintf(r.out, "retrying %s with the same flags and seed\n", first.test)
-		for _, second := range r.runOne(ctx, first.test) {
-			if second.test == first.test {
-				second.Retried = true
-				r.results[i] = second
-			} else {
-				r.results = append(r.results, second)
-			}
+		r.printf("retrying %s with the same flags and seed\n", failure.test)
+		var second []result
+		if r.workers > 0 {
+			second = r.runOne(ctx, failure.test)
+		} else {
+			tests := slices.DeleteFunc(slices.Clone(r.tests), func(t test) bool { return t.Dir != failure.Dir })
+			second = r.execute(r.goTest(ctx, modulePath+"/"+failure.Dir), tests, r.out)
 		}
+		for i, res := range second {
+			repeated[res.test] = true
+			second[i].Retried = slices.ContainsFunc(failures, func(first result) bool { return first.test == res.test })
+		}
+		r.results = slices.DeleteFunc(r.results, func(first result) bool {
+			return slices.ContainsFunc(second, func(res result) bool { return res.Name != "" && res.test == first.test })
+		})
+		r.results = append(r.results, second...)
 	}
-	return r.results
 }
 
 // runIsolated builds the test binary of each package, then runs each test in its own process.
@@ -112,7 +129,7 @@ func (r *runner) binary(dir string) string {
 	return filepath.Join(r.scratch, strings.ReplaceAll(dir, "/", "_")+".test")
 }
 
-// runOne runs a single test with the suite's flags.
+// runOne runs a single test from its package's binary.
 func (r *runner) runOne(ctx context.Context, t test) []result {
 	only := "^" + t.Name + "$"
 	selection := []string{"-test.run=" + only}
@@ -122,11 +139,8 @@ func (r *runner) runOne(ctx context.Context, t test) []result {
 	case r.fuzz:
 		selection = []string{"-test.run=^$", "-test.fuzz=" + only, "-test.fuzztime=" + fuzzInputs, "-test.parallel=1", "-test.fuzzcachedir=" + r.scratch}
 	}
-	pkg := modulePath + "/" + t.Dir
-	cmd := r.goTest(ctx, append([]string{pkg}, selection...)...)
-	if r.workers > 0 {
-		cmd = r.command(ctx, t.Dir, slices.Concat([]string{"go", "tool", "test2json", "-p", pkg, r.binary(t.Dir), "-test.v=test2json", "-test.paniconexit0"}, selection, r.testArgs())...)
-	}
+	test2json := []string{"go", "tool", "test2json", "-p", modulePath + "/" + t.Dir, r.binary(t.Dir), "-test.v=test2json", "-test.paniconexit0"}
+	cmd := r.command(ctx, t.Dir, slices.Concat(test2json, selection, r.testArgs())...)
 	began := time.Now()
 	results := r.execute(cmd, []test{t}, io.Discard)
 	if own := &results[0]; own.Status != failed {

@@ -1,7 +1,7 @@
 package main
 
 import (
-	"maps"
+	"cmp"
 	"os"
 	"path/filepath"
 	"slices"
@@ -24,34 +24,29 @@ func runTestdata(t *testing.T, dir string, s suite) ([]result, string) {
 	return results, out.String()
 }
 
-func TestRetriesAndSkipsCannotHideAFailure(t *testing.T) {
-	want := map[string]string{
-		"TestPasses":                    "ok",
-		"TestTimesOutOnce":              "ok after a retry",
-		"TestFailsOnlyWithItsFlag":      "FAIL after a retry",
-		"TestSimulation":                "FAIL",
-		"TestInvariant":                 "FAIL",
-		"TestRace":                      "FAIL",
-		"TestNodeCrashes":               "FAIL",
-		"TestProperty":                  "FAIL",
-		"TestAllowedSkip":               "skip",
-		"TestMissingTool":               "FAIL",
-		"TestSubtestSkipsWithoutReason": "FAIL",
-		"TestNotBuilt":                  "FAIL",
+func TestOnlyTimeoutsOfRealNodesAreRetryable(t *testing.T) {
+	want := map[string]status{"TestPasses": passed, "TestAllowedSkip": skipped}
+	results, out := runTestdata(t, "sample", suite{})
+	if len(results) != 11 {
+		t.Errorf("got %d results, want one for each of the 11 tests:\n%s", len(results), out)
 	}
-	for mode, workers := range map[string]int{"by package": 0, "isolated": 2} {
-		t.Run(mode, func(t *testing.T) {
-			results, out := runTestdata(t, "sample", suite{workers: workers, args: []string{"-runs=200"}})
-			got := map[string]string{}
-			for _, res := range results {
-				if got[res.Name] = string(res.Status); res.Retried {
-					got[res.Name] += " after a retry"
-				}
-			}
-			if !maps.Equal(got, want) {
-				t.Errorf("got  %v\nwant %v\n%s", got, want, out)
-			}
+	for _, res := range results {
+		if res.Status != cmp.Or(want[res.Name], failed) || res.retryable || res.Retried {
+			t.Errorf("unexpected result %#v", res)
+		}
+	}
+}
 
+func TestRetryRepeatsTheProcessWithItsFlags(t *testing.T) {
+	for mode, c := range map[string]struct {
+		workers int
+		want    []string
+	}{
+		"by package": {0, []string{"TestOnlyAfterAnotherTest: FAIL on the second attempt", "\n2 passed, 2 failed, 0 skipped\n"}},
+		"isolated":   {2, []string{"3 of the 20 tests", "\n3 passed, 1 failed, 0 skipped\n"}},
+	} {
+		t.Run(mode, func(t *testing.T) {
+			results, out := runTestdata(t, "timeouts", suite{workers: c.workers, args: []string{"-runs=200"}})
 			file := filepath.Join(t.TempDir(), "results")
 			if err := appendResults(file, results); err != nil {
 				t.Fatal(err)
@@ -62,9 +57,9 @@ func TestRetriesAndSkipsCannotHideAFailure(t *testing.T) {
 			}
 			var summary strings.Builder
 			report(&summary, 20, stored)
-			for _, line := range []string{"2 of the 20 tests", "sample TestTimesOutOnce: ok on the second attempt", "GEOMQ_EVENTS is not set (1)", "\n2 passed, 9 failed, 1 skipped\n"} {
+			for _, line := range append(c.want, "TestOnce: ok on the second attempt", "TestOnlyWithItsFlag: FAIL on the second attempt") {
 				if !strings.Contains(summary.String(), line) {
-					t.Errorf("the report does not contain %q:\n%s", line, &summary)
+					t.Errorf("the report does not contain %q:\n%s\n%s", line, &summary, out)
 				}
 			}
 		})

@@ -50,18 +50,21 @@ func suites(all []test) ([]*suite, error) {
 	tagged := func(tags string) []test {
 		return where(func(t test) bool { return t.module == "." && t.tags == tags && !t.isBenchmark() })
 	}
-	// packages runs go test on the given directories of a module, and on those below them.
-	packages := func(s suite, dirs ...string) *suite {
-		s.tests = where(func(t test) bool {
-			return t.module == s.dir && t.tags == "" && !t.isBenchmark() && (len(dirs) == 0 || t.in(dirs...))
-		})
-		for _, dir := range dirs {
-			s.packages = append(s.packages, "./"+dir+"/...")
-		}
-		if len(dirs) == 0 {
-			s.packages = []string{"./..."}
+	// packages runs go test on each package of the suite's module that has a matching test.
+	packages := func(s suite, match func(test) bool) *suite {
+		s.tests = where(func(t test) bool { return t.module == s.dir && t.tags == "" && !t.isBenchmark() && match(t) })
+		for _, t := range s.tests {
+			if pkg := modulePath + "/" + t.Dir; !slices.Contains(s.packages, pkg) {
+				s.packages = append(s.packages, pkg)
+			}
 		}
 		return &s
+	}
+	// module runs go test ./... in the suite's module.
+	module := func(s suite) *suite {
+		whole := packages(s, func(test) bool { return true })
+		whole.packages = []string{"./..."}
+		return whole
 	}
 	// isolated runs each test in its own process.
 	isolated := func(s suite, tests []test) *suite {
@@ -70,14 +73,16 @@ func suites(all []test) ([]*suite, error) {
 	}
 
 	list := []*suite{
-		packages(suite{name: "unit", gate: true, dir: "."}),
+		module(suite{name: "unit", gate: true, dir: "."}),
 		isolated(suite{name: "upgrade", gate: true, workers: 2, build: []string{"-tags=slow,upgrade"}}, tagged("slow,upgrade")),
+		// The tests of chaos and geotest exercise child processes, which have no race detector.
 		packages(suite{name: "race", gate: true, dir: ".", build: []string{"-race"}, args: []string{"-test.short"}, skips: []string{"-short: "}},
-			"admin", "broker", "client", "dedupe", "geo", "mirror", "node"),
-		{name: "simulate-links", gate: true, dir: ".", packages: []string{"./mirror"}, args: []string{"-chaos.runs=200"},
-			tests: where(func(t test) bool { return t.Dir == "mirror" && t.tags == "" && !t.isBenchmark() })},
-		packages(suite{name: "simulate-votes", gate: true, dir: ".", args: []string{"-rapid.checks=200"}}, "geo/states", "geo/vote"),
-		packages(suite{name: "examples", gate: true, dir: "examples/tracing"}),
+			func(t test) bool { return !t.in("chaos", "geotest") }),
+		packages(suite{name: "simulate-links", gate: true, dir: ".", args: []string{"-chaos.runs=200"}},
+			func(t test) bool { return t.Dir == "mirror" }),
+		packages(suite{name: "simulate-votes", gate: true, dir: ".", args: []string{"-rapid.checks=200"}},
+			func(t test) bool { return t.Dir == "geo/states" || t.Dir == "geo/vote" }),
+		module(suite{name: "examples", gate: true, dir: "examples/tracing"}),
 	}
 	slow := tagged("slow")
 	for shard := range slowShards {
@@ -92,12 +97,12 @@ func suites(all []test) ([]*suite, error) {
 		isolated(suite{name: "load", workers: 1, build: []string{"-tags=slow,load"}}, tagged("load,slow")),
 		isolated(suite{name: "race-node", workers: 3, build: []string{"-race"}},
 			where(func(t test) bool { return t.in("node") && t.tags == "" && !t.isBenchmark() })),
-		packages(suite{name: "portable", dir: ".", skips: []string{"loopback has only 127.0.0.1"}}),
-		packages(suite{name: "natsgo", dir: "geotest/natsgo", timeout: 30 * time.Minute}),
+		module(suite{name: "portable", dir: ".", skips: []string{"loopback has only 127.0.0.1"}}),
+		module(suite{name: "natsgo", dir: "geotest/natsgo", timeout: 30 * time.Minute}),
 		isolated(suite{name: "mutations", workers: 2, build: []string{"-tags=slow,mutation"}, timeout: 30 * time.Minute}, tagged("mutation,slow")),
 		// Instrumenting only geomq and its YAML decoder avoids rebuilding nats-server and the standard library.
-		isolated(suite{name: "fuzz", workers: 2, fuzz: true, build: []string{"-gcflags=geomq/...=-d=libfuzzer", "-gcflags=go.yaml.in/...=-d=libfuzzer"}},
-			where(func(t test) bool { return t.module == "." && t.tags == "" && t.isFuzz() })),
+		isolated(suite{name: "fuzz", workers: 2, fuzz: true, build: []string{"-tags=slow", "-gcflags=geomq/...=-d=libfuzzer", "-gcflags=go.yaml.in/...=-d=libfuzzer"}},
+			where(func(t test) bool { return t.module == "." && (t.tags == "" || t.tags == "slow") && t.isFuzz() })),
 		isolated(suite{name: "integration", workers: 2, build: []string{"-tags=slow,integration"}}, tagged("integration,slow")),
 		isolated(suite{name: "packaging", workers: 2, build: []string{"-tags=slow,packaging"}}, tagged("packaging,slow")),
 		isolated(suite{name: "helm", workers: 2, build: []string{"-modfile=deploy/lint/lint.mod", "-tags=slow,lint"}}, tagged("lint,slow")),

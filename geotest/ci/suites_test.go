@@ -55,20 +55,22 @@ func TestSuitesSelectByTagAndModule(t *testing.T) {
 			got = append(got, s.name+":"+test.Name)
 		}
 	}
-	want := strings.Fields(`unit:TestPlain unit:FuzzDecode unit:ExampleRun upgrade:TestUpgrade slow-1:TestAnyName
+	want := strings.Fields(`unit:TestPlain unit:FuzzDecode unit:ExampleRun upgrade:TestUpgrade
+		race:TestPlain race:FuzzDecode race:ExampleRun slow-1:TestAnyName
 		portable:TestPlain portable:FuzzDecode portable:ExampleRun fuzz:FuzzDecode benchmarks:BenchmarkSpeed`)
 	if !slices.Equal(got, want) {
 		t.Errorf("got  %v\nwant %v", got, want)
 	}
 
 	tree["a/typo_test.go"] = file("//go:build slwo\n\npackage a\nfunc TestMisspeltTag(t *testing.T) {}")
+	tree["a/negated_test.go"] = file("//go:build !slow\n\npackage a\nfunc TestNegatedTag(t *testing.T) {}")
 	tree["b/go.mod"] = file("module geomq/b")
 	tree["b/c/c_test.go"] = file("package c\nfunc TestNewModule(t *testing.T) {}")
 	if tests, err = inventory(tree); err != nil {
 		t.Fatal(err)
 	}
 	_, err = suites(tests)
-	for _, orphan := range []string{"TestMisspeltTag", "TestNewModule"} {
+	for _, orphan := range []string{"TestMisspeltTag", "TestNegatedTag", "TestNewModule"} {
 		if err == nil || !strings.Contains(err.Error(), orphan) {
 			t.Errorf("got %v, want an error that names %s", err, orphan)
 		}

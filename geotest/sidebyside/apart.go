@@ -44,15 +44,26 @@ func Examples(t *testing.T) {
 	}
 }
 
-// runChild runs a test or example in a child process. If the child skips it, t is skipped too.
+// runChild runs a test or example in a child process. If the child skips it or one of its
+// subtests, t is skipped too.
 func runChild(t *testing.T, name string) {
 	t.Helper()
 	RealNodes(t)
-	skipped := regexp.MustCompile(`\.go:\d+: (.*)\n--- SKIP: ` + name + ` `)
-	if found := skipped.FindStringSubmatch(again(t, "-test.v", "-test.run=^"+name+"$")); found != nil {
-		t.Skip(found[1])
+	out := again(t, "-test.v", "-test.run=^"+regexp.QuoteMeta(name)+"$")
+	if strings.Contains(out, "--- SKIP: ") {
+		reason := ""
+		for _, found := range logged.FindAllStringSubmatch(out, -1) {
+			reason = found[1]
+		}
+		t.Skip(reason)
+	}
+	if !strings.Contains(out, "--- PASS: "+name+" ") {
+		t.Fatalf("the child process did not run %s:\n%s", name, out)
 	}
 }
+
+// logged matches a message in the output of go test -v.
+var logged = regexp.MustCompile(`_test\.go:\d+: (.*)`)
 
 // again runs this test binary with the given flags and returns its output.
 func again(t *testing.T, flags ...string) string {

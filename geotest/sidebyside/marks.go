@@ -10,7 +10,7 @@ import (
 const RealNodesAttr = "real-nodes"
 
 // RealNodes records that t runs nodes or processes in real time. Such a test can miss a deadline
-// on a busy machine, so CI may retry it once. Deploy and geotest.Start call it.
+// on a busy machine, so CI retries it once after a timeout. Deploy and geotest.Start call it.
 func RealNodes(t testing.TB) { t.Attr(RealNodesAttr, "true") }
 
 // inShort is the set of top-level test names that called RunInShort.
