@@ -35,6 +35,9 @@ func TestTheHeapGrowsMoreWhileMuchIsDone(t *testing.T) {
 // TestMemoryGoesBackAtRest leaves much garbage behind, some of it after the last
 // collection that it takes, and then does nothing.
 func TestMemoryGoesBackAtRest(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short: measures memory")
+	}
 	const much, little = 256 << 20, 32 << 20
 	held := func() uint64 {
 		var m runtime.MemStats

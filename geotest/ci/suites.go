@@ -76,7 +76,8 @@ func suites(all []test) ([]*suite, error) {
 		module(suite{name: "unit", gate: true, dir: "."}),
 		isolated(suite{name: "upgrade", gate: true, workers: 2, build: []string{"-tags=slow,upgrade"}}, tagged("slow,upgrade")),
 		// The tests of chaos and geotest exercise child processes, which have no race detector.
-		packages(suite{name: "race", gate: true, dir: ".", build: []string{"-race"}, args: []string{"-test.short"}, skips: []string{"-short: "}},
+		// Instrumented brokers are so slow that they miss deadlines at the usual parallelism.
+		packages(suite{name: "race", gate: true, dir: ".", build: []string{"-race"}, args: []string{"-test.short", "-test.parallel=5"}, skips: []string{"-short: "}},
 			func(t test) bool { return !t.in("chaos", "geotest") }),
 		packages(suite{name: "simulate-links", gate: true, dir: ".", args: []string{"-chaos.runs=200"}},
 			func(t test) bool { return t.Dir == "mirror" }),
