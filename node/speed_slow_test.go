@@ -81,10 +81,7 @@ func BenchmarkReplicationLatency(b *testing.B) {
 
 // TestSlowCatchUp bounds the bytes on the wire per event when a replica catches up.
 func TestSlowCatchUp(t *testing.T) {
-	bound := 80.0
-	if os.Getenv(geotest.EventsVariable) == "" {
-		bound = 1000 // generated events are more random than real ones
-	}
+	const bound = 80.0 // for real and for generated events
 	if perEvent, _ := catchUp(t); perEvent > bound {
 		t.Errorf("%.1f bytes on the wire per event, want at most %.0f", perEvent, bound)
 	}
