@@ -14,17 +14,12 @@ import (
 	"geomq/geotest"
 )
 
-// TestKill kills all regions at once while events are imported, twice.
+// TestKill kills all regions at once while about 1,000 events a second are imported. Every
+// acknowledged event must be in every region once, in order and at its acknowledged offset, and no
+// region may ever have served another entry at that offset.
 func TestKill(t *testing.T) {
 	t.Parallel()
-	killWhileImporting(t, 2, 2000)
-}
-
-// killWhileImporting imports events at about a thousand a second into a
-// deployment whose process is killed, with everything in it, again and again.
-// What the import was told must be there in every region, once, in order and at
-// the offset it was told; and no region may ever have shown anything else there.
-func killWhileImporting(t *testing.T, kills, events int) {
+	const kills, events = 2, 2000
 	rng := rand.New(rand.NewPCG(geotest.Seed(t), 0))
 
 	d := StartDev(t, t.TempDir())

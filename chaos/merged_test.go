@@ -16,16 +16,11 @@ import (
 	"geomq/geotest"
 )
 
-// TestAViewIsKilledWhileItMerges: no key is missing from it then, and none is there
-// twice.
+// TestAViewIsKilledWhileItMerges checks that the view has each key exactly once afterwards. Every
+// third message is published in both regions with the same key.
 func TestAViewIsKilledWhileItMerges(t *testing.T) {
 	t.Parallel()
-	killMerging(t, 2)
-}
-
-// killMerging kills a region so often while it merges what is written there and
-// elsewhere. Every third message is sent in both regions, under one key.
-func killMerging(t *testing.T, kills int) {
+	const kills = 2
 	random := rand.New(rand.NewPCG(geotest.Seed(t), 0))
 	r := StartRegions(t, Options{
 		Regions:   []string{"us-east", "eu-west"},
@@ -155,10 +150,7 @@ func checkView(t *testing.T, region Region, keys map[string]bool) {
 // is still there does.
 func TestAViewLosesPower(t *testing.T) {
 	t.Parallel()
-	cutViewsPower(t, 1)
-}
-
-func cutViewsPower(t *testing.T, cuts int) {
+	const cuts = 1
 	random := rand.New(rand.NewPCG(geotest.Seed(t), 0))
 	r := StartRegions(t, Options{
 		Regions: []string{"us-east", "eu-west"}, PowerCuts: true,

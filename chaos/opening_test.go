@@ -153,6 +153,7 @@ func TestAWipedOrigin(t *testing.T) {
 	work := atWork(t, r)
 	load := StartWorkload(t, r, 400, geotest.Seed(t))
 	reached(t, load, "eu-west", "us-east", 300)
+	awaitRate(t, r, "eu-west", "us-east")
 	lost := justNow()
 	r.Kill(t, "us-east")
 	lossEstimated(t, r, "eu-west", "us-east")
@@ -163,6 +164,21 @@ func TestAWipedOrigin(t *testing.T) {
 	recorded(t, r, "eu-west", control.LogEpoch, "ORDERS@us-east goes on .* heard of it last, at .* about [0-9]+ entries of its last [0-9.]+ s may be missing")
 	settled(t, r, load)
 	work.judge(t, lost)
+}
+
+// awaitRate waits until a heartbeat of origin has reported its message rate to a replica. Without
+// a rate, the estimate of what is lost with the origin is zero.
+func awaitRate(t *testing.T, r *Regions, replica, origin string) {
+	t.Helper()
+	geotest.Await(t, time.Minute, func(ctx context.Context) error {
+		s, err := nodeAt(t, r, replica).Status(ctx, admin.ScopeLocal)
+		for _, l := range s.Links {
+			if l.Stream == stream(origin) && l.OriginHeard != nil && l.OriginHeard.UnheardEntries > 0 {
+				return nil
+			}
+		}
+		return errors.Join(err, fmt.Errorf("%s does not know the message rate of %s", replica, origin))
+	})
 }
 
 // lossEstimated waits until the node at says of a region that died under load how much may be
@@ -209,10 +225,7 @@ func nodeAt(t *testing.T, r *Regions, at string) *admin.Client {
 // acknowledged and is on none is counted; its offsets stay unused.
 func TestPowerCutOfAllMachines(t *testing.T) {
 	t.Parallel()
-	powerCutOfAllMachines(t, geotest.Seed(t))
-}
-
-func powerCutOfAllMachines(t *testing.T, seed uint64) {
+	seed := geotest.Seed(t)
 	r := StartRegions(t, Options{PowerCuts: true, Configure: soonHome})
 	work := atWork(t, r)
 	load := StartWorkload(t, r, 400, seed)

@@ -13,10 +13,7 @@ import (
 // from another moment, and is filled again.
 func TestPowerCutOfAReplica(t *testing.T) {
 	t.Parallel()
-	powerCutsOfAReplica(t, 2)
-}
-
-func powerCutsOfAReplica(t *testing.T, cuts int) {
+	const cuts = 2
 	seed := geotest.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, PowerCuts: true})

@@ -38,18 +38,24 @@ func publishTo(ctx context.Context, t *testing.T, rate int, subject, url string,
 	return p
 }
 
-// atPace calls each with 1, 2 and so on, rate times a second however long one takes, until ctx
-// ends, and returns when all have.
+// atPace calls each concurrently with 1, 2 and so on, rate times a second until ctx ends, and waits
+// for the calls to return. At most 30 seconds' worth are in flight, which bounds the memory of a
+// test on an overloaded machine.
 func atPace(ctx context.Context, rate int, each func(number int)) {
 	var all sync.WaitGroup
 	defer all.Wait()
+	inFlight := make(chan struct{}, 30*rate)
 	ticker := time.NewTicker(5 * time.Millisecond)
 	defer ticker.Stop()
 	for began, sent := time.Now(), 0; ctx.Err() == nil; <-ticker.C {
-		for due := int(time.Since(began).Seconds() * float64(rate)); sent < due; {
+		for due := int(time.Since(began).Seconds() * float64(rate)); sent < due && len(inFlight) < cap(inFlight); {
 			sent++
 			number := sent
-			all.Go(func() { each(number) })
+			inFlight <- struct{}{}
+			all.Go(func() {
+				each(number)
+				<-inFlight
+			})
 		}
 	}
 }
