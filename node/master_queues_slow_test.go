@@ -1,3 +1,5 @@
+//go:build slow
+
 package node_test
 
 import (
@@ -8,9 +10,9 @@ import (
 	"geomq/geo"
 )
 
-// TestAMastersQueuesChange while the log is written, and its slave, which was told by nobody
+// TestSlowAMastersQueuesChange while the log is written, and its slave, which was told by nobody
 // but the voters and its master, goes on with them.
-func TestAMastersQueuesChange(t *testing.T) {
+func TestSlowAMastersQueuesChange(t *testing.T) {
 	t.Parallel()
 	w := newPairedWorld(t)
 	master, slave := w.master()

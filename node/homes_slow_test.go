@@ -1,3 +1,5 @@
+//go:build slow
+
 package node_test
 
 import (
@@ -22,10 +24,10 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// TestMultiMaster has three brokers share the queues of a log and kills one. Its
+// TestSlowMultiMaster has three brokers share the queues of a log and kills one. Its
 // queues wait for it, the others go on and take what has no key; when it is back,
 // everything acknowledged is there, once and in order.
-func TestMultiMaster(t *testing.T) {
+func TestSlowMultiMaster(t *testing.T) {
 	sidebyside.Long(t)
 	sidebyside.SkipInShort(t)
 	spread := geo.Spread{Queues: 6, Key: 3}
@@ -229,10 +231,10 @@ func toNode(t *testing.T, cfg *configs.Config) jetstream.JetStream {
 		nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond))
 }
 
-// TestQueuesAreEvenedOut moves all queues to one broker and has them spread again
+// TestSlowQueuesAreEvenedOut moves all queues to one broker and has them spread again
 // while they are written: links go on, and nothing acknowledged is lost. Then the log
 // gets one for dead letters.
-func TestQueuesAreEvenedOut(t *testing.T) {
+func TestSlowQueuesAreEvenedOut(t *testing.T) {
 	sidebyside.Long(t)
 	w, brokers := newCluster(t, func(c *configs.Config) {
 		c.Logs[0].Mode, c.Logs[0].Queues, c.Logs[0].Key.Token = configs.ModeMultiMaster, 3, 3

@@ -1,0 +1,42 @@
+//go:build slow
+
+package node_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/configs"
+)
+
+// TestSlowMessagesComeOnceThroughARestart, also where nobody else knows what was sent, and the log has forgotten its ids.
+func TestSlowMessagesComeOnceThroughARestart(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, func(c *configs.Config) { postpones(c); c.Logs[0].DedupeWindow = 100 * time.Millisecond }, "us-east")
+	js := w.client("us-east")
+	w.postpone(js, "first", "Deliver-After", "0s")
+	for range 20_000 { // which take a while to read
+		m := nats.NewMsg("later.orders.paid.42")
+		m.Header.Set("Deliver-After", "0s")
+		if _, err := js.PublishMsgAsync(m, jetstream.WithStallWait(startPatience)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	<-js.PublishAsyncComplete()
+	place := w.postpone(js, "last", "Deliver-After", "0s")
+	w.comes("us-east", strings.TrimPrefix(place, "ORDERS-LATER@"), "last")
+	w.stops["us-east"]()
+	w.start("us-east")
+	w.await("us-east")
+	place = w.postpone(w.client("us-east"), "probe", "Deliver-After", "0s")
+	w.comes("us-east", strings.TrimPrefix(place, "ORDERS-LATER@"), "probe")
+	for from, bodies := range w.came("us-east") {
+		if len(bodies) != 1 {
+			t.Fatalf("%q came from %s", bodies, from)
+		}
+	}
+}
