@@ -63,6 +63,8 @@ type Status struct {
 	// Findings are what the nodes that spoke have found for a person to see to; Verdict has
 	// them among its Troubles.
 	Findings []Trouble `json:"findings,omitempty"`
+	// LossAccepted is the time of the newest loss.accepted event that the node knows, or zero. It is used only for metrics.
+	LossAccepted time.Time `json:"-"`
 	// Configurations are those that the nodes that spoke run by.
 	Configurations []Configuration `json:"configurations,omitempty"`
 	// ToleranceSeconds is how far the best copy of a log may be behind while its region counts

@@ -41,6 +41,9 @@ type LedgerCount struct {
 	Entries uint64 `json:"entries"`
 	// Open are those that have not been published again.
 	Open uint64 `json:"open"`
+	// Nodes are the nodes whose ledgers were counted, in a master-and-slave region, where each node has its own.
+	// It is empty where the region's nodes share one ledger.
+	Nodes []string `json:"nodes,omitempty"`
 }
 
 // LinkHolder is one region that a link may pull from.

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -124,6 +125,7 @@ type BucketKeeper interface {
 }
 
 // takeBuckets adds how another node's region shows them. Of one region's nodes the first counts that shows a bucket.
+// A problem is taken from any node, because only the leader of the bucket's log detects some of them.
 func (s *Status) takeBuckets(all []Bucket) {
 	for _, b := range all {
 		at := slices.IndexFunc(s.Buckets, func(o Bucket) bool { return o.Name == b.Name })
@@ -138,7 +140,10 @@ func (s *Status) takeBuckets(all []Bucket) {
 			case of < 0:
 				copies = append(copies, c)
 			case copies[of].State == BucketWaiting:
+				c.Problem = cmp.Or(c.Problem, copies[of].Problem)
 				copies[of] = c
+			default:
+				copies[of].Problem = cmp.Or(copies[of].Problem, c.Problem)
 			}
 		}
 		there.Copies = copies

@@ -36,3 +36,19 @@ func TestNobodyRemovesEntriesOfABucketsLog(t *testing.T) {
 		}
 	}
 }
+
+func TestBucketProblemOfAnyBrokerIsReported(t *testing.T) {
+	for leader := range 3 {
+		var s Status
+		for broker := range 3 {
+			c := BucketCopy{Region: "us-east", State: BucketOpen}
+			if broker == leader {
+				c.Problem = "stale"
+			}
+			s.takeBuckets([]Bucket{{Name: "conf", Home: "us-east", Copies: []BucketCopy{c}}})
+		}
+		if got := s.bucketTroubles(); len(got) != 1 {
+			t.Errorf("broker %d reports a problem, and the status has %+v", leader, got)
+		}
+	}
+}

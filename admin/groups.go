@@ -39,6 +39,13 @@ type GroupPart struct {
 	Above uint64     `json:"above"`
 	// Left is how many entries were not done when Region told last.
 	Left uint64 `json:"left"`
+	// LeftUnknown is why the real backlog may be larger than Left, or empty.
+	LeftUnknown string `json:"left_unknown,omitempty"`
+	// Expired is a lower bound on the messages that retention removed before the group acknowledged
+	// them, since the last AcceptGroupLossOrder or reset.
+	Expired uint64 `json:"expired,omitempty"`
+	// Stuck is why the group is blocked or cannot store a dead letter, or empty.
+	Stuck string `json:"stuck,omitempty"`
 	// Members are the regions whose members worked or waited for work lately.
 	Members []geo.Region `json:"members"`
 	// Again is how many offsets the node that answers gave out again since it was started,

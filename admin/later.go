@@ -18,6 +18,9 @@ type Waiting struct {
 	LateSeconds float64 `json:"late_seconds"`
 	// Problem says why something that is due can't be sent.
 	Problem string `json:"problem,omitempty"`
+	// UnconfirmedDrops counts the requests that were answered with 504 because a region did not confirm a drop, since
+	// this node began to lead the log.
+	UnconfirmedDrops int `json:"unconfirmed_drops,omitempty"`
 }
 
 // LaterMessage is one that waits.

@@ -277,6 +277,7 @@ func dedupeLogs(logs []Log) []Log {
 			newest.Copies = joinCopies(a.Copies, b.Copies)
 		}
 		newest.Term = max(a.Term, b.Term)
+		newest.Ledger = a.Ledger.plus(b.Ledger)
 		newest.fill(a)
 		newest.fill(b)
 		return newest
@@ -286,7 +287,7 @@ func dedupeLogs(logs []Log) []Log {
 }
 
 // fill takes over what only one node of a region knows: the one that leads the log
-// scrubs it, only some see the ledger, and their files may differ.
+// scrubs it, and their files may differ.
 func (l *Log) fill(other Log) {
 	if l.Scrub == nil {
 		l.Scrub = other.Scrub
@@ -295,15 +296,25 @@ func (l *Log) fill(other Log) {
 		l.Taking = other.Taking
 	}
 	l.Note = cmp.Or(l.Note, other.Note)
-	if l.Ledger == nil {
-		l.Ledger = other.Ledger
-	}
 	for _, r := range other.Damaged {
 		l.Damaged = l.Damaged.Add(r)
 	}
 	for _, r := range other.Lacking {
 		l.Lacking = l.Lacking.Add(r)
 	}
+}
+
+// plus combines the counts of two nodes of a region. Separate ledgers add up; a shared one counts once.
+func (c *LedgerCount) plus(other *LedgerCount) *LedgerCount {
+	if c == nil || other == nil || len(other.Nodes) == 0 && len(c.Nodes) == 0 {
+		return cmp.Or(c, other)
+	}
+	if slices.ContainsFunc(other.Nodes, func(node string) bool { return slices.Contains(c.Nodes, node) }) {
+		return c
+	}
+	nodes := slices.Concat(c.Nodes, other.Nodes)
+	slices.Sort(nodes)
+	return &LedgerCount{Entries: c.Entries + other.Entries, Open: c.Open + other.Open, Nodes: nodes}
 }
 
 func dedupeDisks(disks []Disk) []Disk {

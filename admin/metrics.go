@@ -136,6 +136,7 @@ func (collector) Describe(out chan<- *prometheus.Desc) {
 	out <- certificateDesc
 	out <- unlistedDesc
 	out <- troublesDesc
+	out <- lossDesc
 	out <- buildDesc
 }
 
@@ -171,6 +172,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	for kind, n := range graveTroubles(local) {
 		out <- prometheus.MustNewConstMetric(troublesDesc, prometheus.GaugeValue, float64(n), string(kind))
 	}
+	out <- prometheus.MustNewConstMetric(lossDesc, prometheus.GaugeValue, float64(max(local.LossAccepted.Unix(), 0)))
 	collectGroups(c.backend, &local, out)
 	for _, r := range local.Regions {
 		for _, state := range states.States() {

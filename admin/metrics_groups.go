@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"math"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -16,7 +17,7 @@ var groupLabels = []string{"group", "log", "queue", "origin", "region"}
 type groupMetric struct {
 	desc  *prometheus.Desc
 	kind  prometheus.ValueType
-	value func(*GroupPart) float64
+	value func(*GroupPart) float64 // NaN if unknown
 }
 
 func ofGroup(name, help string, kind prometheus.ValueType, value func(*GroupPart) float64) groupMetric {
@@ -25,7 +26,16 @@ func ofGroup(name, help string, kind prometheus.ValueType, value func(*GroupPart
 
 var groupMetrics = []groupMetric{
 	ofGroup("geomq_group_left_entries", "Entries that are left for the group where it works in this region.", prometheus.GaugeValue,
-		func(p *GroupPart) float64 { return float64(p.Left) }),
+		func(p *GroupPart) float64 {
+			if p.Left == 0 && p.LeftUnknown != "" {
+				return math.NaN()
+			}
+			return float64(p.Left)
+		}),
+	ofGroup("geomq_group_expired_entries", "Entries that retention removed before the group acknowledged them, until the loss is accepted.", prometheus.GaugeValue,
+		func(p *GroupPart) float64 { return float64(p.Expired) }),
+	ofGroup("geomq_group_stuck", "Whether the group is blocked or cannot store a dead letter (1) or not (0).", prometheus.GaugeValue,
+		func(p *GroupPart) float64 { return truth(p.Stuck != "") }),
 	ofGroup("geomq_group_done_offset", "Offset up to which the group is done with everything.", prometheus.GaugeValue,
 		func(p *GroupPart) float64 { return float64(p.Floor) }),
 	ofGroup("geomq_group_members", "Whether any region has members of the group at work or waiting (1) or none has (0).", prometheus.GaugeValue,
@@ -61,6 +71,9 @@ func collectGroups(backend Backend, local *Status, out chan<- prometheus.Metric)
 				continue
 			}
 			for _, m := range groupMetrics {
+				if math.IsNaN(m.value(&p)) {
+					continue
+				}
 				out <- prometheus.MustNewConstMetric(m.desc, m.kind, m.value(&p), g.Name, string(log.Log), cmp.Or(queues[p.Log], log.Queue.Label()), string(log.Origin), string(p.Region))
 			}
 		}

@@ -16,6 +16,7 @@ var logMetrics = []metric[Log]{
 	gauge("geomq_log_gap_offsets", "Offsets that an operator gave up for this holder.", func(l *Log) float64 { return float64(l.Gaps.Len()) }),
 	counter("geomq_log_deletions_total", "Records of entries deleted on purpose, since the log began.", func(l *Log) uint64 { return l.Deletions }),
 	optional("geomq_later_messages", "Messages that wait in the log for later; absent for other logs.", ofWaiting(func(w *Waiting) float64 { return float64(w.Messages) })),
+	optional("geomq_later_unconfirmed_drops", "Drops answered with 504 for lack of a region, since this node leads the log.", ofWaiting(func(w *Waiting) float64 { return float64(w.UnconfirmedDrops) })),
 	optional("geomq_later_late_seconds", "For how long the first of them should have come.", ofWaiting(func(w *Waiting) float64 { return w.LateSeconds })),
 	optional("geomq_ledger_entries", "Entries of the log in the region's ledger.", ofLedger(func(c *LedgerCount) uint64 { return c.Entries })),
 	optional("geomq_ledger_open_entries", "Those of them that were not published again.", ofLedger(func(c *LedgerCount) uint64 { return c.Open })),
@@ -64,5 +65,6 @@ var (
 	certificateDesc = prometheus.NewDesc("geomq_certificate_expiration_timestamp_seconds", "When the node's certificate expires, in seconds since 1970.", []string{"region", "node"}, nil)
 	unlistedDesc    = prometheus.NewDesc("geomq_unlisted_clients", "Programs that came in during the last day without being users of the node's users file; absent without one.", []string{"region", "node"}, nil)
 	troublesDesc    = prometheus.NewDesc("geomq_troubles", "Troubles that keep something from working or from being trusted, as geomq status at this node lists them.", []string{"kind"}, nil)
+	lossDesc        = prometheus.NewDesc("geomq_loss_accepted_timestamp_seconds", "When an operation last caused a loss under --accept-loss, in seconds since 1970; 0 without such a recent event.", nil, nil)
 	buildDesc       = prometheus.NewDesc("geomq_build_info", "Always 1; the labels tell the versions.", []string{"version", "go_version"}, nil)
 )

@@ -19,6 +19,8 @@ type PurgeOrder struct {
 	Subject string `json:"subject,omitempty"`
 	Reason  string `json:"reason,omitempty"`
 	DryRun  bool   `json:"dry_run,omitempty"`
+	// AcceptLoss is a comma-separated list of the features whose losses are accepted. A refusal names them.
+	AcceptLoss string `json:"accept_loss,omitempty"`
 }
 
 // DeleteOrder removes single entries of a log for good, in every region. It is
@@ -28,6 +30,8 @@ type DeleteOrder struct {
 	Offsets geo.Ranges `json:"offsets"`
 	Reason  string     `json:"reason,omitempty"`
 	DryRun  bool       `json:"dry_run,omitempty"`
+	// AcceptLoss is a comma-separated list of the features whose losses are accepted. A refusal names them.
+	AcceptLoss string `json:"accept_loss,omitempty"`
 }
 
 // RepairOrder makes what Region holds of a log equal to what it should be, from
@@ -109,6 +113,8 @@ type RebuildRegionOrder struct {
 	Without []geo.Region `json:"without,omitempty"`
 	Reason  string       `json:"reason,omitempty"`
 	DryRun  bool         `json:"dry_run,omitempty"`
+	// AcceptLoss is a comma-separated list of the features whose losses are accepted. A refusal names them.
+	AcceptLoss string `json:"accept_loss,omitempty"`
 }
 
 // AddRegionOrder takes Region, whose nodes have been started, into the deployment. Any
@@ -132,6 +138,8 @@ type RemoveRegionOrder struct {
 	Without []geo.Region `json:"without,omitempty"`
 	Reason  string       `json:"reason,omitempty"`
 	DryRun  bool         `json:"dry_run,omitempty"`
+	// AcceptLoss is a comma-separated list of the features whose losses are accepted. A refusal names them.
+	AcceptLoss string `json:"accept_loss,omitempty"`
 }
 
 // FailoverOrder has To stand in for From, which is lost. It is carried out in To.
@@ -140,9 +148,11 @@ type FailoverOrder struct {
 	To   geo.Region `json:"to"`
 	// Stopped says that whoever does not answer is known to be stopped: then the
 	// others decide, also where they are no majority.
-	Stopped bool   `json:"stopped,omitempty"`
-	Reason  string `json:"reason,omitempty"`
-	DryRun  bool   `json:"dry_run,omitempty"`
+	Stopped bool `json:"stopped,omitempty"`
+	// Force fails From over even if it answers and reports no fault, and disables its automatic failback.
+	Force  bool   `json:"force,omitempty"`
+	Reason string `json:"reason,omitempty"`
+	DryRun bool   `json:"dry_run,omitempty"`
 }
 
 // FailbackOrder has Region take its work back now. It is carried out there.
@@ -178,6 +188,8 @@ type Step struct {
 	Total uint64 `json:"total,omitempty"`
 	// Note is what there is to know about it besides.
 	Note string `json:"note,omitempty"`
+	// Feature is set if the step is no action, but a consequence for that feature, which Note describes.
+	Feature string `json:"feature,omitempty"`
 	// Seconds is how long it took, once it is done or has failed. The Server fills it
 	// in.
 	Seconds float64 `json:"seconds,omitempty"`

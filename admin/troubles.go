@@ -225,9 +225,13 @@ func unclaimed(l *Log) []Trouble {
 	if n == 1 {
 		offsets = "its offset"
 	}
+	remedy := fmt.Sprintf("publish them again: geomq ledger republish --log %s --region %s", l.Stream, l.Region)
+	if bucket, _, is := l.Log.Bucket(); is {
+		remedy = fmt.Sprintf("put the values that are still right again: nats kv put %s KEY VALUE", bucket)
+	}
 	return []Trouble{{Kind: TroubleLedger, Region: l.Region, Log: l.Stream, Text: fmt.Sprintf(
-		"%s of %s %s kept in the ledger of %s, acknowledged once and not at %s any more (what a producer sent again is in the log already); look at them: geomq ledger ls --region %s; publish them again: geomq ledger republish --log %s --region %s",
-		geo.Entries(n), l.Stream, geo.Are(n), l.Region, offsets, l.Region, l.Stream, l.Region)}}
+		"%s of %s %s kept in the ledger of %s, acknowledged once and not at %s any more (what a producer sent again is in the log already); look at them: geomq ledger ls --region %s; %s",
+		geo.Entries(n), l.Stream, geo.Are(n), l.Region, offsets, l.Region, remedy)}}
 }
 
 // takes tells whether producers can write to a log of the region.

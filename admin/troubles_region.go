@@ -19,6 +19,12 @@ func (s *Status) regionTroubles(r *Region) []Trouble {
 	case states.Down:
 		t.Grave = true
 		t.Text = fmt.Sprintf("%s; start its nodes, and its work comes home", r.Standing)
+		switch {
+		case r.Standing.Forced:
+			t.Text = fmt.Sprintf("%s; the failover was forced, and lasts until geomq failback %s", r.Standing, r.Name)
+		case r.Standing.Impairment != "":
+			t.Text = fmt.Sprintf("%s is down, %s stands in for it: %s; it can fail back once that is repaired", r.Name, r.Standing.StandIn, r.Standing.Impairment)
+		}
 	case states.Returning:
 		t.Text = fmt.Sprintf("%s; its work comes home when it has caught up and been well for a while, or now: geomq failback %s", r.Standing, r.Name)
 		if e := s.keepsAway(r.Name); e != nil {

@@ -44,6 +44,7 @@ const (
 	TroubleLog         TroubleKind = "log"    // a log that does not take entries
 	TroubleLink        TroubleKind = "link"   // a link that waits for an operator
 	TroubleDamage      TroubleKind = "damage" // entries that are missing or damaged
+	TroubleGroup       TroubleKind = "group"  // a consumer group that is stuck or has lost messages
 	TroubleDisk        TroubleKind = "disk"
 	TroubleRegion      TroubleKind = "region" // a region that does not do its own work
 	TroubleCertificate TroubleKind = "certificate"
@@ -57,7 +58,7 @@ const (
 const TroubleRisk TroubleKind = "risk"
 
 // troubleKinds are the others, for the metric.
-var troubleKinds = []TroubleKind{TroubleLog, TroubleLink, TroubleDamage, TroubleDisk, TroubleRegion, TroubleCertificate, TroubleLedger, TroubleConfiguration}
+var troubleKinds = []TroubleKind{TroubleLog, TroubleLink, TroubleDamage, TroubleDisk, TroubleRegion, TroubleCertificate, TroubleLedger, TroubleGroup, TroubleConfiguration}
 
 // Trouble is something that doesn't mend itself, or not soon.
 type Trouble struct {

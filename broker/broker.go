@@ -129,7 +129,7 @@ func (b *Broker) start(ctx context.Context) error {
 	b.own = own.New(b.api, b.infos.For, b.cfg.NoOwn)
 	b.own.Take(b.cfg.Shut)
 	b.buckets = buckets.Buckets{API: b.api, Remove: b.removeBeside}
-	if err := errors.Join(b.gate.Serve(b.api.Conn), b.own.Serve(), b.teams.Serve(b.api.Conn, b.own)); err != nil {
+	if err := errors.Join(b.gate.Serve(b.api.Conn), b.own.Serve(), b.own.ServeGroups(b.gate.ProtectedAPI(), b.isGroup), b.teams.Serve(b.api.Conn, b.own)); err != nil {
 		return fmt.Errorf("%w: serve clients: %w", ErrStart, err)
 	}
 	if b.cfg.clustered() {

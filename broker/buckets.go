@@ -28,9 +28,21 @@ func (b *Broker) CloseBucket(ctx context.Context, bucket geo.Bucket) error {
 	return b.buckets.Close(ctx, bucket)
 }
 
+// CloseDivergedBucket is CloseBucket if this broker's replica of the bucket has stopped, and otherwise does nothing.
+// OpenBucket then rebuilds the bucket from its log.
+func (b *Broker) CloseDivergedBucket(ctx context.Context, bucket geo.Bucket) error {
+	return b.engine.RepairDiverged(bucket.Stream(), func() error { return b.buckets.Remove(ctx, bucket.Stream()) })
+}
+
 // Bucket tells what a bucket shows; the error is OpenBucket's.
 func (b *Broker) Bucket(ctx context.Context, bucket geo.Bucket) (BucketState, error) {
 	return b.buckets.State(ctx, bucket)
+}
+
+// BucketStale reports whether a bucket has to be rebuilt, because its log was replaced or it holds a revision at
+// one of the truncated offsets.
+func (b *Broker) BucketStale(ctx context.Context, log geo.CommitLog, truncated geo.Ranges) (bool, error) {
+	return b.buckets.Stale(ctx, log, truncated)
 }
 
 // PutRefusal is what a client gets for a put that nobody stores.

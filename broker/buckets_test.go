@@ -9,6 +9,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker/datafolder"
+	"geomq/broker/private"
 	"geomq/geo"
 	"geomq/geo/entry"
 )
@@ -219,4 +221,45 @@ func TestABucketsLogKeepsItsHistoryThroughAFence(t *testing.T) {
 	if e := extentOf(t, log); e.Entries != 2 || e.Last != 6 {
 		t.Errorf("the log holds %+v", e)
 	}
+}
+
+// bucketAfterGap mirrors an empty log that does not begin at offset 1, and whose first entry is in a new epoch.
+func bucketAfterGap(t *testing.T, brokers []*Broker) {
+	const first, gapEnd = 101, 200
+	l := openBucket(t, brokers[0], func(ctx context.Context) (*CommitLog, error) {
+		return brokers[0].OpenReplica(ctx, ReplicaConfig{ID: conf, First: first, Replicas: len(brokers)})
+	})
+	await(t, func() bool {
+		state, err := brokers[0].Bucket(deadline(t), "conf")
+		return err == nil && state.Revision == first-1
+	})
+	l = atLeader(t, brokers, l)
+	skip(t, l, first-1, gapEnd)
+	appendAll(t, l, AppendConfig{Last: gapEnd}, []entry.Entry{{Offset: gapEnd + 1, Time: 1, Subject: []byte("$KV.conf.key")}})
+	await(t, func() bool {
+		current := true
+		for _, b := range brokers {
+			if err := b.Failing(); err != nil {
+				t.Fatal(err)
+			}
+			current = current && localLastSeq(b, "KV_conf") == gapEnd+1
+			if err := b.CloseDivergedBucket(deadline(t), "conf"); err != nil {
+				t.Log(err)
+			}
+		}
+		return brokers[0].OpenBucket(deadline(t), conf) == nil && current
+	})
+}
+
+// localLastSeq returns the end of a broker's own replica of a stream, or zero.
+func localLastSeq(b *Broker, name string) uint64 {
+	stream, err := private.StreamOf(b.server(), datafolder.AppAccount, name)
+	if err != nil {
+		return 0
+	}
+	store, err := stream.Store()
+	if err != nil {
+		return 0
+	}
+	return store.State().LastSeq
 }

@@ -29,7 +29,7 @@ import (
 // openGate makes what stands before all servers of the Broker.
 func (b *Broker) openGate() {
 	cfg := gate.Config{
-		Name: b.cfg.Name, Cluster: b.cfg.Cluster, Server: b.server, Shut: b.cfg.Shut, Permit: b.cfg.Permit,
+		Name: b.cfg.Name, Cluster: b.cfg.Cluster, Server: b.server, Shut: b.cfg.Shut, Protected: b.cfg.Protected, SystemAccount: access.SystemAccount, Permit: b.cfg.Permit,
 		Token: func(purpose string) string { return access.Token(b.cfg.Secret, purpose) },
 		Wire:  b.engine.Wire, Closed: b.engine.Closed, Log: b.cfg.Log,
 	}
@@ -116,6 +116,14 @@ func (b *Broker) Withhold(streams []string, reason string) error {
 // addition to those that do already. A Broker that stands alone does so from its start on
 // with Config.Groups. In a cluster it does nothing: members wait at the paused consumers.
 func (b *Broker) TakeTurns(groups ...string) error { return b.gate.TakeTurns(groups...) }
+
+// ProtectGroup keeps clients from reconfiguring the consumers of a group; see Config.IsGroup.
+func (b *Broker) ProtectGroup(name string) error { return b.gate.Protect(name) }
+
+// isGroup is Config.IsGroup, which may be nil.
+func (b *Broker) isGroup(stream, name string) bool {
+	return b.cfg.IsGroup != nil && b.cfg.IsGroup(stream, name)
+}
 
 // Clients are the names that programs have given their connections to this broker.
 func (b *Broker) Clients() (names []string) {
@@ -236,7 +244,7 @@ func (b *Broker) TakenIn() (uint64, error) {
 
 // openLogins has all servers of the Broker ask who somebody is, if there are users, or keys that may change.
 func (b *Broker) openLogins() {
-	if b.cfg.Users == nil && len(b.cfg.Keys) == 0 {
+	if b.cfg.Users == nil && len(b.cfg.Keys) == 0 && b.cfg.LeafListen == "" { // leaf nodes need access.ForLeaf
 		return
 	}
 	b.logins = logins.New(logins.Config{

@@ -179,6 +179,8 @@ func TestACluster(t *testing.T) {
 	}
 	t.Run("copies are made anew while another broker opens the log", func(t *testing.T) { renewedWhileOpened(t, brokers) })
 	t.Run("the next leader knows retries of what was written back", func(t *testing.T) { retriesAtTheNextLeader(t, brokers) })
+	t.Run("a reader at a lagging follower misses nothing", func(t *testing.T) { readAtLaggingFollower(t, brokers) })
+	t.Run("a bucket whose log begins with a gap stops no broker", func(t *testing.T) { bucketAfterGap(t, brokers) })
 	t.Run("all copies leave offsets out at once", func(t *testing.T) { copiesLeap(t, brokers) })
 	t.Run("entries keep their age, and can be published on", func(t *testing.T) {
 		t.Parallel()
@@ -401,6 +403,57 @@ func copiesLeap(t *testing.T, brokers []*Broker) {
 		})
 	}
 	sameEntries(t, readTo(t, l, 1, through+5), append(made(1, 10), made(through+1, through+5)...))
+}
+
+func readAtLaggingFollower(t *testing.T, brokers []*Broker) {
+	id := geo.CommitLog{Log: "LAGS", Queue: geo.SoleQueue, Origin: "eu-west"}
+	l, err := brokers[0].OpenReplica(deadline(t), ReplicaConfig{ID: id, Replicas: len(brokers)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	l = atLeader(t, brokers, l)
+	follower := brokers[slices.IndexFunc(brokers, func(b *Broker) bool { return b != l.broker })]
+	var raft server.RaftNode
+	await(t, func() bool {
+		stream, err := private.StreamOf(follower.server(), datafolder.AppAccount, id.Stream())
+		if err == nil {
+			raft, err = stream.Raft()
+		}
+		return err == nil && raft != nil && raft.Current() && raft.PauseApply() == nil
+	})
+	defer raft.ResumeApply()
+	appendAll(t, l, AppendConfig{}, made(1, 3))
+
+	var r *Reader
+	await(t, func() bool { // the cluster places consumers at random
+		if r != nil {
+			r.Close()
+		}
+		if r, err = l.Read(deadline(t), 1, 1<<20); err != nil {
+			t.Fatal(err)
+		}
+		pending := r.Pending()
+		entries, _ := r.TryNext()
+		return pending == 0 && len(entries) == 0
+	})
+	defer r.Close()
+	short, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+	defer cancel()
+	if entries, err := r.NextStored(short); err == nil {
+		t.Fatalf("I14: the log seems to end after %d of 3 entries", len(entries))
+	}
+	raft.ResumeApply()
+	read := 0
+	for more := true; more; {
+		entries, err := r.NextStored(deadline(t))
+		if err != nil {
+			t.Fatal(err)
+		}
+		read, more = read+len(entries), len(entries) > 0
+	}
+	if read != 3 {
+		t.Errorf("read %d entries, want 3", read)
+	}
 }
 
 // atLeader is a log as the broker that leads it has it.

@@ -68,6 +68,15 @@ func (l *CommitLog) Leader(ctx context.Context) (string, error) {
 	return placement.Leader(info, l.broker.cfg.Name), nil
 }
 
+// Created returns the creation time of the stream, which distinguishes it from an earlier stream of the same name.
+func (l *CommitLog) Created(ctx context.Context) (time.Time, error) {
+	info, err := l.broker.seenLog(ctx, l.id)
+	if err != nil {
+		return time.Time{}, err
+	}
+	return info.Created, nil
+}
+
 // LedFor is how long the stream has been led by the broker that leads it now, by that
 // broker's clock; for a single copy, without end.
 func (l *CommitLog) LedFor(ctx context.Context) (time.Duration, error) {

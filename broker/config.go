@@ -82,6 +82,10 @@ type Config struct {
 	Users *users.Directory
 	// Groups are consumer groups that take turns: see Broker.TakeTurns.
 	Groups []string
+	// Protected are the groups that are protected from the start: see Broker.ProtectGroup. IsGroup
+	// reports whether the consumer of such a name on a stream belongs to the group.
+	Protected []string
+	IsGroup   func(stream, name string) bool
 	// Secret is what passwords and ingest subjects are derived from, the same in
 	// every server and region.
 	Secret []byte

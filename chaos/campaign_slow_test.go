@@ -10,14 +10,18 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
+	"strconv"
+	"sync"
 	"testing"
 )
 
 // campaignVariable names the file of a campaign's results, seedsVariable its seeds
-// as FIRST-LAST.
+// as FIRST-LAST, and workersVariable how many runs it executes at a time.
 const (
 	campaignVariable = "GEOMQ_CAMPAIGN"
 	seedsVariable    = "GEOMQ_CAMPAIGN_SEEDS"
+	workersVariable  = "GEOMQ_CAMPAIGN_WORKERS"
 )
 
 // TestSlowCampaign runs every mix with many seeds, GEOMQ_LAB_SECONDS each, and
@@ -40,17 +44,28 @@ func TestSlowCampaign(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	workers, err := strconv.Atoi(cmp.Or(os.Getenv(workersVariable), "1"))
+	if err != nil || workers < 1 {
+		t.Fatalf("%s must be a positive number", workersVariable)
+	}
+	var running sync.WaitGroup
+	slots := make(chan struct{}, workers)
 	for seed := first; seed <= last; seed++ {
-		for _, m := range mixes {
-			t.Run(fmt.Sprintf("%s/%d", m.name, seed), func(t *testing.T) {
-				r := newResult(m.name, seed, labTime(t))
-				if before, ok := done[r.run()]; ok {
-					t.Skipf("done at %s, ok: %t", before.Began, before.OK)
-				}
-				campaign(t, m, seed, path)
+		for _, m := range append(slices.Clone(mixes), featureMix(seed)) {
+			slots <- struct{}{}
+			running.Go(func() {
+				defer func() { <-slots }()
+				t.Run(fmt.Sprintf("%s/%d", m.name, seed), func(t *testing.T) {
+					r := newResult(m.name, seed, labTime(t))
+					if before, ok := done[r.run()]; ok {
+						t.Skipf("done at %s, ok: %t", before.Began, before.OK)
+					}
+					campaign(t, m, seed, path)
+				})
 			})
 		}
 	}
+	running.Wait()
 	if done, err = readResults(path); err != nil {
 		t.Fatal(err)
 	}

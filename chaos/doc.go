@@ -25,6 +25,10 @@
 // need not be done again. GEOMQ_BINARY names a program that is built already, such
 // as one with a mistake put into it: the lab must find it.
 //
+// The feature mix (features_*_test.go) adds delayed messages, transactions, a bucket and two consumer
+// groups, and draws operations as well as faults. Its clients record a history, which pure functions
+// check against I10 to I15.
+//
 // Package bench/proxy says how its paths differ from those they stand for. A killed process
 // leaves its page cache behind; PowerCut says what it makes of that.
 //

@@ -18,7 +18,9 @@ type mix struct {
 	// disks says that disks are harmed, too.
 	disks bool
 	// group has a consumer group work meanwhile, and people give orders.
-	group     bool
+	group bool
+	// features adds the feature workload, and draws faults and operations for it instead of from draw.
+	features  bool
 	configure func(*configs.Config)
 	// brokers are those of regions that have several, see Options. Faults take one of
 	// them, not the region.
@@ -32,6 +34,14 @@ type fault struct {
 	// alone is one that no other may accompany, and after which all replicas must
 	// have caught up before the next: it takes so much that two could take all.
 	alone bool
+
+	// Only the feature mix uses the fields below. Its steps run in this order, and all but begin may be nil: prepare,
+	// begin, end, undo (every node runs again), cleanup (every region does its own work again).
+	prepare, undo, cleanup func()
+	// affects lists the regions that do not count as healthy during the fault.
+	affects []string
+	// stopsWork is set for an operation that is meant to stop a feature, such as retiring its log.
+	stopsWork bool
 }
 
 // mixes are what TestSlowLab and TestSlowCampaign go through. The last one is

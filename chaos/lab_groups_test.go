@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -80,6 +81,7 @@ func (l *lab) comeHome() {
 	l.t.Helper()
 	for _, p := range l.orders {
 		p.Wait(l.t, homePatience)
+		l.logf("geomq %s exited with %d%s", strings.Join(p.Cmd.Args[1:slices.Index(p.Cmd.Args, "--admin")], " "), p.ExitCode(), failureOf(p))
 		if strings.Contains(p.Output(), "panic: ") {
 			l.fails(fmt.Errorf("geomq %v ends with %d:\n%s", p.Cmd.Args[1:], p.ExitCode(), p.Output()))
 		}
@@ -88,7 +90,8 @@ func (l *lab) comeHome() {
 	l.fails(children.Until(l.t.Context(), homePatience, func(ctx context.Context) error {
 		var errs []error
 		for _, about := range l.names() {
-			for _, at := range l.names() {
+			for _, node := range l.regions.sites { // the nodes of a region apply region add one after the other
+				at := node.Name
 				s, err := l.regions.Standing(ctx, at, about)
 				if err == nil && (s.State != states.Up || s.StandIn != geo.Region(about)) {
 					err = fmt.Errorf("%s says: %s", at, s)
@@ -109,6 +112,15 @@ func (l *lab) comeHome() {
 	if n := len(l.away); n > 0 && l.away[n-1].to.IsZero() {
 		l.away[n-1].to = time.Now()
 	}
+}
+
+// failureOf returns the last line of a command that has failed.
+func failureOf(p *geotest.Process) string {
+	if p.ExitCode() == 0 {
+		return ""
+	}
+	out := strings.TrimSpace(p.Output())
+	return ": " + out[strings.LastIndexByte(out, '\n')+1:]
 }
 
 // accountFor says what the group did twice. It may have left nothing out, and repeated

@@ -35,6 +35,10 @@ type lab struct {
 	// away are the times in which a region was lost, or not home yet. The last one has
 	// no end while one is.
 	away []spell
+
+	features    *featureWorkload // or nil
+	bucketHome  string
+	pausedLinks []string
 }
 
 // run harms a deployment under load for at least that long, heals it, and checks
@@ -53,14 +57,22 @@ func (m mix) into(t *testing.T, r *result) {
 	if m.group {
 		l.startGroup()
 	}
-	l.load = StartWorkload(t, l.regions, 400, r.Seed)
+	rate, round := 400, l.round
+	if m.features {
+		rate, round = 10, l.featureRound
+		l.startFeatures()
+	}
+	l.load = StartWorkload(t, l.regions, rate, r.Seed)
 	l.load.Include(t, l.regions.Slaves()...)
 	l.recover() // what no other region has ever held can be lost with a disk, its offsets included
 	m.weather(l)
 	for began := time.Now(); time.Since(began) < duration && !t.Failed(); {
-		l.round(m)
+		round(m)
 	}
 	l.calm()
+	if m.features {
+		l.checkFeatures()
+	}
 	if m.group {
 		l.comeHome()
 	}

@@ -3,13 +3,19 @@
 package chaos
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/client"
 	"geomq/geo/later"
+	"geomq/geotest"
 )
 
 // TestSlowMessagesWaitInARegionThatIsCutOff: it goes on sending them, and so does who stands in for it. Each log has
@@ -39,6 +45,83 @@ func TestSlowMessagesWaitThroughAnOldDisk(t *testing.T) {
 	p.atHome(t)
 	if twice := p.twice(t); twice > 10 { // us-east may have sent a few, and told nobody
 		t.Errorf("I2: %d messages stand in two logs", twice)
+	}
+}
+
+// TestSlowFrozenRegionHonoursDrops drops a message of a frozen region, and one whose first copy is still in that region's socket.
+func TestSlowFrozenRegionHonoursDrops(t *testing.T) {
+	p := postpone(t, 10, time.Millisecond, Options{})
+	producer := openProducer(t, p.site(t, "us-east").NATS+","+p.site(t, "eu-west").NATS)
+	due := time.Now().Add(20 * time.Second)
+	produce := func(id string) client.Ack {
+		ack, err := producer.Produce(t.Context(), messageWithID("orders.paid", id, client.Terms{At: due}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return ack
+	}
+	replicated := produce("replicated")
+	p.elsewhere(t, uint64(replicated.Offset))
+	p.Stop(t, "us-east")
+	acks := []client.Ack{replicated, produce("retried")}
+	untilDue, cancel := context.WithDeadline(t.Context(), due)
+	defer cancel()
+	var drops sync.WaitGroup
+	for _, ack := range acks {
+		drops.Go(func() {
+			if err := producer.Drop(untilDue, ack); !errors.Is(err, client.ErrNoAck) {
+				t.Errorf("I11: drop of %s while us-east is frozen: %v, want an unknown outcome", ack.MsgID, err)
+			}
+		})
+	}
+	drops.Wait()
+	p.Continue(t, "us-east")
+	p.atHome(t)
+	for _, ack := range acks {
+		geotest.Await(t, time.Minute, func(ctx context.Context) error { return producer.Drop(ctx, ack) })
+		for origin := range p.clients {
+			if _, delivered := p.arrivals(t.Context(), t, origin, origin)[ack.MsgID]; delivered {
+				t.Errorf("I11: %s delivered the dropped message %s", origin, ack.MsgID)
+			}
+		}
+	}
+}
+
+// TestSlowCommitSurvivesAStall freezes a node for longer than its read timeout while commits are in flight.
+func TestSlowCommitSurvivesAStall(t *testing.T) {
+	r := StartRegions(t, Options{Regions: []string{"us-east"}, Configure: postpones})
+	producer := openProducer(t, r.All()[0].NATS)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	loading, stop := context.WithCancel(ctx)
+	var committed atomic.Int64
+	var clients sync.WaitGroup
+	defer clients.Wait()
+	defer stop()
+	for range 200 {
+		clients.Go(func() {
+			for loading.Err() == nil {
+				ack, err := producer.Produce(ctx, client.Message{Subject: "orders.paid", Terms: client.Terms{Producer: "SHOP"}})
+				if err == nil {
+					err = producer.Commit(ctx, ack)
+				}
+				if committed.Add(1); err != nil {
+					t.Errorf("I10: %v", err)
+				}
+			}
+		})
+	}
+	for range 6 {
+		target := committed.Load() + 400
+		geotest.Await(t, time.Minute, func(context.Context) error {
+			if committed.Load() < target {
+				return errors.New("too few commits")
+			}
+			return nil
+		})
+		r.Stop(t, "us-east")
+		time.Sleep(2700 * time.Millisecond)
+		r.Continue(t, "us-east")
 	}
 }
 

@@ -93,7 +93,8 @@ type site struct {
 	flushed  bool
 	lazy     []string
 	lives    int
-	up       bool // as the test wants it; a process that ended by itself is found by Failed
+	earlier  []*geotest.Process // the processes before the current one, for their output
+	up       bool               // as the test wants it; a process that ended by itself is found by Failed
 }
 
 // StartRegions starts a deployment in folders of the test's own, and returns when
@@ -224,6 +225,9 @@ func (r *Regions) launch(t testing.TB, s *site) {
 	if s.recorded && s.recorder == nil {
 		s.recorder = startRecorder(s.data)
 	}
+	if s.process != nil {
+		s.earlier = append(s.earlier, s.process)
+	}
 	s.process = s.run(t, "server", "-c", s.config)
 	s.lives, s.up = s.lives+1, true
 }
@@ -348,7 +352,11 @@ func (r *Regions) tell(t testing.TB) {
 		out := s.process.Output()
 		if folder != "" {
 			path := filepath.Join(folder, fmt.Sprintf("%s-%d-%s.log", strings.ReplaceAll(t.Name(), "/", "-"), os.Getpid(), s.Name))
-			if err := os.WriteFile(path, []byte(out), 0o600); err != nil {
+			var all []byte
+			for _, p := range s.earlier {
+				all = append(all, p.Output()...)
+			}
+			if err := os.WriteFile(path, append(all, out...), 0o600); err != nil {
 				t.Error(err)
 			}
 			out = out[max(0, len(out)-400):]

@@ -35,6 +35,10 @@ type result struct {
 	// Recovery is the longest time, in seconds, from a heal until every replica
 	// had caught up.
 	Recovery float64 `json:"recovery"`
+	// Outcomes counts the operations of the feature workload by kind and outcome.
+	Outcomes map[string]int `json:"outcomes,omitempty"`
+	// Resume is the longest time, in seconds, that work took to resume during a fault.
+	Resume float64 `json:"resume,omitempty"`
 }
 
 func newResult(mix string, seed uint64, duration time.Duration) *result {
@@ -56,6 +60,9 @@ func (r *result) end(t *testing.T) {
 	}
 	t.Logf("%s: %d operations acknowledged and %d offsets watched; faults: %s; lost 0, duplicates 0, longest recovery %.1f s; taken by disks: %d kept in ledgers, %d nowhere",
 		r.Mix, r.Operations, r.Watched, r.told(), r.Recovery, r.Ledger, r.Nowhere)
+	if r.Outcomes != nil {
+		t.Logf("features: %v; work resumed within %.1f s", r.Outcomes, r.Resume)
+	}
 	if r.Worked > 0 {
 		t.Logf("a group worked on %d entries, %d of them twice; it skipped 0", r.Worked, r.Twice)
 	}

@@ -38,7 +38,7 @@ func TestSlowAStreamIsTakenOverThroughAKill(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := range n {
-		if _, err := there.PublishAsync("sales.old", []byte(strconv.Itoa(i)), jetstream.WithMsgID(strconv.Itoa(i))); err != nil {
+		if _, err := there.PublishAsync("sales.old", []byte(strconv.Itoa(i)), jetstream.WithMsgID(strconv.Itoa(i)), jetstream.WithStallWait(time.Minute)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -59,6 +59,9 @@ func (r *Regions) ledgers(t testing.TB) map[string]map[uint64]string {
 				t.Errorf("the ledger of %s names the log %q: %v", s.Name, record.Log, err)
 				continue
 			}
+			if log.Log != Log {
+				continue
+			}
 			origin := string(log.Origin)
 			if all[origin] == nil {
 				all[origin] = map[uint64]string{}

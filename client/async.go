@@ -37,6 +37,7 @@ func (p *Producer) ProduceAsync(ctx context.Context, m Message, done func(Ack, e
 // ProduceAll produces many messages as ProduceAsync does, and returns when each is acknowledged or has failed. The Acks are
 // in the order of the messages. It is no transaction: the error is that of the first message that failed, and those
 // that have an Offset are in a log. The others may be produced again, each with the MsgID of its Ack, if that has one.
+// The error also wraps ErrNoAck if the outcome of any message is unknown.
 func (p *Producer) ProduceAll(ctx context.Context, messages []Message) ([]Ack, error) {
 	acks, errs := make([]Ack, len(messages)), make([]error, len(messages))
 	var all sync.WaitGroup
@@ -51,12 +52,13 @@ func (p *Producer) ProduceAll(ctx context.Context, messages []Message) ([]Ack, e
 		}
 	}
 	all.Wait()
+	var failed error
 	for i, err := range errs {
 		if err != nil {
-			return acks, fmt.Errorf("message %d of %d: %w", i+1, len(messages), err)
+			failed = firstFailure(failed, fmt.Errorf("message %d of %d: %w", i+1, len(messages), err))
 		}
 	}
-	return acks, nil
+	return acks, failed
 }
 
 // admit takes a message when there is room for it.
@@ -77,7 +79,8 @@ func (f *flow) admit(ctx context.Context, x *parcel) error {
 }
 
 // Flush waits until no message of ProduceAsync is under way, and done has returned for each. The error is ctx's, or that of
-// the first message that failed since the last Flush and had no done.
+// the first message that failed since the last Flush and had no done. It also wraps ErrNoAck if the outcome of any such
+// message is unknown.
 func (p *Producer) Flush(ctx context.Context) error {
 	return p.flow.flush(ctx)
 }

@@ -72,7 +72,7 @@ func confirmOne(ctx context.Context, nc *nats.Conn, ack *Ack, cfg *PublishConfig
 		if err == nil {
 			err = fmt.Errorf("%d of %d regions have it", answer.Count(), cfg.Confirm)
 		}
-		if answer.Error != "" || !sleep.For(ctx, confirmPause) {
+		if answer.Mistaken || !sleep.For(ctx, confirmPause) {
 			return fmt.Errorf("%w: offset %d of %s, which has the message: %w", ErrUnconfirmed, ack.Offset, ack.Stream, err)
 		}
 	}

@@ -184,10 +184,11 @@ func shown(url string) string {
 
 // reachAny connects to the first address of url that answers, in their order. The
 // connection is never opened again by itself, and ends when the broker stands still.
-func reachAny(ctx context.Context, url, name string, options []nats.Option) (*nats.Conn, error) {
+func reachAny(ctx context.Context, url, name string, options []nats.Option) (nc *nats.Conn, address string, err error) {
 	type answer struct {
-		nc  *nats.Conn
-		err error
+		nc      *nats.Conn
+		address string
+		err     error
 	}
 	trying, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -196,7 +197,7 @@ func reachAny(ctx context.Context, url, name string, options []nats.Option) (*na
 		own := append([]nats.Option{nats.NoReconnect()}, options...)
 		nc, err := reach(trying, address, name, new(pulse).pulsing(own)...)
 		select {
-		case answers <- answer{nc, err}:
+		case answers <- answer{nc, address, err}:
 		case <-trying.Done(): // another one was faster
 			if nc != nil {
 				nc.Close()
@@ -214,13 +215,13 @@ func reachAny(ctx context.Context, url, name string, options []nats.Option) (*na
 		select {
 		case a := <-answers:
 			if a.err == nil {
-				return a.nc, nil
+				return a.nc, a.address, nil
 			}
 			failed = append(failed, a.err)
 		case <-late:
 		case <-ctx.Done():
-			return nil, notYet(ctx, url)
+			return nil, "", notYet(ctx, url)
 		}
 	}
-	return nil, errors.Join(failed...)
+	return nil, "", errors.Join(failed...)
 }

@@ -79,6 +79,7 @@ type follower struct {
 	places map[string]place
 	began  bool // a region was reached and holds what is wanted
 	at     Broker
+	picker addressPicker
 	count  int
 	// horizon is nil where everything is wanted.
 	horizon *dedupe.Horizon
@@ -143,8 +144,10 @@ func Follow(ctx context.Context, cfg FollowConfig, each func(Received) error) er
 			return err
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case !f.began && why == nil:
-			return err
+		case why == nil:
+			if err := f.picker.fail(f.cfg.URL, err); err != nil && !f.began {
+				return err
+			}
 		}
 		if err := f.rest(); err != nil {
 			return err

@@ -79,18 +79,37 @@ func (s *session) wantsAll(c geo.CommitLog) bool {
 	return s.cfg.Log != "" && c.Log == s.cfg.Log && (len(s.cfg.Origins) == 0 || slices.Contains(s.cfg.Origins, c.Origin))
 }
 
-// nothingHere says that nothing of what was asked for exists, and what does.
+// listLogNames returns the logs of a region. Unlike listStreams it includes those whose broker is down.
+func listLogNames(ctx context.Context, js jetstream.JetStream) (logs []geo.CommitLog, err error) {
+	lister := js.StreamNames(ctx)
+	for name := range lister.Name() {
+		if c, err := geo.ParseCommitLog(name); err == nil {
+			logs = append(logs, c)
+		}
+	}
+	if err := denied(js.Conn(), "$JS.API", lister.Err()); err != nil {
+		return nil, fmt.Errorf("list the logs of the region: %w", err)
+	}
+	return logs, nil
+}
+
+// nothingHere explains why discover found nothing. The error wraps ErrNoLog only if none of the
+// requested logs exists.
 func (s *session) nothingHere(ctx context.Context) error {
 	wanted := s.cfg.Streams
 	if s.cfg.Log != "" {
 		wanted = append([]string{string(s.cfg.Log)}, wanted...)
 	}
+	logs, err := listLogNames(ctx, s.js)
+	if err != nil {
+		return err
+	}
 	var here []string
-	lister := s.js.StreamNames(ctx)
-	for name := range lister.Name() {
-		if c, err := geo.ParseCommitLog(name); err == nil {
-			here = append(here, c.Stream())
+	for _, c := range logs {
+		if s.wantsAll(c) || slices.Contains(s.cfg.Streams, c.Stream()) {
+			return fmt.Errorf("%s exists but is unavailable", c)
 		}
+		here = append(here, c.Stream())
 	}
 	slices.Sort(here)
 	if len(here) == 0 {

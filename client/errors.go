@@ -23,7 +23,7 @@ var (
 	// ErrUnconfirmed goes to producers that wait until other regions have a message:
 	// too few had told so in time. The message is in its log; ask again.
 	ErrUnconfirmed = errors.New("not confirmed by other regions")
-	// ErrTooLate goes to who commits or drops a message of which something else has become; the text says what.
+	// ErrTooLate is returned by Commit and Drop if the message already has another outcome, or no longer exists.
 	ErrTooLate = errors.New("it is too late for that")
 	// ErrSubject goes to whoever named a topic that nothing can be published
 	// to, or a filter that is no subject: correct it.

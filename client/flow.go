@@ -130,7 +130,7 @@ func (f *flow) tell() {
 			x.done(x.ack, x.err)
 		} else if x.err != nil {
 			f.mu.Lock()
-			f.failed = cmp.Or(f.failed, x.err)
+			f.failed = firstFailure(f.failed, x.err)
 			f.mu.Unlock()
 		}
 		f.leave()

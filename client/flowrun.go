@@ -179,12 +179,13 @@ func (f *flow) publish(x *parcel, w *outlet) {
 	if len(x.cfg.Body) > large {
 		w.pulse.allow(x.cfg.AckTimeout)
 	}
+	x.cfg.markRetry(x.doubt)
 	err := w.nc.PublishMsg(&nats.Msg{
 		Subject: x.ack.Subject, Reply: w.inbox + strconv.FormatUint(x.number, 36), Header: x.cfg.Header, Data: x.cfg.Body,
 	})
 	if err != nil && refusalOf(err) == refusals.Final { // else the connection is lost, which is heard of
 		f.back(x)
-		f.finish(x, explainPublish(x.ctx, w.nc, err, x.ack))
+		f.finish(x, doubtful(explainPublish(x.ctx, w.nc, err, x.ack), x.ack, x.doubt))
 	}
 }
 
@@ -234,11 +235,7 @@ func (f *flow) answered(m *nats.Msg) {
 func (f *flow) refused(x *parcel, err error) {
 	err = explainPublish(x.ctx, x.outlet.nc, err, x.ack)
 	x.doubt = x.doubt || errors.Is(err, ErrNoAck)
-	switch {
-	case refusalOf(err) == refusals.Final:
-		f.finish(x, err)
-		return
-	case x.ctx.Err() != nil:
+	if refusalOf(err) == refusals.Final || x.ctx.Err() != nil {
 		f.finish(x, doubtful(err, x.ack, x.doubt))
 		return
 	}

@@ -45,21 +45,35 @@ func (t Terms) of(subject string, header map[string][]string) (string, map[strin
 	return later.Before + subject, header
 }
 
-// Commit has a message come that waits for it, as ack says. The error wraps ErrTooLate where something else has become
-// of it, and ErrNoAck where ctx ended before that was known: say it again, by whatever Producer.
+// markRetry flags a delayed message that another region may have stored too, so that a drop waits for all regions.
+func (c *PublishConfig) markRetry(maybeStored bool) {
+	if maybeStored && strings.HasPrefix(c.Subject, later.Before) {
+		c.Header[later.Retried] = []string{"true"}
+	}
+}
+
+// Commit releases the transactional message that ack identifies. The error wraps ErrTooLate if the message already has
+// another outcome, or no longer exists. It wraps ErrNoAck if ctx ended before the outcome was known; any Producer may retry.
 func (p *Producer) Commit(ctx context.Context, ack Ack) error {
 	return p.say(ctx, ack, later.SayCommit, later.Sent)
 }
 
-// Drop has a message that waits never come. Errors are those of Commit.
+// Drop cancels a delayed message or rolls back a transaction. If it returns nil, the message is never delivered. It retries
+// while a region that could deliver the message is unreachable, so ctx should have a deadline. Errors are those of Commit.
+//
+// A caller that produces a message again after ErrNoAck must add the header "Later-Retry: true". Otherwise Drop does not
+// wait for an unreachable region that may have stored the first attempt.
 func (p *Producer) Drop(ctx context.Context, ack Ack) error {
 	return p.say(ctx, ack, later.SayDrop, later.Dropped)
 }
 
 func (p *Producer) say(ctx context.Context, ack Ack, word string, want later.Word) error {
 	place := fmt.Sprintf("%s/%d", ack.Stream, ack.Offset)
-	if !strings.HasPrefix(ack.Subject, later.Before) || ack.Stream == "" {
-		return fmt.Errorf("%w: the Ack is that of no message that waits", ErrTooLate)
+	switch {
+	case !strings.HasPrefix(ack.Subject, later.Before):
+		return fmt.Errorf("%w: the Ack does not belong to a delayed or transactional message", ErrTooLate)
+	case ack.Stream == "":
+		return fmt.Errorf("message %s was not acknowledged and may be pending: produce it again with the same id, and use that Ack", ack.MsgID)
 	}
 	for at := p.first.Load(); ; at++ {
 		answer, err := p.doors[int(at)%len(p.doors)].say(ctx, ack.Subject, word, place)
@@ -68,11 +82,13 @@ func (p *Producer) say(ctx context.Context, ack Ack, word string, want later.Wor
 			return nil
 		case err == nil && answer.Outcome != "":
 			return fmt.Errorf("%w: %s was %s", ErrTooLate, place, answer.Outcome)
-		case err == nil && answer.Error != nil && answer.Error.Code < 500:
+		case err == nil && answer.Error != nil && answer.Error.ErrCode == later.CodeUnknown:
 			err = fmt.Errorf("%w: %s: %s", ErrTooLate, place, answer.Error.Description)
-			if answer.Error.ErrCode != later.CodeUnknown || len(p.doors) == 1 {
-				return err // the other addresses know no more
+			if len(p.doors) == 1 {
+				return err // there is no other address to ask
 			}
+		case err == nil && answer.Error != nil && answer.Error.Code < 500:
+			return fmt.Errorf("%s of %s: %s", strings.ToLower(word), place, answer.Error.Description)
 		case err == nil && answer.Error != nil:
 			err = errors.New(answer.Error.Description)
 		}

@@ -86,6 +86,9 @@ func (m *member) once(all []*delivery) {
 			continue
 		}
 		r.Deliveries = int(d.meta.NumDelivered)
+		if original := r.Header.Get(group.SubjectHeader); original != "" && group.IsRetrySubject(m.cfg.Group, r.Subject) {
+			r.Subject = original
+		}
 		done := m.cfg.Hooks.receive(m.working, &r)
 		defer func() { done(d.deed.err) }()
 		batch, deeds = append(batch, r), append(deeds, d.deed)
@@ -160,7 +163,7 @@ func (m *member) giveUp(d *delivery) bool {
 		err = errors.New(string(answer.Data))
 	}
 	if err != nil {
-		m.cfg.Logger.Warn("an entry did not become a dead letter, and comes again", "group", m.cfg.Group, "log", d.at.stream, "offset", d.at.offset, "error", err)
+		m.cfg.Logger.Warn("the region did not confirm a dead letter; the message will be redelivered", "group", m.cfg.Group, "log", d.at.stream, "offset", d.at.offset, "error", err)
 	}
 	return err == nil
 }

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -139,11 +140,13 @@ func publishOne(ctx context.Context, js jetstream.JetStream, subject string, cfg
 	ack := Ack{Subject: subject, MsgID: msg.Header.Get(entry.MessageID)}
 	begin := time.Now()
 	got, err := js.PublishMsg(ctx, msg, options...)
+	doubt := false
 	for refusalOf(err) == refusals.Passing && sleep.For(ctx, passingPause) {
+		doubt = doubt || errors.Is(explainPublish(ctx, js.Conn(), err, ack), ErrNoAck)
 		got, err = js.PublishMsg(ctx, msg, options...)
 	}
 	if err != nil {
-		return ack, explainPublish(ctx, js.Conn(), err, ack)
+		return ack, doubtful(explainPublish(ctx, js.Conn(), err, ack), ack, doubt)
 	}
 	ack.RTT = time.Since(begin)
 	ack.Stream, ack.Offset, ack.Duplicate = got.Stream, geo.Offset(got.Sequence), got.Duplicate

@@ -123,7 +123,9 @@ func (p *Producer) passBy(at int) {
 // Errors wrap ErrSubject, ErrHeader, ErrDenied or ErrClosed; ErrNoLog, where every answer
 // until ctx ended was that no log takes the subject; ErrNoAck, where m may be in a log:
 // calling Produce again with the Nats-Msg-Id of the Ack is safe; or are a log's refusal,
-// which would be the same again.
+// which would be the same again. An error that does not wrap ErrNoAck means that m was not stored.
+// One that does may also wrap the refusal of a later attempt, so check for ErrNoAck first.
+// To retry a message with Terms, see Drop.
 func (p *Producer) Produce(ctx context.Context, m Message) (Ack, error) {
 	done := p.cfg.Hooks.produce(ctx, &m)
 	cfg, ack, err := p.ready(m)
@@ -152,6 +154,7 @@ func (p *Producer) ready(m Message) (cfg PublishConfig, ack Ack, err error) {
 // deliver sends a message to one address after the other. doubt says that it may be in a log already.
 func (p *Producer) deliver(ctx context.Context, cfg *PublishConfig, ack Ack, doubt bool) (Ack, error) {
 	for at, tries := int(p.first.Load()), 1; ; at, tries = (at+1)%len(p.doors), tries+1 {
+		cfg.markRetry(doubt)
 		got, by, err := p.doors[at].publish(ctx, ack.Subject, cfg)
 		if err == nil {
 			if tries > 1 {
@@ -161,10 +164,8 @@ func (p *Producer) deliver(ctx context.Context, cfg *PublishConfig, ack Ack, dou
 			return got, nil
 		}
 		doubt = doubt || errors.Is(err, ErrNoAck)
-		switch {
-		case refusalOf(err) == refusals.Final:
-			return ack, err
-		case errors.Is(err, ErrClosed) || ctx.Err() != nil || tries%len(p.doors) == 0 && !sleep.For(ctx, sessionPause):
+		final := refusalOf(err) == refusals.Final || errors.Is(err, ErrClosed) || ctx.Err() != nil
+		if final || tries%len(p.doors) == 0 && !sleep.For(ctx, sessionPause) {
 			return ack, doubtful(err, ack, doubt)
 		}
 	}
@@ -173,9 +174,21 @@ func (p *Producer) deliver(ctx context.Context, cfg *PublishConfig, ack Ack, dou
 // doubtful is err, which says that the message may be in a log if that is so.
 func doubtful(err error, ack Ack, doubt bool) error {
 	if doubt && !errors.Is(err, ErrNoAck) {
-		return fmt.Errorf("%w for message %s to %s: %w", ErrNoAck, ack.MsgID, ack.Subject, err)
+		return fmt.Errorf("%w for message %s to %s, which an earlier attempt may have stored; the last attempt: %w", ErrNoAck, ack.MsgID, ack.Subject, err)
 	}
 	return err
+}
+
+// firstFailure combines the errors of several messages. It keeps the first one, and adds the first
+// that wraps ErrNoAck, so that a rejection does not hide an unknown outcome.
+func firstFailure(first, next error) error {
+	switch {
+	case first == nil:
+		return next
+	case errors.Is(next, ErrNoAck) && !errors.Is(first, ErrNoAck):
+		return errors.Join(first, next)
+	}
+	return first
 }
 
 // taken notes where a message was taken. What an address still acknowledges that the Producer has left is no news.

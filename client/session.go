@@ -40,7 +40,7 @@ type session struct {
 // session follows over one connection. final says that the following is over, with
 // err as its result.
 func (f *follower) session(ctx context.Context, each func(Received) error) (final bool, err error) {
-	nc, err := reachAny(ctx, f.cfg.URL, "geomq sub", f.cfg.Options)
+	nc, err := f.picker.connect(ctx, f.cfg.URL, "geomq sub", f.cfg.Options)
 	if err != nil {
 		return false, err
 	}
@@ -69,7 +69,14 @@ func (f *follower) session(ctx context.Context, each func(Received) error) (fina
 		return false, err
 	}
 	if len(sources) == 0 && !f.began {
-		return true, s.nothingHere(inner)
+		why := s.nothingHere(inner)
+		if errors.Is(why, ErrNoLog) {
+			return true, why
+		}
+		// The log may have been created after the first listing.
+		if sources, _ = s.discover(inner); len(sources) == 0 {
+			return false, why
+		}
 	}
 	if s.horizon != nil {
 		s.horizon.Moved()
@@ -81,6 +88,7 @@ func (f *follower) session(ctx context.Context, each func(Received) error) (fina
 		return true, err
 	}
 	f.began = true
+	f.picker.served()
 	s.readers.Go(func() { s.rediscover(inner) })
 	return s.deliver(inner, nc, each)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime"
+	"slices"
 	"sync"
 	"time"
 
@@ -68,8 +69,8 @@ type WorkConfig struct {
 // the time of WorkConfig.Finish, and acknowledges what was done. What is broken off then
 // goes to another member at once, and doesn't count for --max-deliver. What a member had
 // that was killed does: JetStream counts each delivery. So let whoever stops the program
-// wait for longer than Finish. Work returns ctx's error then; before that, only one that wraps ErrUnreachable or ErrNoGroup,
-// if it could not begin.
+// wait for longer than Finish. Work returns ctx's error then; before that, only one that wraps ErrUnreachable (every address
+// failed), ErrNoGroup or ErrDenied, if it could not begin.
 func Work(ctx context.Context, cfg WorkConfig, do func(context.Context, Received) error) error {
 	cfg.AtOnce = max(cfg.AtOnce, 1)
 	return WorkBatches(ctx, cfg, 1, func(_ context.Context, one []Received) error { return do(one[0].Context(), one[0]) })
@@ -104,7 +105,7 @@ func WorkBatches(ctx context.Context, cfg WorkConfig, most int, do func(context.
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if !w.began {
+		if err := w.picker.fail(w.cfg.URL, err); err != nil && !w.began {
 			return err
 		}
 		noteLoss(cfg.Logger, err, "group", cfg.Group)
@@ -123,6 +124,7 @@ type worker struct {
 	start   time.Time
 	began   bool // a region was reached and has the group
 	at      Broker
+	picker  addressPicker
 	members sync.WaitGroup
 
 	mu sync.Mutex
@@ -148,11 +150,12 @@ type shift struct {
 	*worker
 	js     jetstream.JetStream
 	joined map[string]bool // streams
+	listed []string        // the streams that the last join searched
 }
 
 // session works until the connection is lost or ctx ends.
 func (w *worker) session(ctx context.Context) error {
-	nc, err := reachAny(ctx, w.cfg.URL, "geomq group "+w.cfg.Group, w.cfg.Options)
+	nc, err := w.picker.connect(ctx, w.cfg.URL, "geomq group "+w.cfg.Group, w.cfg.Options)
 	if err != nil {
 		return err
 	}
@@ -174,15 +177,18 @@ func (w *worker) session(ctx context.Context) error {
 	inner, cancel := context.WithCancel(ctx)
 	defer cancel()
 	for closed := nc.StatusChanged(nats.CLOSED); !nc.IsClosed(); {
-		if err := s.join(inner); err != nil && (!w.began || nc.IsClosed()) {
+		if err := s.join(inner); err != nil && (len(s.joined) == 0 || nc.IsClosed()) {
 			return err
 		}
 		if !w.began && time.Since(w.start) < groupPatience && sleep.For(ctx, sessionPause) {
 			continue
 		}
 		if !w.began {
-			return fmt.Errorf("%w is named %s in this region: geomq group ls shows those that there are", ErrNoGroup, w.cfg.Group)
+			if err := s.joinOrFail(inner); err != nil {
+				return err
+			}
 		}
+		w.picker.served()
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
@@ -193,11 +199,30 @@ func (w *worker) session(ctx context.Context) error {
 	return lostFrom(nc)
 }
 
+// joinOrFail is the last attempt to find the group. It fails with ErrNoGroup only if it could search every log.
+func (s *shift) joinOrFail(ctx context.Context) error {
+	logs, err := listLogNames(ctx, s.js) // first, or a log that is created meanwhile would seem unavailable
+	if err != nil {
+		return err
+	}
+	if err := s.join(ctx); err != nil || s.began {
+		return err
+	}
+	for _, log := range logs {
+		if !slices.Contains(s.listed, log.Stream()) {
+			return fmt.Errorf("look for the group %s: %s is unavailable", s.cfg.Group, log)
+		}
+	}
+	return fmt.Errorf("%w is named %s in this region: geomq group ls shows those that there are", ErrNoGroup, s.cfg.Group)
+}
+
 // join begins to work on the CommitLogs of the group that are new.
 func (s *shift) join(ctx context.Context) error {
 	all, err := listStreams(ctx, s.js)
+	s.listed = nil
 	for _, info := range all {
 		name := info.Config.Name
+		s.listed = append(s.listed, name)
 		id, err := geo.ParseCommitLog(name)
 		if err != nil || s.joined[name] {
 			continue

@@ -6,7 +6,7 @@ import "slices"
 // nor touch. The zero Ranges is empty. It is not changed in place.
 type Ranges []Range
 
-// Add returns s with the offsets of r in it.
+// Add returns s with the offsets of r in it. It copies s: use Union to add many ranges.
 func (s Ranges) Add(r Range) Ranges {
 	if r.Len() == 0 {
 		return s
@@ -30,19 +30,28 @@ func (s Ranges) Covers(r Range) bool {
 	if r.Len() == 0 {
 		return true
 	}
-	at, _ := slices.BinarySearchFunc(s, r.First, func(have Range, o Offset) int {
+	at := s.search(r.First)
+	return at < len(s) && s[at].First <= r.First && r.Last <= s[at].Last
+}
+
+// search returns the index of the first range that ends at or after o.
+func (s Ranges) search(o Offset) int {
+	at, _ := slices.BinarySearchFunc(s, o, func(have Range, o Offset) int {
 		if have.Last < o {
 			return -1
 		}
 		return 1
 	})
-	return at < len(s) && s[at].First <= r.First && r.Last <= s[at].Last
+	return at
 }
 
 // Intersect is the offsets of s that lie in r.
 func (s Ranges) Intersect(r Range) Ranges {
 	var shared Ranges
-	for _, have := range s {
+	for _, have := range s[s.search(r.First):] {
+		if have.First > r.Last {
+			break
+		}
 		if both := have.Intersect(r); both.Len() > 0 {
 			shared = append(shared, both)
 		}

@@ -66,3 +66,55 @@ func same(a, b Ranges) bool {
 	}
 	return true
 }
+
+func TestSetOperationsMatchModel(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		draw := func(name string) (set Ranges) {
+			for _, o := range rapid.SliceOf(rapid.IntRange(1, 40)).Draw(t, name) {
+				set = set.Add(Range{First: Offset(o), Last: Offset(o + o%3)})
+			}
+			return set
+		}
+		a, b := draw("a"), draw("b")
+		var union, minus, common []Offset
+		for o := range Offset(50) {
+			if a.Contains(o) || b.Contains(o) {
+				union = append(union, o)
+			}
+			if a.Contains(o) && !b.Contains(o) {
+				minus = append(minus, o)
+			}
+			if a.Contains(o) && b.Contains(o) {
+				common = append(common, o)
+			}
+		}
+		if got := Union(a, b); !same(got, RangesOf(union)) {
+			t.Fatalf("Union(%v, %v) = %v", a, b, got)
+		}
+		if got := Minus(a, b); !same(got, RangesOf(minus)) {
+			t.Fatalf("Minus(%v, %v) = %v", a, b, got)
+		}
+		if got := Common(a, b); !same(got, RangesOf(common)) {
+			t.Fatalf("Common(%v, %v) = %v", a, b, got)
+		}
+	})
+}
+
+// TestSetOperationsDoNotCopyPerRange: a purge by subject leaves one range per deleted entry, so copying the set
+// for each range is quadratic.
+func TestSetOperationsDoNotCopyPerRange(t *testing.T) {
+	var odd []Offset
+	for o := Offset(1); o < 4000; o += 2 {
+		odd = append(odd, o)
+	}
+	sparse, all := RangesOf(odd), Ranges{{First: 1, Last: 4000}}
+	for name, operation := range map[string]func(){
+		"Minus":   func() { Minus(all, sparse) },
+		"Common":  func() { Common(sparse, all) },
+		"Deleted": func() { Deleted([]Deletion{{Offsets: odd}}) },
+	} {
+		if n := testing.AllocsPerRun(1, operation); n > 100 {
+			t.Errorf("%s makes %v allocations for %d ranges", name, n, len(sparse))
+		}
+	}
+}

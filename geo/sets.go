@@ -1,13 +1,16 @@
 package geo
 
+import (
+	"cmp"
+	"slices"
+)
+
 // Minus are the offsets of all that are not in some.
 func Minus(all, some Ranges) (left Ranges) {
 	for _, r := range all {
-		for _, part := range some.Without(r) {
-			left = left.Add(part)
-		}
+		left = append(left, some.Without(r)...)
 	}
-	return left
+	return Union(left)
 }
 
 // OffsetsOf are the single offsets of ranges.
@@ -35,9 +38,33 @@ func RangesOf(offsets []Offset) (all Ranges) {
 // Common are the offsets that are in a and in b.
 func Common(a, b Ranges) (common Ranges) {
 	for _, r := range b {
-		for _, part := range a.Intersect(r) {
-			common = common.Add(part)
+		common = append(common, a.Intersect(r)...)
+	}
+	return Union(common)
+}
+
+// Union returns the offsets that are in any of the sets. Unlike repeated calls of Ranges.Add, it takes
+// O(n log n) time in the number of ranges.
+func Union(sets ...Ranges) (union Ranges) {
+	all := slices.Concat(sets...)
+	slices.SortFunc(all, func(a, b Range) int { return cmp.Compare(a.First, b.First) })
+	for _, r := range all {
+		switch n := len(union); {
+		case r.Len() == 0:
+		case n > 0 && r.First <= union[n-1].Last+1:
+			union[n-1].Last = max(union[n-1].Last, r.Last)
+		default:
+			union = append(union, r)
 		}
 	}
-	return common
+	return union
+}
+
+// Deleted returns the offsets that the deletions name.
+func Deleted(deletions []Deletion) Ranges {
+	sets := make([]Ranges, len(deletions))
+	for i := range deletions {
+		sets[i] = RangesOf(deletions[i].Offsets)
+	}
+	return Union(sets...)
 }

@@ -31,7 +31,7 @@ var allowed = map[string][]string{
 // shared is what the jobs of a node are given. Each other folder under node holds one job: it knows
 // these, and never another job nor package node.
 var shared = []string{
-	"geomq/node/deletions", "geomq/node/ends", "geomq/node/gate", "geomq/node/lead", "geomq/node/logs", "geomq/node/marks", "geomq/node/reach", "geomq/node/requests", "geomq/node/space", "geomq/node/steps",
+	"geomq/node/deletions", "geomq/node/ends", "geomq/node/gate", "geomq/node/lead", "geomq/node/lifecycle", "geomq/node/logs", "geomq/node/marks", "geomq/node/reach", "geomq/node/requests", "geomq/node/space", "geomq/node/steps",
 }
 
 // job is the folder of the job to which a package belongs, or nothing.

@@ -14,11 +14,10 @@ import (
 	"geomq/mirror/holders"
 )
 
-// A link that gets no answer asks again soon, so that it is back within a second
-// of a path that heals. Paths may be slow, so every few tries one waits as long
-// as a silent peer may, and so do all once that was needed. Where the path was
-// quick before, it is the rarer: a path that heals during a patient try is found
-// only by the next.
+// A handshake times out after quickAnswer, or twice the duration of the last one, so that a link
+// recovers soon after a partition heals. The path may have become slower, so every patientTry-th
+// attempt waits for the full heartbeat timeout. That is only every rareTry-th once a handshake has
+// succeeded, because a path that heals during a long attempt is only found by the next.
 const (
 	quickAnswer = 800 * time.Millisecond
 	patientTry  = 4
@@ -210,10 +209,9 @@ func (l *Link) look(ctx context.Context) (Replica, Stand, error) {
 
 // tries remember how a holder answered the sessions before.
 type tries struct {
-	unanswered int  // in a row without a Welcome
-	slow       bool // the last Welcome took long
-	quick      bool // the last Welcome did not
-	pace       pace // of the path
+	unanswered int           // in a row without a Welcome
+	handshake  time.Duration // of the last Welcome; zero if there was none
+	pace       pace          // of the path
 }
 
 func (l *Link) triesOf(holder geo.Region) *tries {
@@ -227,13 +225,13 @@ func (l *Link) triesOf(holder geo.Region) *tries {
 // be silent.
 func (t *tries) patience(full time.Duration) time.Duration {
 	every := patientTry
-	if t.quick {
+	if t.handshake > 0 {
 		every = rareTry
 	}
-	if t.slow || t.unanswered%every == every-1 {
+	if t.unanswered%every == every-1 {
 		return full
 	}
-	return min(quickAnswer, full)
+	return min(max(quickAnswer, 2*t.handshake), full)
 }
 
 // answered takes note of how long the Welcome took, 0 if none came.
@@ -242,8 +240,7 @@ func (t *tries) answered(took time.Duration) {
 		t.unanswered++
 		return
 	}
-	t.unanswered, t.slow = 0, took > quickAnswer/2
-	t.quick = !t.slow
+	t.unanswered, t.handshake = 0, took
 }
 
 // localCause is the cause of an error of this cluster's own broker.

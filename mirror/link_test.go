@@ -159,6 +159,20 @@ func TestABlackHoleEndsTheSessionAndHealsFast(t *testing.T) {
 	}
 }
 
+// A busy source delays one Welcome. That must not slow down the recovery from a later partition.
+func TestLateHandshakeDoesNotDelayRecovery(t *testing.T) {
+	for length := 5 * time.Second; length < 9*time.Second; length += 500 * time.Millisecond {
+		inWorld(t, func(w *world) { w.net.delay = 225 * time.Millisecond; w.origin.publish(w.rand, 10) }, func(w *world) {
+			w.caughtUp()
+			w.net.set(func() { w.net.delay, w.net.hole = 0, true })
+			w.origin.publish(w.rand, 10)
+			time.Sleep(length)
+			w.net.set(func() { w.net.hole = false })
+			w.within(time.Second, w.behind)
+		})
+	}
+}
+
 func TestASlowPathIsServedInTheEnd(t *testing.T) {
 	inWorld(t, func(w *world) { w.net.delay = 600 * time.Millisecond; w.origin.publish(w.rand, 100) }, func(w *world) {
 		w.caughtUp()

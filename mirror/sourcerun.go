@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"geomq/geo"
 )
 
 // farewell bounds how long telling the peer why a session ends may take.
@@ -19,6 +21,7 @@ type sourceSession struct {
 	conn    Conn
 	held    HeldLog
 	proof   ProveConfig // how held is read
+	front   Reader      // opened by readFront, or nil
 	log     *slog.Logger
 
 	start  time.Time
@@ -39,7 +42,12 @@ type received struct {
 	err  error
 }
 
-func (s *sourceSession) wait() { s.group.Wait() }
+func (s *sourceSession) wait() {
+	s.group.Wait()
+	if s.front != nil {
+		s.front.Close()
+	}
+}
 
 // run is the only goroutine that touches the machine.
 func (s *sourceSession) run(ctx context.Context, opened Opened) {
@@ -190,20 +198,27 @@ func (s *sourceSession) report(ctx context.Context, ev Event) {
 
 // read packs the log from a.From on into frames, for ever.
 func (s *sourceSession) read(ctx context.Context, a Read) {
-	proof := s.proof
-	proof.Held = countedLog{proof.Held, &s.brought}
-	reader, err := Prove(ctx, proof, a.From)
-	if err != nil {
-		s.report(ctx, unread(err))
-		return
+	reader := s.front
+	if reader == nil {
+		var err error
+		if reader, err = s.openReader(ctx, a.From); err != nil {
+			s.report(ctx, unread(err))
+			return
+		}
+		defer reader.Close()
 	}
-	defer reader.Close()
 	p := &packing{reader: reader, next: a.From, codec: a.Codec, size: a.Frame, out: s.frames}
 	defer p.packer.Close()
-	err = p.run(ctx)
+	err := p.run(ctx)
 	if ctx.Err() == nil {
 		s.report(ctx, unread(err))
 	}
+}
+
+func (s *sourceSession) openReader(ctx context.Context, from geo.Offset) (Reader, error) {
+	proof := s.proof
+	proof.Held = countedLog{proof.Held, &s.brought}
+	return Prove(ctx, proof, from)
 }
 
 // unread is why a session ends whose reader failed. A reader that won't give

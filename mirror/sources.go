@@ -74,6 +74,9 @@ func (s *Sources) Serve(ctx context.Context, conn Conn, hello []byte) {
 	if err != nil {
 		held = Held{Region: s.Region, Problem: err.Error()}
 	}
+	if h.From == 0 && held.Extent.Entries > 0 {
+		held.Extent = session.readFront(ctx, held.Extent)
+	}
 	session.run(ctx, Opened{Hello: h, Held: held})
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"geomq/admin"
 	"geomq/broker"
+	"geomq/geo/control"
 	"geomq/node/entries"
 	"geomq/node/events"
 	"geomq/node/identity"
@@ -19,7 +20,7 @@ import (
 type backend struct {
 	*status.Keeper
 	events.Archive
-	admin.GroupKeeper
+	groupOperations
 	admin.BucketKeeper
 	admin.LaterKeeper
 	admin.QueueOperator
@@ -27,7 +28,8 @@ type backend struct {
 	admin.Retirer
 	admin.Promoter
 	admin.Drainer
-	*regions.Orders
+	regions.Operations
+	admin.BacklogCounter
 	entries.Ledger
 	unreplicated.Limits
 	admin.Taker
@@ -46,6 +48,7 @@ func (s statusNode) show(to *admin.Status, held []broker.Held) {
 	to.Retired = n.retired.Show(held)
 	to.Witnesses = n.regions.Witnesses()
 	to.Findings = s.findings()
+	to.LossAccepted = n.recent.Latest(control.LossAccepted)
 	to.Twins, to.Certificates = n.rivals.Show(), n.identity.Show()
 	to.Configurations = []admin.Configuration{n.settings.Show()}
 	if since := n.handover.Drained(); !since.IsZero() {
@@ -82,7 +85,7 @@ func (s statusNode) findings() (all []admin.Trouble) {
 	for _, text := range n.alerts.Problems(n.cfg.Node) { // nobody is called of anything else
 		all = append(all, admin.Trouble{Kind: admin.TroubleConfiguration, Grave: true, Region: n.cfg.Region, Node: n.cfg.Node, Text: text})
 	}
-	return slices.Concat(all, n.lead.Copies(), n.groups.Still())
+	return slices.Concat(all, n.lead.Copies(), n.groups.Troubles())
 }
 
 // unlisted is who came to the node's broker without being a user; nothing where there are no users.

@@ -5,6 +5,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/mirror"
 	"geomq/node/logs"
 	"geomq/node/retired"
 )
@@ -64,6 +65,18 @@ func (b bucketNode) Make(ctx context.Context, log configs.Log, id geo.CommitLog,
 
 func (b bucketNode) Settle(id geo.CommitLog, end geo.Offset) error {
 	return b.node.folder.Settle(id, end)
+}
+
+func (b bucketNode) Blocked(id geo.CommitLog) string {
+	d := b.node.duties.of(id)
+	if d == nil || d.Link == nil {
+		return ""
+	}
+	if s := d.Link.Status(); s.State == mirror.StateHalted {
+		return s.Reason
+	}
+	why, _, _ := d.copy.Waits()
+	return why
 }
 
 func (b bucketNode) Worked(id geo.CommitLog) *logs.Log { return b.node.duties.logOf(id) }

@@ -105,6 +105,9 @@ func (d *duty) originConfig() broker.LogConfig {
 	if now, named := d.node.logs.Named(d.ID.Log); named { // which may have changed
 		limits = now
 	}
+	if _, delays := d.Config.Awaited(); delays {
+		limits.Retention.MaxAge = 0 // package later applies it, except to pending messages
+	}
 	largest := int32(0)
 	if deadletters.IsLog(&d.Config) {
 		largest = int32(min(deadletters.Largest(d.node.cfg), 1<<30))

@@ -27,7 +27,7 @@ import (
 var disks sync.Map
 
 func init() {
-	later.AskAfter, later.AskPause = 300*time.Millisecond, 100*time.Millisecond
+	later.AskAfter, later.AskPause = 300*time.Millisecond, 500*time.Millisecond
 	measureDisk = func(folder string) (disk.Usage, error) {
 		if said, ok := disks.Load(folder); ok {
 			return said.(disk.Usage), nil

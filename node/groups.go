@@ -2,19 +2,52 @@ package node
 
 import (
 	"context"
+	"slices"
 
+	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/states"
 	"geomq/node/logs"
 	"geomq/node/steps"
 )
 
+// groupOperations is the admin API of consumer groups.
+type groupOperations interface {
+	admin.GroupKeeper
+	admin.GroupRecoverer
+}
+
 // groupRegions are regions as consumer groups want to know them.
 type groupRegions struct{ node *Node }
 
-func (r groupRegions) Standings() (states.Table, <-chan struct{}) { return r.node.decisions.Now() }
+func (r groupRegions) Standings() (states.Table, <-chan struct{}) { return r.node.regions.Standings() }
 func (r groupRegions) Silent() []geo.Region                       { return r.node.regions.Silent() }
 func (r groupRegions) Learn(ctx context.Context)                  { r.node.regions.Learn(ctx) }
+
+// groupCatalog tells the broker which consumers belong to groups.
+type groupCatalog struct{ *Node }
+
+// groupNames returns the names of the known consumer groups.
+func (n groupCatalog) groupNames() (names []string) {
+	known, _ := n.positions.Definitions()
+	for _, g := range known {
+		if !g.Deleted {
+			names = append(names, g.Name)
+		}
+	}
+	return names
+}
+
+// isGroup reports whether a consumer group of that name consumes the stream.
+func (n groupCatalog) isGroup(stream, name string) bool {
+	id, err := geo.ParseCommitLog(stream)
+	g := n.positions.Definition(name)
+	if err != nil || id.Origin == logs.ViewRegion || g == nil || g.Deleted {
+		return false
+	}
+	log, _ := n.logs.Named(id.Log)
+	return slices.ContainsFunc(log.Topics, g.Topic.Overlaps) || n.dead.Retries(&log, g) != nil
+}
 
 // groupWriter are the orders that consumer groups need.
 type groupWriter struct{ node *Node }

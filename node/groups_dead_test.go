@@ -19,7 +19,7 @@ import (
 )
 
 // TestLargeDeadLetters: a group gives up an entry that is as large as one may be, one whose
-// headers leave no room for those of a dead letter, and a small one behind them.
+// subject and body leave no room for the headers of a dead letter, and a small one behind them.
 func TestLargeDeadLetters(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
@@ -30,7 +30,7 @@ func TestLargeDeadLetters(t *testing.T) {
 	largest := int(w.cfgs["us-east"].Broker.MaxPayload) - 4<<10
 	for _, m := range []*nats.Msg{
 		{Subject: "orders.large", Data: bytes.Repeat([]byte("x"), largest)},
-		{Subject: "orders.wordy", Header: nats.Header{"Note": {strings.Repeat("y", 65_500)}}},
+		{Subject: "orders." + strings.Repeat("y", 3000), Data: bytes.Repeat([]byte("x"), largest)},
 		{Subject: "orders.small", Data: []byte("small")},
 	} {
 		if _, err := js.PublishMsg(t.Context(), m); err != nil {

@@ -52,8 +52,8 @@ import (
 func (n *Node) backend() backend {
 	return backend{
 		n.status, events.Archive{Recent: n.recent, Log: n.log, Record: n.events.Record},
-		groups.Orders{Keeper: n.groups}, buckets.Orders{Keeper: n.buckets}, later.Orders{Keeper: n.later}, queues.Orders{Keeper: n.queues}, replicas.Orders{Keeper: n.replicas}, retired.Orders{Keeper: n.retired}, n.lead,
-		n.handover, n.regions.Orders(), n.ledger, n.newLimits(), taking.Orders{Keeper: n.taking},
+		groups.Orders{Keeper: n.groups}, buckets.Orders{Keeper: n.buckets}, later.Orders{Keeper: n.later}, queues.Orders{Keeper: n.queues}, replicaOperations{replicas.Orders{Keeper: n.replicas}, n}, retired.Orders{Keeper: n.retired}, n.lead,
+		n.handover, regions.Operations{Orders: n.regions.Orders(), Features: &n.features}, later.Lifecycle{Keeper: n.later}, n.ledger, n.newLimits(), taking.Orders{Keeper: n.taking},
 		backups.Saver{Config: n.now, Version: n.opts.Version, Secret: n.secret, Broker: n.broker, Lead: n.lead}, reacher{n}, tracer{n},
 	}
 }
@@ -97,7 +97,7 @@ func (n *Node) newOwn() *own.Keeper {
 
 func (n *Node) newBuckets() *buckets.Keeper {
 	return buckets.New(buckets.Deps{
-		Definitions: n.known, Config: n.cfg, Broker: n.broker, Lead: n.lead, Node: bucketNode{n}, Log: n.log, Put: n.dialer.Put,
+		Definitions: n.known, Config: n.cfg, Broker: n.broker, Lead: definingLead{n.lead, n}, Node: bucketNode{n}, Log: n.log, Put: n.dialer.Put,
 		Silent: func() []geo.Region { return n.regions.Silent() }, Status: n.peers.Status, Own: n.own.Show, Record: n.events.Record, Full: n.lead.Full,
 	})
 }
@@ -133,7 +133,7 @@ func (n *Node) newOpening() *opening.Keeper {
 func (n *Node) newQueues() *queues.Keeper {
 	deps := queues.Deps{
 		Config: n.cfg, Now: n.now, Started: n.started, Broker: n.broker, Journal: n.records.Generations, Lead: n.lead, Gate: n.gate, Control: n.control,
-		Node: queueNode{n}, Log: n.log, Logs: n.logs.All, LogNamed: n.logs.Named, Go: n.group.Go,
+		Node: queueNode{n}, Features: &n.features, Log: n.log, Logs: n.logs.All, LogNamed: n.logs.Named, Go: n.group.Go,
 	}
 	if n.master == nil {
 		return queues.New(deps)
@@ -148,23 +148,29 @@ func (n *Node) newQueues() *queues.Keeper {
 func (n *Node) newRegions() *regions.Keeper {
 	return regions.New(regions.Deps{
 		Config: n.cfg, Now: n.now, Started: n.started, Decisions: &n.decisions, Places: n.places, Gate: n.gate, Disk: n.disk, Mark: n.folder.Mark, Lead: n.lead,
-		Records: n.control, Network: n.dialer, Groups: n.groups, Log: n.log,
+		Records: n.control, Network: n.dialer, Work: &n.features, Health: &healthCheck{node: n}, Log: n.log,
 		Logs: n.duties.logs, Former: func(l *logs.Log) bool { return n.duties.of(l.ID).queue.Former() }, Named: n.logs.Named, Record: n.events.Record,
 		Nodes: func() []gossip.Node { return n.members.Nodes() }, Address: func() string { return n.members.Addr() },
 		Status: n.peers.Status, Unready: n.unready, BeginAnew: n.beginAnew, Ending: n.ending.Load,
 		Problem: func(l *logs.Log) string { return n.duties.of(l.ID).problem() }, Counted: func() map[geo.CommitLog]ledger.Sum { return n.records.Counts.Counted() },
-		Paused: func(l *logs.Log) bool {
-			_, cause, _ := n.duties.of(l.ID).copy.Waits()
-			return cause == admin.LinkPaused
-		},
+		Paused: n.linkPaused,
 	})
+}
+
+func (n *Node) linkPaused(log *logs.Log) bool {
+	d := n.duties.of(log.ID)
+	if d == nil {
+		return false
+	}
+	_, cause, _ := d.copy.Waits()
+	return cause == admin.LinkPaused
 }
 
 func (n *Node) newReplicas() *replicas.Keeper {
 	members := func() []gossip.Node { return n.members.Nodes() }
 	tuned := tuning.New(tuning.Deps{
 		Config: n.cfg, Now: n.now, Log: n.log, Logs: n.duties.logs, Members: members, Record: n.events.Record,
-		Elsewhere: func() error { return n.lead.Elsewhere() }, Holder: replicaNode{n}.Holder,
+		Elsewhere: func() error { return n.lead.Elsewhere() }, Holder: replicaNode{n}.Holder, Standings: n.decisions.Now,
 	})
 	return replicas.New(replicas.Deps{
 		Config: n.cfg, Now: n.now, Started: n.started, Broker: n.broker, Disk: n.disk, Pace: n.pace, Dialer: n.dialer, Node: replicaNode{n}, Tuning: tuned, Log: n.log,
@@ -175,7 +181,7 @@ func (n *Node) newReplicas() *replicas.Keeper {
 
 func (n *Node) newLedger() entries.Ledger {
 	return entries.Ledger{Keeper: entries.New(entries.Deps{
-		Config: n.cfg, Broker: n.broker, Store: n.store, Lead: n.lead, Node: entryNode{n}, Log: n.log, MaxEntry: n.maxEntry(),
+		Config: n.cfg, Broker: n.broker, Store: n.store, Lead: n.lead, Node: entryNode{n}, Features: &n.features, Log: n.log, MaxEntry: n.maxEntry(),
 	})}
 }
 
@@ -186,7 +192,7 @@ func (n *Node) retiredRule() retired.Rule {
 
 func (n *Node) newRetired(shut []geo.Topic) *retired.Keeper {
 	return retired.New(retired.Deps{
-		Rule: n.retiredRule(), Config: n.cfg, Started: n.started, Broker: n.broker, Lead: n.lead, Node: retiredNode{n}, Log: n.log, Shut: shut,
+		Rule: n.retiredRule(), Config: n.cfg, Started: n.started, Broker: n.broker, Lead: n.lead, Node: retiredNode{n}, Features: &n.features, Log: n.log, Shut: shut,
 		Members: n.peers.Of,
 		Client:  n.peers.Client,
 		Record:  n.events.Record, Copies: n.copies.Describe, Queues: n.ledger.WrittenQueues, Peer: n.peers.Named,
@@ -235,14 +241,17 @@ func (n *Node) newMaster() (*master.Part, error) {
 func (n *Node) newGroups() *groups.Keeper {
 	dead := &deadletters.Keeper{Config: n.cfg, Made: n.dead, Writer: groupWriter{n}, Logs: n.duties.logs, Silent: groupRegions{n}.Silent, Full: n.lead.Full}
 	return groups.New(groups.Deps{
-		Config: n.cfg, Positions: n.positions, Dead: dead, Lead: n.lead, Regions: groupRegions{n}, Log: n.log,
-		Logs: n.duties.logs, Record: n.events.Record, Tell: n.tellOfGroups, Begin: n.beginDead,
+		Config: n.cfg, Positions: n.positions, Dead: dead, Lead: definingLead{n.lead, n}, Regions: groupRegions{n}, Log: n.log,
+		Logs: n.duties.logs, Record: n.events.Record, Tell: n.tellOfGroups, Begin: n.beginDead, Paused: n.linkPaused,
+		Spread: func(log *logs.Log) geo.Spread { return n.queues.SpreadOf(log.Config, log.ID.Origin) },
 	})
 }
 
 func (n *Node) newLater() *later.Keeper {
 	return later.New(later.Deps{
 		Region: n.cfg.Region, Broker: n.broker, Regions: groupRegions{n}, Named: n.logs.Named, Logs: n.duties.logs, Bury: n.groups.Dead.Lapse,
+		Peers: n.dialer, Removed: n.places.Gone,
+		ManualFailover: n.cfg.Failover.Takeover == configs.TakeoverManual || len(n.cfg.Parties()) == 2 && n.cfg.Failover.OnSilence == configs.SilenceWait,
 	})
 }
 
@@ -343,6 +352,7 @@ func (n *Node) newFollower(region geo.Region) *events.Follower {
 		Region: region, Store: n.store, Recent: n.recent, Log: n.log.With("log", geo.ControlLog(region).Stream()), Find: n.duties.logOf,
 		HasRead: func(at geo.Offset) { n.regions.HasRead(region, at) },
 		Take: func(ctx context.Context, r control.Record) (people bool) {
+			n.definitions.Observe(region, r)
 			switch r.Kind {
 			case control.Vote, control.RegionJoined, control.RegionPlace:
 				n.regions.Read(region, r)
@@ -358,6 +368,8 @@ func (n *Node) newFollower(region geo.Region) *events.Follower {
 			switch {
 			case r.Kind == control.GroupDefined:
 				n.groups.Define(r)
+			case r.Kind == control.LogDeleted:
+				n.groups.NotePurge(r)
 			case r.Kind == control.AlertTold:
 				n.alerts.Hear(r)
 			case r.Kind == control.BucketDefined:

@@ -119,6 +119,10 @@ func TestMessagesWait(t *testing.T) {
 	if _, err := w.nodes["us-east"].Orders().DropLater(t.Context(), sent, silent); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "ORDERS-LATER@us-east/1 was sent before") {
 		t.Errorf("a message that has come is dropped: %v", err)
 	}
+	sent.Log = "ORDERS@us-east"
+	if _, err := w.nodes["us-east"].Orders().DropLater(t.Context(), sent, silent); !errors.Is(err, admin.ErrBadRequest) {
+		t.Errorf("drop in the target log: %v", err)
+	}
 	for name, known := range map[string]bool{"": true, "ORDERS": true, "ORDERS-LATER@eu-west": true, "ORDERS-LATER@mars": false, "NOPE": false} {
 		if _, err := w.nodes["us-east"].Orders().Later(t.Context(), name, 9); (err == nil) != known || err != nil && !errors.Is(err, admin.ErrNotFound) {
 			t.Errorf("what waits for %q: %v", name, err)
@@ -187,6 +191,11 @@ func TestAWordAboutAMessageThatHasNotArrived(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, postpones, "us-east", "eu-west")
 	w.postpone(w.client("eu-west"), "first", "Deliver-After", "1h")
+	w.postpone(w.client("us-east"), "first", "Deliver-After", "1h")
+	if answer := w.say("us-east", "Commit", "ORDERS-LATER@us-east/7"); answer.Error == nil || answer.Error.ErrCode != later.CodeUnknown {
+		t.Errorf("the origin's answer is %+v", answer.Error)
+	}
+	w.stops["us-east"]()
 	if answer := w.say("eu-west", "Commit", "ORDERS-LATER@us-east/7"); answer.Error == nil || answer.Error.ErrCode != later.CodeUnheard {
 		t.Errorf("the answer is %+v", answer.Error)
 	}

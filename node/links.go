@@ -16,6 +16,7 @@ import (
 	"geomq/mirror"
 	"geomq/node/confirms"
 	"geomq/node/fetches"
+	"geomq/node/later"
 	"geomq/node/natslink"
 	"geomq/node/regions"
 	"geomq/node/requests"
@@ -32,7 +33,7 @@ func (n *Node) newSlaveLink(d *duty) *mirror.Link {
 // consumer groups are, else by a party of the election.
 func (n *Node) hearAsVoter(text []byte) []byte {
 	if news := n.hearOfGroups(text); news != nil {
-		answer, _ := json.Marshal(regions.Message{Region: n.cfg.Region, Node: n.cfg.Node, Groups: news}) // as it was written: can't fail
+		answer, _ := json.Marshal(n.groupMessage(news)) // as it was written: can't fail
 		return answer
 	}
 	return n.master.Vote(text)
@@ -40,7 +41,7 @@ func (n *Node) hearAsVoter(text []byte) []byte {
 
 // tellOfGroups brings news to all nodes of a region and returns what one of them says.
 func (n *Node) tellOfGroups(ctx context.Context, region geo.Region, news []byte) ([]byte, error) {
-	text, err := json.Marshal(regions.Message{Region: n.cfg.Region, Node: n.cfg.Node, Groups: news})
+	text, err := json.Marshal(n.groupMessage(news))
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +50,14 @@ func (n *Node) tellOfGroups(ctx context.Context, region geo.Region, news []byte)
 	if err == nil {
 		err = json.Unmarshal(answer, &m)
 	}
+	n.regions.Adopt(m)
 	return m.Groups, err
+}
+
+func (n *Node) groupMessage(news []byte) regions.Message {
+	m := n.regions.NewMessage()
+	m.Groups = news
+	return m
 }
 
 // hearOfGroups takes the news in a message and answers them; most have none.
@@ -58,6 +66,7 @@ func (n *Node) hearOfGroups(text []byte) json.RawMessage {
 	if json.Unmarshal(text, &m) != nil || len(m.Groups) == 0 {
 		return nil
 	}
+	n.regions.Adopt(m)
 	return n.positions.Hear(m.Groups)
 }
 
@@ -113,8 +122,16 @@ func (n *Node) listenerAs(name geo.Region) *natslink.Listener {
 	return &natslink.Listener{
 		URL: n.broker.LocalURL(), TLS: n.broker.LocalTLS(), User: broker.LinkUser, Password: n.broker.OwnLinkPassword(),
 		Name: n.cfg.Node, Serve: sources.Serve, Log: n.log,
-		Answer: sources.Answer, Put: n.buckets.Store, Hear: func(text []byte) []byte { return n.regions.Hear(text, n.hearOfGroups(text)) },
+		Answer: sources.Answer, Put: n.relay, Hear: func(text []byte) []byte { return n.regions.Hear(text, n.hearOfGroups(text)) },
 	}
+}
+
+// relay handles a request that another region has sent with Dialer.Put.
+func (n *Node) relay(ctx context.Context, m *nats.Msg) []byte {
+	if strings.HasPrefix(m.Subject, later.PeerSubject) {
+		return n.later.Relay(ctx, m)
+	}
+	return n.buckets.Store(ctx, m)
 }
 
 // sources are this region's.

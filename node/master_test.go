@@ -337,6 +337,13 @@ func TestTheNextMasterHasTheDeadLetters(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.diesOver(master, 1, master, slave, "eu-west-1")
+	geotest.Await(t, startPatience, func(ctx context.Context) error { // otherwise the next master may redeliver the message
+		log, err := w.client(master).Stream(ctx, "ORDERS@us-east")
+		if err == nil && uint64(w.floor(slave)) < log.CachedInfo().State.LastSeq {
+			err = errors.New("the slave lacks the group's position")
+		}
+		return err
+	})
 	w.succeeds(slave, master)
 	w.diesOver(slave, 2, slave, "eu-west-1")
 }

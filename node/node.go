@@ -40,6 +40,7 @@ import (
 	"geomq/node/later"
 	"geomq/node/lead"
 	"geomq/node/leafs"
+	"geomq/node/lifecycle"
 	"geomq/node/logs"
 	"geomq/node/marks"
 	"geomq/node/master"
@@ -127,6 +128,9 @@ type Node struct {
 	dead      *deadletters.Logs
 	groups    *groups.Keeper
 	later     *later.Keeper
+
+	features    lifecycle.Registry
+	definitions *lifecycle.DefinitionCopier
 }
 
 // New prepares a node. The error names everything that is wrong with cfg. Which regions
@@ -243,6 +247,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.group.Go(func() { n.rivals.Watch(links) })
 	n.group.Go(func() { n.identity.Watch(links, n.gossip, n.events.Record) })
 	n.group.Go(func() { n.alerts.Run(links) })
+	n.group.Go(func() { n.definitions.Run(links) })
 	n.group.Go(func() { n.own.Run(links) })
 	n.group.Go(func() { n.users.Watch(links, n.broker.SetUsers) })
 	n.group.Go(func() { n.leafs.Run(links) })
@@ -313,6 +318,7 @@ func (n *Node) openStore(ctx context.Context) (shut []geo.Topic, err error) {
 	cfg := brokerConfig(n.cfg, inner, keys, n.identity.Identity, slices.Concat(n.logs.Topics(), shut), n.opts.BrokerLog)
 	cfg.NoOwn, cfg.Users = own.Refusal(n.cfg), n.users.Now()
 	cfg.SyncAlways, cfg.Groups, cfg.Permit = n.logs.SomeFlushed(), taking, func() error { return n.lead.Permit() }
+	cfg.Protected, cfg.IsGroup = groupCatalog{n}.groupNames(), groupCatalog{n}.isGroup
 	cfg.Plain, cfg.Lazy = func(empty bool) bool { return n.replicas.Plain(empty) }, func(id geo.CommitLog) bool { return !n.logs.Flushes(id) }
 	if n.cfg.Broker.Clustered() && n.folder.Mark.Strange() {
 		opening.Strange(&cfg, n.cfg.Logs, n.folder)
@@ -353,6 +359,7 @@ func (n *Node) openJobs(ctx context.Context, shut []geo.Topic) (err error) {
 	}
 	n.queues, n.ledger = n.newQueues(), n.newLedger()
 	n.replicas, n.retired, n.views, n.taking = n.newReplicas(), n.newRetired(shut), n.newViews(), n.newTaking()
+	registerFeatures(n)
 	held, err := n.queues.Start(ctx)
 	if err != nil {
 		return err

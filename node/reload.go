@@ -13,6 +13,9 @@ import (
 	"geomq/node/logs"
 )
 
+// restartWarningInterval is how often the consequences of a pending restart are assessed.
+const restartWarningInterval = 10 * time.Second
+
 // changes are those of a node's configuration while it runs.
 type changes struct{ *Node }
 
@@ -26,6 +29,10 @@ func (n changes) follow(ctx context.Context) {
 		}
 		n.settings.Applied(err)
 		var again <-chan time.Time
+		if next := n.settings.Next(); next != nil {
+			n.settings.SetRestartWarnings(n.restartWarnings(ctx, next))
+			again = time.After(restartWarningInterval)
+		}
 		if was = now; err != nil {
 			was, again = n.cfg, time.After(time.Second) // all of it: what is done already stays as it is
 		}
@@ -70,6 +77,9 @@ func (n changes) goBy(ctx context.Context, was, now *configs.Config) error {
 	known, _ := n.positions.Definitions()
 	for _, dead := range n.dead.Provide(known) {
 		n.beginDead(dead)
+	}
+	for _, dead := range n.dead.All() { // these follow their source log, or a configuration that names them now
+		errs = append(errs, n.changeLog(ctx, dead.Name))
 	}
 	return errors.Join(errs...)
 }
@@ -117,7 +127,9 @@ func (n changes) changeLog(ctx context.Context, log geo.LogName) error {
 			continue // it is made with them
 		}
 		if err == nil {
-			_, err = n.broker.OpenOrigin(ctx, d.originConfig())
+			cfg := d.originConfig()
+			cfg.Guarded, cfg.Fenced = cfg.Guarded || cfg.Fenced, false // a master's open log must stay open
+			_, err = n.broker.OpenOrigin(ctx, cfg)
 		}
 		if err != nil {
 			return fmt.Errorf("change the limits of %s: %w", d.ID, err)

@@ -3,10 +3,15 @@
 package node_test
 
 import (
+	"context"
+	"fmt"
 	"testing"
 	"time"
 
+	"geomq/broker/metadata"
 	"geomq/configs"
+	"geomq/geo"
+	"geomq/geotest"
 )
 
 // TestSlowALogIsMadeWhileBrokersRun: by those of a cluster that read of it one after the other, and by a master and
@@ -46,4 +51,30 @@ func TestSlowALogIsMadeWhileBrokersRun(t *testing.T) {
 		w.reloads(more, "eu-west-1")
 		w.holds("eu-west-1", "PAYMENTS@us-east", 2)
 	})
+}
+
+func TestSlowReloadedRetentionKeepsTheMasterOpenAndTheSlaveFenced(t *testing.T) {
+	w := newPairedWorld(t)
+	master, slave := w.master()
+	sends(t, w.client(master), "orders.created.1")
+	w.holds(slave, "ORDERS@us-east", 1)
+	w.reloads(func(c *configs.Config) { c.Logs[0].Retention.MaxAge = 2 * time.Hour }, master, slave)
+	for node, wantFenced := range map[geo.Region]bool{master: false, slave: true} {
+		geotest.Await(t, startPatience, func(ctx context.Context) error {
+			stream, err := w.client(node).Stream(ctx, "ORDERS@us-east")
+			if err != nil {
+				return err
+			}
+			cfg := stream.CachedInfo().Config
+			if cfg.MaxAge != 2*time.Hour {
+				return fmt.Errorf("%s has max_age %s", node, cfg.MaxAge)
+			}
+			if fenced := cfg.Metadata[metadata.FencedKey] != ""; fenced != wantFenced {
+				t.Fatalf("the log on %s is fenced: %t, want %t", node, fenced, wantFenced)
+			}
+			return nil
+		})
+	}
+	sends(t, w.client(master), "orders.created.1")
+	w.holds(slave, "ORDERS@us-east", 2)
 }

@@ -2,9 +2,15 @@ package children
 
 import (
 	"bytes"
+	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
 	"sync"
 	"syscall"
+	"time"
 )
 
 // Process is one run of a program as a child.
@@ -48,8 +54,24 @@ func (p *Process) signal(s syscall.Signal) {
 }
 
 // Pause stops the process where it stands (SIGSTOP) until Resume; its connections
-// stay open.
-func (p *Process) Pause() { _ = p.Cmd.Process.Signal(syscall.SIGSTOP) }
+// stay open. The signal is asynchronous, so Pause waits up to five seconds for it to take effect.
+func (p *Process) Pause() {
+	_ = p.Cmd.Process.Signal(syscall.SIGSTOP)
+	for deadline := time.Now().Add(5 * time.Second); p.hasActiveThread() && time.Now().Before(deadline); {
+		time.Sleep(time.Millisecond)
+	}
+}
+
+// hasActiveThread reports whether a thread has neither stopped nor exited. It returns false on systems without /proc.
+func (p *Process) hasActiveThread() bool {
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", p.Cmd.Process.Pid)) // the pattern is valid
+	return slices.ContainsFunc(threads, func(file string) bool {
+		status, _ := os.ReadFile(file) // empty if the thread has exited
+		return activeState.Match(status)
+	})
+}
+
+var activeState = regexp.MustCompile(`(?m)^State:\s+[RSD]`)
 
 // Resume lets a paused process go on (SIGCONT).
 func (p *Process) Resume() { _ = p.Cmd.Process.Signal(syscall.SIGCONT) }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -24,6 +25,10 @@ type Buckets struct {
 // completePause is how often it is looked whether a new bucket has caught up.
 const completePause = 10 * time.Millisecond
 
+// metaSource is the metadata key for the creation time of the log's stream, which distinguishes it from a later
+// one of the same name.
+const metaSource = "geomq.source-created"
+
 // State is what a bucket shows here.
 type State struct {
 	// Log is the stream that it shows; empty: there is no such bucket. Whole says that clients may read it: it has
@@ -35,14 +40,14 @@ type State struct {
 }
 
 // stream shows clients what lies in a log.
-func stream(b geo.Bucket, log *server.StreamConfig) server.StreamConfig {
+func stream(b geo.Bucket, log *server.StreamConfig, created time.Time) server.StreamConfig {
 	return server.StreamConfig{
 		Name: b.Stream(), Storage: server.FileStorage, Replicas: log.Replicas, Placement: log.Placement,
 		Retention: server.LimitsPolicy, Discard: server.DiscardOld,
 		MaxMsgs: jsapi.Unlimited, MaxBytes: jsapi.Unlimited, MaxMsgsPer: log.MaxMsgsPer, MaxConsumers: jsapi.Unlimited, MaxMsgSize: jsapi.Unlimited,
 		AllowRollup: true, DenyDelete: true,
 		Mirror:   &server.StreamSource{Name: log.Name},
-		Metadata: map[string]string{jsapi.MetaBucket: string(b)},
+		Metadata: map[string]string{jsapi.MetaBucket: string(b), metaSource: strconv.FormatInt(created.UnixNano(), 10)},
 	}
 }
 
@@ -69,7 +74,7 @@ func (b Buckets) Open(ctx context.Context, log geo.CommitLog) error {
 		}
 	}
 	unfenced := streams.Unfence(source.Config) // a log that has just got here discards nothing yet
-	if err := b.API.Create(ctx, stream(bucket, &unfenced)); err != nil {
+	if err := b.API.Create(ctx, stream(bucket, &unfenced, source.Created)); err != nil {
 		return err
 	}
 	return b.complete(ctx, bucket, log)
@@ -117,6 +122,40 @@ func (b Buckets) State(ctx context.Context, bucket geo.Bucket) (State, error) {
 			fmt.Sprintf("a client has made a bucket %s in this region alone, which is in the way of the one that all regions have: copy what is needed, and delete it (nats kv del %s)", bucket, bucket)}}
 	}
 	return State{Log: info.Config.Mirror.Name, Whole: info.Config.AllowDirect, Revision: info.State.LastSeq, Revisions: info.State.Msgs, Bytes: info.State.Bytes}, nil
+}
+
+// Stale reports whether the bucket's stream was built from an earlier stream of the log's name, or holds a
+// revision at one of the truncated offsets.
+func (b Buckets) Stale(ctx context.Context, log geo.CommitLog, truncated geo.Ranges) (bool, error) {
+	bucket, _, _ := log.Log.Bucket()
+	source, err := b.API.Seen(ctx, log.Stream())
+	if err != nil {
+		return false, err
+	}
+	derived, err := b.API.Seen(ctx, bucket.Stream())
+	if err != nil {
+		return false, err
+	}
+	replaced := source.Created.After(derived.Created) // older versions did not record the source
+	if recorded := derived.Config.Metadata[metaSource]; recorded != "" {
+		replaced = recorded != strconv.FormatInt(source.Created.UnixNano(), 10)
+	}
+	if replaced {
+		return true, nil
+	}
+	for _, r := range truncated {
+		var next server.JSApiMsgGetResponse
+		request := server.JSApiMsgGetRequest{Seq: uint64(r.First), NextFor: string(bucket.Topic())}
+		switch err := b.API.Read(ctx, "STREAM.MSG.GET."+bucket.Stream(), request, &next); {
+		case jsapi.HasCode(err, jsapi.CodeNoMessage):
+			return false, nil
+		case err != nil:
+			return false, err
+		case next.Message != nil && r.Contains(geo.Offset(next.Message.Sequence)):
+			return true, nil
+		}
+	}
+	return false, nil
 }
 
 // Close takes a bucket away from clients. One that a client has made stays.

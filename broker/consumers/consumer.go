@@ -74,6 +74,8 @@ type Consumer struct {
 	Shut bool
 	// New ones have delivered nothing since they were made or given a position.
 	New bool
+	// Deliveries counts the deliveries since then, including repeated ones.
+	Deliveries uint64
 	// Open is how many entries are delivered and not acknowledged, Waiting how many
 	// requests of members wait for some, Pending how many entries are still to come.
 	Open, Waiting int
@@ -124,7 +126,7 @@ func (l *Log) groupConsumer(info *server.ConsumerInfo) (c Consumer, ok bool) {
 	}
 	c = Consumer{
 		Name: info.Name, Paused: info.Paused, Shut: l.members.Keeps(l.consumer(info.Name)), New: info.Delivered.Consumer == 0,
-		Open: info.NumAckPending, Inside: info.NumWaiting, Pending: info.NumPending,
+		Open: info.NumAckPending, Inside: info.NumWaiting, Pending: info.NumPending, Deliveries: info.Delivered.Consumer,
 		Waiting: info.NumWaiting + l.members.Present(members.Consumer{Stream: l.id.Stream(), Name: info.Name}),
 	}
 	// Unreadable marks are those of nobody, and are set again.

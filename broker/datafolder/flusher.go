@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"geomq/geo/files"
 
@@ -22,6 +23,14 @@ import (
 // file's, not the descriptor's.
 
 const blockSuffix = ".blk"
+
+// To purge a stream or compact a Raft log, the server builds a new block directory, renames the old one away, and
+// renames the new one into its place. Between the two renames only swapDir exists.
+const (
+	swapDir     = "__new_msgs__"
+	swapPoll    = 2 * time.Millisecond
+	swapTimeout = 30 * time.Second
+)
 
 // Flusher brings a stream's files to the disk.
 type Flusher struct {
@@ -58,11 +67,11 @@ func (f *Flusher) Created() error {
 		return err
 	}
 	for _, folder := range f.folders {
-		if _, err := os.Stat(folder); err != nil {
+		err := f.files(filepath.Dir(folder))
+		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
-		above := filepath.Dir(folder)
-		if err := f.files(above); err != nil {
+		if err != nil {
 			return err
 		}
 		for folder != f.top {
@@ -134,17 +143,11 @@ func (f *Flusher) All() error {
 func (f *Flusher) blocks() error {
 	found := false
 	for _, folder := range f.folders {
-		names, err := os.ReadDir(folder)
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
-		}
+		exists, err := f.directory(folder)
 		if err != nil {
 			return err
 		}
-		found = true
-		if err := f.folder(folder, names); err != nil {
-			return err
-		}
+		found = found || exists
 	}
 	if !found && !f.elsewhere {
 		return fmt.Errorf("%w in %s", ErrNoCopy, f.folders[0])
@@ -154,9 +157,42 @@ func (f *Flusher) blocks() error {
 
 var ErrNoCopy = errors.New("this server has no copy")
 
+// directory syncs a block directory and reports whether it exists. If the server is replacing the directory, it
+// waits for the new one.
+func (f *Flusher) directory(dir string) (exists bool, err error) {
+	deadline := time.Now().Add(swapTimeout)
+	for swapped := false; ; swapped = true {
+		err := f.folder(dir)
+		if err == nil && swapped {
+			err = f.Sync(filepath.Dir(dir)) // makes the renames durable
+		}
+		if !errors.Is(err, fs.ErrNotExist) {
+			return true, err
+		}
+		// In this order: a swap that ends between the two checks has restored dir.
+		if absent(filepath.Join(filepath.Dir(dir), swapDir)) && absent(dir) {
+			return false, nil
+		}
+		if time.Now().After(deadline) {
+			return true, fmt.Errorf("the server has not finished replacing the directory after %v: %w", swapTimeout, err)
+		}
+		delete(f.closed, dir)
+		time.Sleep(swapPoll)
+	}
+}
+
+func absent(path string) bool {
+	_, err := os.Stat(path)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
 // folder syncs the blocks of one folder and the folder. While a block is the
 // newest it grows; behind the newest that was there at the last time, none does.
-func (f *Flusher) folder(folder string, names []fs.DirEntry) error {
+func (f *Flusher) folder(folder string) error {
+	names, err := os.ReadDir(folder)
+	if err != nil {
+		return err
+	}
 	newest := f.closed[folder]
 	for _, e := range names {
 		number, err := strconv.Atoi(strings.TrimSuffix(e.Name(), blockSuffix))

@@ -3,9 +3,11 @@ package embedded
 import (
 	"fmt"
 	"log/slog"
+	"regexp"
 	"strings"
 	"sync"
 
+	"geomq/broker/datafolder"
 	"geomq/geo/certs"
 )
 
@@ -14,6 +16,10 @@ import (
 // until it is started again, answers nobody, and tells by no other way that a
 // program in the same process could look at for each of these.
 const writeError = "critical write error"
+
+// divergedBucket matches a write error that no restart repairs. When the leader of an empty mirror skips to its source's
+// first offset, nats-server 2.15.3 does not tell the followers. If a gap follows, they fail whenever they replay it.
+var divergedBucket = regexp.MustCompile(`stream '` + datafolder.AppAccount + ` > (KV_[^']+)' ` + writeError + `: expected sequence does not match store`)
 
 // serverLog hands the server's lines to slog and remembers the last complaint:
 // with a logger of ours the server's Fatalf doesn't exit, so that complaint is
@@ -27,6 +33,8 @@ type serverLog struct {
 	last    string     // complaint
 	fatal   bool       // the server has given up
 	failure string     // the first line that tells of a write error
+
+	diverged sync.Map // names of the streams that matched divergedBucket
 }
 
 func (l *serverLog) Noticef(format string, args ...any) { l.log.Debug(fmt.Sprintf(format, args...)) }
@@ -47,7 +55,9 @@ func (l *serverLog) Errorf(format string, args ...any) {
 		return // it is told once, and not at each attempt
 	}
 	l.log.Error(text)
-	if strings.Contains(strings.ToLower(text), writeError) {
+	if match := divergedBucket.FindStringSubmatch(text); match != nil {
+		l.diverged.Store(match[1], true)
+	} else if strings.Contains(strings.ToLower(text), writeError) {
 		l.note(text)
 	}
 }

@@ -142,6 +142,22 @@ func (e *Server) Failing() error {
 	return nil
 }
 
+// RepairDiverged calls repair if this server's replica of a bucket's stream has stopped because it differs from the
+// leader's. It does so until repair has succeeded once.
+func (e *Server) RepairDiverged(stream string, repair func() error) error {
+	e.mu.RLock()
+	log := e.log
+	e.mu.RUnlock()
+	if _, diverged := log.diverged.LoadAndDelete(stream); !diverged {
+		return nil
+	}
+	err := repair()
+	if err != nil {
+		log.diverged.Store(stream, true)
+	}
+	return err
+}
+
 // Restart stops the server and starts another one in this process, with the same
 // name, ports and data. The Broker's own connections come back by themselves,
 // clients' as their libraries do it; Readers and Appenders end with an error;

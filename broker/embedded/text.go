@@ -80,6 +80,10 @@ func leafBlock(c Config) (string, error) {
 	return fmt.Sprintf("leafnodes {\n  host: %q\n  port: %d\n%s}\n", host, port, advertise), nil
 }
 
+// routePings closes the routes to a frozen or unreachable broker within 5 s, instead of the server's 90 s. Until then its
+// subscriptions remain in every queue group, and their share of the requests gets no reply.
+const routePings = "  ping_interval: \"1s\"\n  ping_max: 4\n"
+
 func clusterBlock(c Config) (string, error) {
 	host, port, err := hostPort(c.ClusterListen)
 	if err != nil {
@@ -94,8 +98,8 @@ func clusterBlock(c Config) (string, error) {
 	if c.ClusterAdvertise != "" {
 		advertise = fmt.Sprintf("  advertise: %q\n", c.ClusterAdvertise)
 	}
-	return fmt.Sprintf("cluster {\n  name: %q\n  host: %q\n  port: %d\n%s  authorization {user: %q, password: %q}\n  routes: %s\n}\n",
-		c.Cluster, host, port, advertise, access.Route, secret, access.Quoted(routes)), nil
+	return fmt.Sprintf("cluster {\n  name: %q\n  host: %q\n  port: %d\n%s  authorization {user: %q, password: %q}\n  routes: %s\n%s}\n",
+		c.Cluster, host, port, advertise, access.Route, secret, access.Quoted(routes), routePings), nil
 }
 
 // writeServerConfig puts the configuration, which holds passwords, into the data

@@ -30,6 +30,10 @@ type Config struct {
 	Server        func() *server.Server // the one that runs now
 	// Shut are topics that clients can't publish to from the start on.
 	Shut []geo.Topic
+	// Protected are the consumer names that are protected from the start; see Gate.Protect.
+	Protected []string
+	// SystemAccount names the account through which all JetStream requests pass.
+	SystemAccount string
 	// Permit is asked before clients are let in; nil: they may.
 	Permit func() error
 	// Token makes a subject unknowable.
@@ -50,6 +54,8 @@ type Gate struct {
 	shut    map[geo.Topic]bool      // what clients can't publish to
 	spread  map[geo.Topic][]Mapping // how topics of logs with several queues lead there
 	routers []*keyed.Router         // who lead messages to their queues by a header
+	// protected are the names of group consumers.
+	protected map[string]bool
 	// withheld are the streams that clients can't read here, withheldWhy says why.
 	withheld    []string
 	withheldWhy atomic.Pointer[string]
@@ -57,7 +63,10 @@ type Gate struct {
 
 // New makes a Gate, which Install brings to a server.
 func New(cfg Config) *Gate {
-	g := &Gate{cfg: cfg, shut: map[geo.Topic]bool{}, spread: map[geo.Topic][]Mapping{}}
+	g := &Gate{cfg: cfg, shut: map[geo.Topic]bool{}, spread: map[geo.Topic][]Mapping{}, protected: map[string]bool{}}
+	for _, name := range cfg.Protected {
+		g.protected[name] = true
+	}
 	for _, topic := range cfg.Shut {
 		g.shut[topic] = true
 	}
@@ -132,6 +141,11 @@ func (g *Gate) Install(s *server.Server, use func()) error {
 	}
 	for _, lead := range g.spread {
 		if err := addMappings(s, lead); err != nil {
+			return err
+		}
+	}
+	for name := range g.protected {
+		if err := g.protect(s, name); err != nil {
 			return err
 		}
 	}

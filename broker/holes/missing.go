@@ -136,12 +136,7 @@ func (l *Log) scanMissing(ctx context.Context, r geo.Range) (geo.Ranges, error) 
 	var missing geo.Ranges
 	next := r.First
 	for next <= r.Last {
-		// Asked before: what arrives later is then among what TryNext returns.
-		pending := reader.Pending()
-		entries, err := reader.TryNext()
-		if len(entries) == 0 && err == nil && pending > 0 {
-			entries, err = reader.Next(ctx)
-		}
+		entries, err := reader.NextStored(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -149,9 +144,9 @@ func (l *Log) scanMissing(ctx context.Context, r geo.Range) (geo.Ranges, error) 
 			break
 		}
 		for i := range entries {
-			missing = missing.Add(geo.Range{First: next, Last: min(entries[i].Offset-1, r.Last)})
+			missing = append(missing, geo.Range{First: next, Last: min(entries[i].Offset-1, r.Last)})
 			next = entries[i].Offset + 1
 		}
 	}
-	return missing.Add(geo.Range{First: next, Last: r.Last}), nil
+	return geo.Union(missing, geo.Ranges{{First: next, Last: r.Last}}), nil
 }

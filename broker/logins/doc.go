@@ -1,4 +1,4 @@
-// Package logins decides who may connect to a broker, where the deployment has a users file, or a key that may change.
+// Package logins decides who may connect to a broker, where the deployment has a users file, leaf nodes, or a key that may change.
 //
 //	l := logins.New(logins.Config{…}, directory)
 //	l.Before(opts)    // has the server that opts are for ask l, each time one is started

@@ -169,6 +169,9 @@ func (l *Logins) admit(c server.ClientAuthentication, name, account string, may 
 		private.Tell(c, refusal+"the team of this user is not ready at this broker, try again")
 		return false
 	}
+	if c.Kind() == server.LEAF {
+		may = access.ForLeaf(may)
+	}
 	c.RegisterUser(&server.User{Username: name, Account: to, Permissions: may})
 	return true
 }

@@ -33,6 +33,8 @@ type Acked struct {
 	// GivenUp was delivered as often as it may be. It stays here until AckGivenUp, or
 	// until the log no longer has it.
 	GivenUp []geo.Offset
+	// Deliveries counts deliveries, including repeated ones, since the consumer was created or reset.
+	Deliveries uint64
 }
 
 // Undone is what is Open or GivenUp, ascending.
@@ -121,8 +123,7 @@ func parseAcked(b []byte) (Acked, error) {
 	}
 	next()
 	floor := next()
-	next()
-	last, count := next(), next()
+	deliveries, last, count := next(), next(), next()
 	if len(b) == 0 || last < floor || count > mostOpen {
 		return Acked{}, fmt.Errorf("%w: it ends too early, or contradicts itself", ErrAcked)
 	}
@@ -153,7 +154,7 @@ func parseAcked(b []byte) (Acked, error) {
 			givenUp[seq] = true
 		}
 	}
-	return Acked{Last: geo.Offset(last), Open: sortedOffsets(open), Held: held, GivenUp: sortedOffsets(givenUp)}, nil
+	return Acked{Last: geo.Offset(last), Open: sortedOffsets(open), Held: held, GivenUp: sortedOffsets(givenUp), Deliveries: deliveries}, nil
 }
 
 // signed is a number whose lowest bit is its sign, as encoding/binary writes them.

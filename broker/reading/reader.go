@@ -204,6 +204,30 @@ func (r *Reader) TryNext() ([]entry.Entry, error) {
 	return entries, nil
 }
 
+// NextStored is like Next, but returns no entries instead of waiting for some to be written.
+func (r *Reader) NextStored(ctx context.Context) ([]entry.Entry, error) {
+	r.mu.Lock()
+	pending, next := r.pending, r.streamSeq+1 // before TryNext, which then returns all earlier deliveries
+	r.mu.Unlock()
+	if entries, err := r.TryNext(); len(entries) > 0 || err != nil {
+		return entries, err
+	}
+	if pending == 0 && r.log.API.Alone {
+		return nil, nil
+	}
+	if pending == 0 {
+		// The consumer may be on a follower that has not applied the newest entries. Only the leader answers this request.
+		err := r.log.API.Read(ctx, "STREAM.MSG.GET."+r.log.ID.Stream(), server.JSApiMsgGetRequest{Seq: next, NextFor: ">"}, nil)
+		if jsapi.HasCode(err, jsapi.CodeNoMessage) {
+			return nil, nil
+		}
+		if err != nil {
+			return nil, fmt.Errorf("read %s from %d: %w", r.log.ID, next, err)
+		}
+	}
+	return r.Next(ctx)
+}
+
 // Pending is the number of entries that the stream held behind the last one that
 // arrived, at the time when it was sent; at first, those to be read when the
 // Reader was opened.

@@ -58,9 +58,8 @@ type LogConfig struct {
 	// Guarded has a stream that doesn't exist yet begin behind a fence; one that does
 	// stays as it is.
 	Guarded bool
-	// Fenced, First and Epochs count only where the stream doesn't exist yet: it begins
-	// behind a fence, at First and with this epoch table, as the copy that a region's
-	// slave has of a log. Default: open, 1, and geo.FirstEpochs.
+	// Fenced fences the stream, even an existing one. First and Epochs apply only to a new
+	// stream, such as a slave's copy of a log. Default: open, 1, and geo.FirstEpochs.
 	Fenced bool
 	First  geo.Offset
 	Epochs geo.Epochs

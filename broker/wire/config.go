@@ -22,6 +22,9 @@ type Config struct {
 	User, Password, Token string
 	// Name is what the server shows as this client's name.
 	Name string
+	// AnySubject allows publishing to subjects with control characters, which the server accepts
+	// from other clients. Characters that delimit the protocol are still rejected.
+	AnySubject bool
 	// TLS, if set, makes the connection upgrade after INFO or fail. A server
 	// that requires TLS gets it with the system's roots if TLS is nil.
 	TLS *tls.Config

@@ -99,7 +99,7 @@ func (c *Conn) PublishParts(p Pub) error {
 }
 
 func send[S string | []byte](c *Conn, subject, reply S, header, body []byte) error {
-	if err := checkSubject(subject); err != nil {
+	if err := checkSubject(subject); err != nil && (!c.cfg.AnySubject || !isProtocolField(string(subject))) {
 		return err
 	}
 	if err := checkWord(reply); err != nil {

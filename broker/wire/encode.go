@@ -3,6 +3,7 @@ package wire
 import (
 	"fmt"
 	"strconv"
+	"strings"
 )
 
 // Pub is a message to publish. Reply and Header may be nil; Header is a whole
@@ -45,6 +46,9 @@ func checkSubject[S string | []byte](subject S) error {
 	}
 	return checkWord(subject)
 }
+
+// isProtocolField reports whether the server parses s as exactly one field of a command.
+func isProtocolField(s string) bool { return s != "" && !strings.ContainsAny(s, " \t\r\n") }
 
 func checkWord[S string | []byte](word S) error {
 	for i := 0; i < len(word); i++ {

@@ -27,7 +27,7 @@ done.`,
 		Example: "  geomq group ls",
 	}
 	asGroup(cmd)
-	cmd.AddCommand(newGroupCreate(a), newGroupList(a), newGroupShow(a), newGroupReset(a), newDeadLetters(a), newGroupDelete(a))
+	cmd.AddCommand(newGroupCreate(a), newGroupList(a), newGroupShow(a), newGroupReset(a), newDeadLetters(a), newGroupAcceptLoss(a), newGroupDelete(a))
 	return cmd
 }
 
@@ -106,6 +106,26 @@ follows when it is back.` + orderHelp,
 	return cmd
 }
 
+func newGroupAcceptLoss(a *app) *cobra.Command {
+	var f orderFlags
+	cmd := &cobra.Command{
+		Use:   "accept-loss NAME",
+		Short: "Clear the report of messages that expired unprocessed",
+		Long: `accept-loss clears the report that retention removed messages before the group
+NAME acknowledged them. The group keeps its position, and a later loss is
+reported again.` + orderHelp,
+		Example: "  geomq group accept-loss BILLING --yes",
+		Args:    arguments("NAME"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			order := admin.AcceptGroupLossOrder{Name: args[0]}
+			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+		},
+	}
+	f.flags(cmd)
+	a.completeGroup(cmd, &f.where)
+	return cmd
+}
+
 // completeGroup lets the shell complete the name of a group.
 func (a *app) completeGroup(cmd *cobra.Command, w *where) {
 	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
@@ -176,17 +196,30 @@ func groupTable(groups []admin.Group) *table.Table {
 		table.Column{Title: "LOGS", Right: true, Spare: 2}, table.Column{Title: "LEFT", Right: true}, table.Column{Title: "MEMBERS"})
 	for i := range groups {
 		g := &groups[i]
-		var left uint64
 		var logs []string
 		var members []geo.Region
 		for _, p := range g.Parts {
-			left += p.Left
 			logs, members = append(logs, p.Log), append(members, p.Members...)
 		}
 		t.Row(table.Text(g.Name), table.Text(string(g.Topic)), table.Text(string(g.Scope)),
-			table.Text(fmt.Sprint(len(sortedOnce(logs)))), table.Text(table.Count(left)), membersCell(members))
+			table.Text(fmt.Sprint(len(sortedOnce(logs)))), leftCell(g.Parts...), membersCell(members))
 	}
 	return t
+}
+
+// leftCell shows the backlog of parts, with a question mark if it may be larger.
+func leftCell(parts ...admin.GroupPart) table.Cell {
+	left, known := uint64(0), len(parts) > 0
+	for _, p := range parts {
+		left, known = left+p.Left, known && p.LeftUnknown == ""
+	}
+	switch {
+	case known:
+		return table.Text(table.Count(left))
+	case left == 0:
+		return table.Cell{Text: "?", Style: term.Warn}
+	}
+	return table.Cell{Text: table.Count(left) + "+?", Style: term.Warn}
 }
 
 func membersCell(members []geo.Region) table.Cell {
@@ -249,7 +282,7 @@ func groupLines(out term.Output, g *admin.Group) []string {
 		table.Column{Title: "TURN", Right: true, Spare: 3}, table.Column{Title: "MEMBERS", Spare: 1})
 	for _, p := range g.Parts {
 		t.Row(table.Text("  "+p.Log), table.Text(string(p.Region)), table.Text(table.Count(p.Floor)), table.Text(table.Count(p.Above)),
-			table.Text(table.Count(p.Left)), table.Text(table.Count(p.Turn)), membersCell(p.Members))
+			leftCell(p), table.Text(table.Count(p.Turn)), membersCell(p.Members))
 	}
 	lines = append(lines, t.Lines(out)...)
 	for _, p := range g.Parts {
@@ -261,6 +294,15 @@ func groupLines(out term.Output, g *admin.Group) []string {
 		}
 		if p.WaitsFor != "" {
 			lines = append(lines, term.Clean(fmt.Sprintf("  %s waits until %s is finished, for the sake of order", p.Log, p.WaitsFor)))
+		}
+		if p.LeftUnknown != "" {
+			lines = append(lines, term.Clean(fmt.Sprintf("  the backlog of %s is unknown: %s", p.Log, p.LeftUnknown)))
+		}
+		if p.Expired > 0 {
+			lines = append(lines, out.Paint(term.Bad, term.Clean(fmt.Sprintf("! %s: retention removed at least %s before the group acknowledged them; to clear this: geomq group accept-loss %s", p.Log, geo.Entries(p.Expired), g.Name))))
+		}
+		if p.Stuck != "" {
+			lines = append(lines, out.Paint(term.Bad, term.Clean("! "+p.Stuck)))
 		}
 		if p.Problem != "" {
 			lines = append(lines, out.Paint(term.Bad, term.Clean("! "+p.Log+": "+p.Problem)))

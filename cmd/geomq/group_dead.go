@@ -25,7 +25,7 @@ region has, with headers that tell where an entry comes from and who gave it up.
 		Example: "  geomq group dead-letters ls BILLING",
 	}
 	asGroup(cmd)
-	cmd.AddCommand(newDeadList(a), newDeadRepublish(a))
+	cmd.AddCommand(newDeadList(a), newDeadRetry(a), newDeadRepublish(a))
 	return cmd
 }
 
@@ -72,46 +72,70 @@ func deadTable(letters []admin.DeadLetter) *table.Table {
 	return t
 }
 
+func newDeadRetry(a *app) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "retry NAME",
+		Short: "Deliver a group's dead letters again, to that group only",
+		Long: `retry queues the dead letters of the group NAME for that group only. A message
+that fails again becomes a dead letter again.
+
+Members receive retries from the consumer NAME of the dead-letter streams, such
+as ORDERS-DLQ@us-east, with the original subject in the header
+Dead-Letter-Subject. client.Work and geomq.fetch read these streams already;
+other members must fetch from them too.` + orderHelp,
+		Example: "  geomq group dead-letters retry BILLING --dry-run",
+	}
+	return resendCommand(a, cmd, func(name string, region geo.Region, dry bool) admin.Order {
+		return admin.RetryDeadOrder{Name: name, Region: region, DryRun: dry}
+	})
+}
+
 func newDeadRepublish(a *app) *cobra.Command {
-	var f orderFlags
 	cmd := &cobra.Command{
 		Use:   "republish NAME",
 		Short: "Publish again what a group gave up",
 		Long: `republish publishes the dead letters of the group NAME again, under the subjects
 that they had, each in the region in which it was given up, and takes them out
 of the log of dead letters. They are new entries: every group of that topic
-works on them.` + orderHelp,
+works on them. To reach one group only, use geomq group dead-letters retry.` + orderHelp,
 		Example: "  geomq group dead-letters republish BILLING --dry-run",
-		Args:    arguments("NAME"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			d, err := a.find(cmd.Context(), f.where)
-			if err != nil {
-				return err
-			}
-			letters, err := deadLetters(cmd.Context(), d, args[0])
-			if err != nil {
-				return err
-			}
-			var orders []planned
-			known := map[geo.Region]bool{}
-			for _, l := range letters {
-				log, err := geo.ParseCommitLog(l.Log)
-				if err != nil || known[log.Origin] {
-					continue
-				}
-				known[log.Origin] = true
-				order := admin.RepublishDeadOrder{Name: args[0], Region: log.Origin}
-				orders = append(orders, func(dry bool) admin.Order { order.DryRun = dry; return order })
-			}
-			if len(orders) == 0 {
-				return a.printLines([]string{"the group has given nothing up"})
-			}
-			if len(letters) == deadPage {
-				a.notice("Only regions with one of the newest %d dead letters are asked. Run this again for the others.", deadPage)
-			}
-			_, err = a.carryOut(cmd.Context(), d, &f, orders...)
+	}
+	return resendCommand(a, cmd, func(name string, region geo.Region, dry bool) admin.Order {
+		return admin.RepublishDeadOrder{Name: name, Region: region, DryRun: dry}
+	})
+}
+
+// resendCommand makes cmd run an operation in each region that has dead letters of the group.
+func resendCommand(a *app, cmd *cobra.Command, order func(name string, region geo.Region, dry bool) admin.Order) *cobra.Command {
+	var f orderFlags
+	cmd.Args = arguments("NAME")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		d, err := a.find(cmd.Context(), f.where)
+		if err != nil {
 			return err
-		},
+		}
+		letters, err := deadLetters(cmd.Context(), d, args[0])
+		if err != nil {
+			return err
+		}
+		var orders []planned
+		known := map[geo.Region]bool{}
+		for _, l := range letters {
+			log, err := geo.ParseCommitLog(l.Log)
+			if err != nil || known[log.Origin] {
+				continue
+			}
+			known[log.Origin] = true
+			orders = append(orders, func(dry bool) admin.Order { return order(args[0], log.Origin, dry) })
+		}
+		if len(orders) == 0 {
+			return a.printLines([]string{"the group has given nothing up"})
+		}
+		if len(letters) == deadPage {
+			a.notice("Only regions with one of the newest %d dead letters are asked. Run this again for the others.", deadPage)
+		}
+		_, err = a.carryOut(cmd.Context(), d, &f, orders...)
+		return err
 	}
 	f.flags(cmd)
 	a.completeGroup(cmd, &f.where)

@@ -123,3 +123,35 @@ func TestOrdersAboutGroups(t *testing.T) {
 		}
 	}
 }
+
+// RetryDead implements admin.GroupRecoverer.
+func (r *fakeRegion) RetryDead(_ context.Context, o admin.RetryDeadOrder, report admin.Report) (admin.Outcome, error) {
+	return r.carryOut(o, report)
+}
+
+// AcceptGroupLoss implements admin.GroupRecoverer.
+func (r *fakeRegion) AcceptGroupLoss(_ context.Context, o admin.AcceptGroupLossOrder, report admin.Report) (admin.Outcome, error) {
+	return r.carryOut(o, report)
+}
+
+func TestGroupRecoveryCommands(t *testing.T) {
+	d := newDeployment(t, 5)
+	for changes, flag := range []string{"--dry-run", "--yes"} {
+		r := runAgainst(t, d, "group", "dead-letters", "retry", "BILLING", flag)
+		if r.code != exitOK || len(d.regions["eu-west"].changed()) != changes {
+			t.Errorf("retry %s: exit code %d: %s%s", flag, r.code, r.out, r.err)
+		}
+	}
+	if r := runAgainst(t, d, "group", "accept-loss", "BILLING", "--yes"); r.code != exitOK {
+		t.Errorf("accept-loss: exit code %d: %s%s", r.code, r.out, r.err)
+	}
+}
+
+func TestUnknownGroupBacklogIsNotShownAsZero(t *testing.T) {
+	unknown := admin.GroupPart{LeftUnknown: "us-east is unavailable"}
+	for want, parts := range map[string][]admin.GroupPart{"0": {{}}, "?": {{}, unknown}, "7+?": {{Left: 7}, unknown}} {
+		if got := leftCell(parts...).Text; got != want {
+			t.Errorf("LEFT is %q, want %q", got, want)
+		}
+	}
+}

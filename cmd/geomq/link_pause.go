@@ -17,7 +17,8 @@ func newPause(a *app) *cobra.Command {
 		Short: "Have a region get nothing new of another one's logs for a while",
 		Long: `pause lets the path from region FROM to region TO rest: TO keeps what it has of
 FROM's logs, falls behind, and goes on from there when the time is over, by
-itself. That survives restarts. Control messages go on.
+itself. That survives restarts. Control logs and delayed messages are still
+replicated, and the pause is suspended while TO stands in for FROM.
 
 It is refused where no other region has what FROM took in last, since that would
 be lost with FROM; --anyway does it nevertheless.` + orderHelp,

@@ -29,13 +29,13 @@ records what is removed before it is, so that nobody takes it for lost.` + order
 		Args: arguments("LOG"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if log, err := geo.ParseLogName(args[0]); err == nil && subject != "" {
-				return a.purgeEverywhere(cmd.Context(), &f, admin.PurgeOrder{Subject: subject, Reason: f.reason}, log)
+				return a.purgeEverywhere(cmd.Context(), &f, admin.PurgeOrder{Subject: subject, Reason: f.reason, AcceptLoss: f.acceptLoss()}, log)
 			}
 			log, err := oneLog(args[0])
 			if err != nil {
 				return err
 			}
-			order := admin.PurgeOrder{Log: log.Stream(), Before: geo.Offset(before), Subject: subject, Reason: f.reason}
+			order := admin.PurgeOrder{Log: log.Stream(), Before: geo.Offset(before), Subject: subject, Reason: f.reason, AcceptLoss: f.acceptLoss()}
 			if cmd.Flags().Changed("keep") {
 				order.Keep = &keep
 			}
@@ -44,6 +44,7 @@ records what is removed before it is, so that nobody takes it for lost.` + order
 	}
 	f.flags(cmd)
 	f.reasonFlag(cmd)
+	f.acceptLossFlag(cmd)
 	cmd.Flags().Uint64Var(&before, "before", 0, "remove what lies before `OFFSET`")
 	cmd.Flags().Uint64Var(&keep, "keep", 0, "remove all but the newest `N` entries")
 	cmd.Flags().StringVar(&subject, "subject", "", "remove entries whose subject matches `FILTER`")
@@ -95,12 +96,13 @@ the log can still be proved.` + orderHelp,
 			if err != nil {
 				return &usageError{err}
 			}
-			order := admin.DeleteOrder{Log: log.Stream(), Offsets: ranges, Reason: f.reason}
+			order := admin.DeleteOrder{Log: log.Stream(), Offsets: ranges, Reason: f.reason, AcceptLoss: f.acceptLoss()}
 			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
 		},
 	}
 	f.flags(cmd)
 	f.reasonFlag(cmd)
+	f.acceptLossFlag(cmd)
 	a.completeFirst(cmd, &f.where, streamNames)
 	return cmd
 }

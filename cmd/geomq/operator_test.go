@@ -16,6 +16,8 @@ type orders struct {
 	mu     sync.Mutex
 	took   []admin.Order
 	refuse error
+	// failOnce is the error of the next order only.
+	failOnce error
 	// refuseLate is why it refuses after it has told of a step.
 	refuseLate error
 	ledger     []admin.LedgerRecord
@@ -29,6 +31,10 @@ type orders struct {
 func (o *orders) carryOut(order admin.Order, report admin.Report) (admin.Outcome, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	if err := o.failOnce; err != nil {
+		o.failOnce = nil
+		return admin.Outcome{}, err
+	}
 	if o.refuse != nil {
 		return admin.Outcome{}, o.refuse
 	}

@@ -22,6 +22,9 @@ type orderFlags struct {
 	yes    bool
 	json   bool
 	reason string
+	losses []string
+
+	confirmed bool // the operator has answered yes
 }
 
 func (f *orderFlags) flags(cmd *cobra.Command) {
@@ -35,6 +38,13 @@ func (f *orderFlags) flags(cmd *cobra.Command) {
 func (f *orderFlags) reasonFlag(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.reason, "reason", "", "`TEXT` that is kept with the record, for those who wonder later")
 }
+
+// acceptLossFlag is for operations that are refused if a feature would lose something.
+func (f *orderFlags) acceptLossFlag(cmd *cobra.Command) {
+	cmd.Flags().StringSliceVar(&f.losses, "accept-loss", nil, "accept the losses of these `FEATURES`, which a refusal names")
+}
+
+func (f *orderFlags) acceptLoss() string { return strings.Join(f.losses, ",") }
 
 // orderHelp ends the help of every command that changes something.
 const orderHelp = `
@@ -64,6 +74,7 @@ func (a *app) carryOut(ctx context.Context, d *deployment, f *orderFlags, orders
 		if err := a.confirm(ctx, plans); err != nil {
 			return nil, err
 		}
+		f.confirmed = true
 	}
 	done, err := a.send(ctx, d, false, orders)
 	if len(done) > 0 {
@@ -173,7 +184,12 @@ func outcomeLines(out term.Output, o *admin.Outcome) []string {
 	}
 	lines := []string{out.Paint(term.Strong, term.Clean(head))}
 	t := table.New(table.Column{Title: "  STEP"}, table.Column{Title: "STATE"}, table.Column{Title: "DONE", Right: true}, table.Column{Title: "NOTE"})
+	var consequences []string // below the table, which would cut them off
 	for _, s := range o.Steps {
+		if s.Feature != "" {
+			consequences = append(consequences, term.Clean("  "+s.Name+": "+s.Note))
+			continue
+		}
 		state := string(s.State)
 		if s.Seconds > 0 {
 			state += fmt.Sprintf(" in %.1f s", s.Seconds)
@@ -183,6 +199,7 @@ func outcomeLines(out term.Output, o *admin.Outcome) []string {
 	if t.Len() > 0 {
 		lines = append(lines, t.Lines(out)...)
 	}
+	lines = append(lines, consequences...)
 	if o.Text != "" {
 		lines = append(lines, term.Clean(o.Text))
 	}

@@ -24,7 +24,7 @@ func newOrderProgress(a *app) *orderProgress {
 }
 
 func (p *orderProgress) show(s admin.Step) {
-	if s.State == admin.StepPlanned {
+	if s.State == admin.StepPlanned || s.Feature != "" {
 		return
 	}
 	text := term.Clean(s.Name) + ": " + string(s.State)

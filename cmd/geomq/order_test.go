@@ -36,6 +36,7 @@ func TestOrdersAreUnderstood(t *testing.T) {
 		"region rebuild eu-west":                                    {"eu-west", admin.RebuildRegionOrder{Region: "eu-west"}},
 		"region add tokyo --spare AUDIT --reason new":               {"us-east", admin.AddRegionOrder{Region: "tokyo", Spared: []geo.LogName{"AUDIT"}, Reason: "new"}},
 		"region remove ap-south --without eu-west":                  {"ap-south", admin.RemoveRegionOrder{Region: "ap-south", By: "ap-south", Without: []geo.Region{"eu-west"}}},
+		"region remove ap-south --accept-loss buckets,groups":       {"ap-south", admin.RemoveRegionOrder{Region: "ap-south", By: "ap-south", AcceptLoss: "buckets,groups"}},
 		"region remove paris --lost":                                {"us-east", admin.RemoveRegionOrder{Region: "paris", By: "us-east", Lost: true}},
 		"failback eu-west --stopped":                                {"eu-west", admin.FailbackOrder{Region: "eu-west", Stopped: true}},
 		"link pause us-east:eu-west --for 2h --log ORDERS":          {"eu-west", admin.PauseLinksOrder{From: "us-east", To: "eu-west", Log: "ORDERS", Seconds: 7200}},

@@ -53,12 +53,16 @@ func newFailover(a *app) *cobra.Command {
 		Short: "Have another region do the work of one that is lost",
 		Long: `failover gives the work of a lost region to another one. By default that happens
 by itself within seconds, when a majority of regions and witnesses hears nothing
-of it. This command is for what a majority can't or must not decide alone:
+of it, or it has lost its quorum, its master or its storage.
+This command is for what a majority can't or must not decide alone:
 failover.takeover is manual, too few voters are left, or another region than the
 next one is to do it.
 
-A region that answers is refused: "geomq region drain" hands its work over
-without loss. Where those that don't answer are half of the voters or more, they
+A region that answers and reports no fault is refused: "geomq region drain"
+hands its work over without loss. --force fails it over anyway, until "geomq
+failback". Messages in flight may then be processed twice.
+
+Where those that don't answer are half of the voters or more, they
 could have decided something else among themselves. --stopped says that you have
 made sure that they are stopped.` + orderHelp,
 		Example: `  geomq failover --from us-east --dry-run
@@ -95,6 +99,7 @@ made sure that they are stopped.` + orderHelp,
 	cmd.Flags().StringVar(&from, "from", "", "`REGION` that is lost (required)")
 	cmd.Flags().StringVar(&to, "to", "", "`REGION` that does its work (default: the next one that serves)")
 	cmd.Flags().BoolVar(&order.Stopped, "stopped", false, "whoever does not answer is stopped for sure")
+	cmd.Flags().BoolVar(&order.Force, "force", false, "fail over even if the region answers; it does not fail back automatically")
 	a.completeFlag(cmd, "from", &f.where, regionNames)
 	a.completeFlag(cmd, "to", &f.where, regionNames)
 	return cmd

@@ -71,6 +71,10 @@ consumer groups have finished its logs, and takes it out: the others forget it,
 in their votes, too. Then stop its nodes. What the others have of its logs stays
 on their disks.
 
+It is refused while REGION has delayed messages that are not due within 30 s,
+open transactions, dead letters, buckets or clients' streams, unless
+--accept-loss names them.
+
 A region that is lost is taken out by another one, once its work has been taken
 over. What only its disks have is lost then: --lost says that they are gone for
 good. It is refused where too few voters would be left to decide anything.
@@ -79,10 +83,10 @@ What is decided so outweighs "regions" in configuration files, also after a
 restart. "geomq region add" takes REGION in again.` + orderHelp,
 		Example: `  geomq region remove tokyo --dry-run
   geomq region remove tokyo --reason "the contract ends" --yes
-  geomq region remove tokyo --lost`,
+  geomq region remove tokyo --lost --accept-loss delayed-messages,dead-letters`,
 		Args: arguments("REGION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			order.Region, order.Reason = geo.Region(args[0]), f.reason
+			order.Region, order.Reason, order.AcceptLoss = geo.Region(args[0]), f.reason, f.acceptLoss()
 			for _, r := range without {
 				order.Without = append(order.Without, geo.Region(r))
 			}
@@ -97,6 +101,7 @@ restart. "geomq region add" takes REGION in again.` + orderHelp,
 	}
 	f.flags(cmd)
 	f.reasonFlag(cmd)
+	f.acceptLossFlag(cmd)
 	cmd.Flags().BoolVar(&order.Lost, "lost", false, "the region's disks are gone for good, with what only they had")
 	cmd.Flags().StringSliceVar(&without, "without", nil, "`REGION` that need not have all its entries; may be repeated")
 	a.completeFirst(cmd, &f.where, regionNames)
@@ -136,11 +141,11 @@ func (a *app) change(ctx context.Context, f *orderFlags, order func(*admin.Statu
 	}
 	a.notice("the node that was asked begins anew; waiting for it")
 	again := *f
-	again.yes = true
 	pause := time.NewTicker(anewPause)
 	defer pause.Stop()
 	for began := time.Now(); cut(err) && time.Since(began) < anewPatience && ctx.Err() == nil; {
 		<-pause.C
+		again.yes = again.yes || again.confirmed // if only the plan failed, nobody has agreed yet
 		_, err = try(&again, true)
 	}
 	return err

@@ -34,6 +34,7 @@ shows how far they are, and ends when nothing is lacking.
 Not trusted: a region whose disks are in use is refused. With --set-aside it
 hands its work over as "geomq region drain" does, keeps what is on its disks in
 a folder beside, and begins with nothing. That takes as much room again.
+Clients' own streams are not rebuilt: that needs --accept-loss client-streams.
 
 What only the old disks have is not lost: start the region on them once more,
 and it goes to the ledger.` + orderHelp,
@@ -42,7 +43,7 @@ and it goes to the ledger.` + orderHelp,
   geomq region rebuild us-east --set-aside --reason "bit flips" --yes`,
 		Args: arguments("REGION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			order.Region, order.Reason = geo.Region(args[0]), f.reason
+			order.Region, order.Reason, order.AcceptLoss = geo.Region(args[0]), f.reason, f.acceptLoss()
 			for _, r := range without {
 				order.Without = append(order.Without, geo.Region(r))
 			}
@@ -51,6 +52,7 @@ and it goes to the ledger.` + orderHelp,
 	}
 	f.flags(cmd)
 	f.reasonFlag(cmd)
+	f.acceptLossFlag(cmd)
 	cmd.Flags().BoolVar(&order.SetAside, "set-aside", false, "begin with nothing although the disks are there")
 	cmd.Flags().StringSliceVar(&without, "without", nil, "`REGION` that need not have all entries before; may be repeated")
 	a.completeFirst(cmd, &f.where, regionNames)

@@ -61,6 +61,22 @@ groups:
         annotations:
           summary: "Messages that wait in {{ $labels.log }} of {{ $labels.origin }} are {{ $value | humanizeDuration }} late"
           runbook: docs/on-call.md#what-geomq-status-says
+      - alert: GeomqGroupStuck
+        expr: max by (group, log) (geomq_group_stuck) == 1
+        for: 1m
+        keep_firing_for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "The group {{ $labels.group }} is stuck on {{ $labels.log }}; geomq group show says why"
+          runbook: docs/on-call.md#a-consumer-group-is-behind
+      - alert: GeomqGroupLostMessages # every node of a region reports the same count
+        expr: sum by (group, log) (max by (group, log, queue, origin, region) (geomq_group_expired_entries)) > 0
+        for: 1m
+        keep_firing_for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "Retention removed at least {{ $value }} messages of {{ $labels.log }} before the group {{ $labels.group }} acknowledged them"
+          runbook: docs/on-call.md#a-consumer-group-is-behind
       - alert: GeomqDisk
         expr: max by (region, node) (geomq_disk_state{state=~"low|full|failing"}) == 1
         for: 1m

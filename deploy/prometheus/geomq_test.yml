@@ -75,6 +75,26 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, group: BILLING}
             exp_annotations: {summary: Nobody works on the 7 messages that are left for the group BILLING, runbook: "docs/on-call.md#a-consumer-group-is-behind"}
+  - name: one group is stuck, and retention overtakes another
+    interval: 30s
+    input_series:
+      - {series: 'geomq_group_stuck{group="BILLING",log="ORDERS",queue="0",origin="us-east",region="us-east"}', values: 1x40}
+      - {series: 'geomq_group_stuck{group="AUDIT",log="ORDERS",queue="0",origin="us-east",region="us-east"}', values: 0x40}
+      - {series: 'geomq_group_expired_entries{group="BILLING",log="ORDERS",queue="0",origin="us-east",region="us-east"}', values: 0x40}
+      - {series: 'geomq_group_expired_entries{group="AUDIT",log="ORDERS",queue="0",origin="us-east",region="us-east"}', values: 7x40}
+      - {series: 'geomq_group_expired_entries{group="AUDIT",log="ORDERS",queue="1",origin="us-east",region="us-east"}', values: 2x40}
+    alert_rule_test:
+      - {eval_time: 30s, alertname: GeomqGroupStuck}
+      - eval_time: 5m
+        alertname: GeomqGroupStuck
+        exp_alerts:
+          - exp_labels: {severity: page, group: BILLING, log: ORDERS}
+            exp_annotations: {summary: The group BILLING is stuck on ORDERS; geomq group show says why, runbook: "docs/on-call.md#a-consumer-group-is-behind"}
+      - eval_time: 5m
+        alertname: GeomqGroupLostMessages
+        exp_alerts:
+          - exp_labels: {severity: page, group: AUDIT, log: ORDERS}
+            exp_annotations: {summary: Retention removed at least 9 messages of ORDERS before the group AUDIT acknowledged them, runbook: "docs/on-call.md#a-consumer-group-is-behind"}
   - name: messages that waited are not sent
     interval: 30s
     input_series:

@@ -37,6 +37,8 @@ const (
 	// LogUnreplicated: more entries than allowed are in too few other regions, or no
 	// longer.
 	LogUnreplicated Kind = "log.unreplicated"
+	// LaterStalled: delayed messages are late or drops cannot be confirmed, or no longer.
+	LaterStalled Kind = "later.stalled"
 
 	LogDeleted    Kind = "log.deleted"    // entries are removed on purpose
 	LogDamaged    Kind = "log.damaged"    // a block does not match its seal
@@ -47,12 +49,15 @@ const (
 	LinkPaused    Kind = "link.paused"    // an order has links rest for a while, or go on
 	LinkSet       Kind = "link.set"       // an order has links go on with other settings
 	GapAccepted   Kind = "gap.accepted"   // an operator gave offsets up
+	LossAccepted  Kind = "loss.accepted"  // an operator accepted that an operation loses something
 	LedgerAdded   Kind = "ledger.added"   // entries are no longer part of a log
 	DiskState     Kind = "disk.state"     // a node's disk has crossed a threshold
 	EngineFailing Kind = "engine.failing" // a broker refuses writes
 	GroupDefined  Kind = "group.defined"  // a consumer group as an order left it; its Payload is a group.Definition
 	GroupRepeats  Kind = "group.repeats"  // a consumer group left out what it had worked on in other origins' logs
 	GroupTwice    Kind = "group.twice"    // a consumer group worked on entries in two regions, one of which was given up
+	GroupExpired  Kind = "group.expired"  // retention removed messages before a consumer group acknowledged them
+	GroupStuck    Kind = "group.stuck"    // a consumer group is blocked or cannot store a dead letter, or has recovered
 	RegionState   Kind = "region.state"   // what is decided about a region
 	RegionChanged Kind = "region.changed" // a region was added to the deployment or taken out
 	OwnStreams    Kind = "streams.own"    // clients have other streams of their own than before; the last one counts
@@ -70,9 +75,9 @@ const (
 // Kinds are those of this version that people are told of.
 func Kinds() []Kind {
 	return []Kind{
-		NodeStarted, NodeStopped, NodeTwin, NodeCertificate, NodeConfiguration, StrangerRefused, LogOpening, LogOpened, LogEpoch, LogFenced, LogQueues, LogTaken, LogUnreplicated, LogDeleted, LogDamaged, LogRepaired,
+		LossAccepted, NodeStarted, NodeStopped, NodeTwin, NodeCertificate, NodeConfiguration, StrangerRefused, LogOpening, LogOpened, LogEpoch, LogFenced, LogQueues, LogTaken, LogUnreplicated, LogDeleted, LogDamaged, LogRepaired, LaterStalled,
 		LinkHalted, LinkStreaming, LinkHolder, LinkPaused, LinkSet, GapAccepted, LedgerAdded, DiskState, EngineFailing, RegionState, RegionChanged, RegionOrder, GroupDefined, GroupRepeats,
-		GroupTwice, AlertTold, OwnStreams, BucketDefined, OrderGiven,
+		GroupTwice, GroupExpired, GroupStuck, AlertTold, OwnStreams, BucketDefined, OrderGiven,
 	}
 }
 

@@ -31,6 +31,9 @@ func regularToken(token []byte) bool {
 	return true
 }
 
+// SafeSubject returns subject in a form that any client can publish to and the server can map.
+func SafeSubject(subject string) string { return string(safeSubject([]byte(subject))) }
+
 // safeSubject is subject with "%" and hexadecimal digits for each token that
 // can't stay. It need not be unambiguous: the subject itself is kept beside it.
 func safeSubject(subject []byte) []byte {

@@ -71,6 +71,8 @@ type Start struct {
 	// Again is the offset up to which an order wants everything behind Floor worked on,
 	// whatever was done under the same key elsewhere.
 	Again geo.Offset `json:"again,omitempty"`
+	// AcceptedLoss is how much of Expiry.Lost an operator has accepted.
+	AcceptedLoss uint64 `json:"accepted_loss,omitempty"`
 }
 
 // Part is what one Progress is about: the stream of a CommitLog, and behind a slash

@@ -36,6 +36,9 @@ type Progress struct {
 	Twice   uint64   `json:"twice,omitempty"`
 	// Ahead goes with the turn, where the group has strict order.
 	Ahead *Ahead `json:"ahead,omitempty"`
+	// Expiry is that of the latest turn: a region that missed a failover may have counted messages
+	// that were processed elsewhere.
+	Expiry Expiry `json:"expiry,omitzero"`
 }
 
 // Begin is the Progress of a part on which nobody has worked: the first turn is that
@@ -58,9 +61,12 @@ func (p Progress) Merge(q Progress) Progress {
 	}
 	switch p.Turn.Compare(q.Turn) {
 	case -1:
-		p.Turn, p.Interim, p.Ahead = q.Turn, q.Interim, q.Ahead
+		p.Turn, p.Interim, p.Ahead, p.Expiry = q.Turn, q.Interim, q.Ahead, q.Expiry
 	case 0:
 		p.Interim, p.Ahead = p.Interim.merge(q.Interim), p.Ahead.merge(q.Ahead)
+		if p.Expiry.compare(q.Expiry) < 0 {
+			p.Expiry = q.Expiry
+		}
 	}
 	p.Repeats, p.Twice = max(p.Repeats, q.Repeats), max(p.Twice, q.Twice)
 	return p
@@ -72,5 +78,6 @@ func (p Progress) Knows(q Progress) bool {
 		return p.Life > q.Life
 	}
 	turn := p.Turn.Compare(q.Turn)
-	return (turn > 0 || turn == 0 && p.Interim.knows(q.Interim) && p.Ahead.covers(q.Ahead)) && p.Repeats >= q.Repeats && p.Twice >= q.Twice && p.Done.Covers(q.Done)
+	return (turn > 0 || turn == 0 && p.Interim.knows(q.Interim) && p.Ahead.covers(q.Ahead) && p.Expiry.compare(q.Expiry) >= 0) &&
+		p.Repeats >= q.Repeats && p.Twice >= q.Twice && p.Done.Covers(q.Done)
 }

@@ -1,33 +1,28 @@
-// Package later says what becomes of messages that wait: for their time, or for the word of their producer.
+// Package later is the state machine of delayed messages and transactions.
 //
 //	var m later.Machine
-//	m.Take("us-east", 17, record) // each entry of each region's log of waiting messages, in its order
+//	m.Take("us-east", 17, record) // every entry of every region's log, in offset order
 //	for _, task := range m.Due(time.Now(), "us-east", 500) {
-//		// do it, and write down that it is done: that is a record, too
+//		// execute the task, and append its outcome to this region's log
 //	}
 //
-// Each region has a log in which its clients' messages wait, and in which it writes what was said and done about
-// anybody's. Every region reads all of them, and so knows what waits anywhere. One region at a time carries out what
-// is due of an origin: the origin itself, or who stands in for it.
+// Each region has a log with its clients' pending messages and with its records about any region's messages. Every region
+// reads all of these logs. One region at a time executes the tasks of an origin: the origin itself, or its stand-in.
+// During a partition both may.
 //
 // # Guarantees
 //
-// It doesn't matter in which order the regions' logs are read, nor whether an entry comes again. Of a commit and a drop
-// the one counts that is read first; others may read the other one first, so that what was done tells who has won. A
-// task is given out once, until it is handed back by Again.
+// The logs may be read in any interleaving, and entries may be repeated. Of a commit and a drop, the one that the executing
+// region reads first wins. Due returns a task once, until Retry or Again puts it back.
 //
-// That a message stands in no log twice needs more than the machine, since a region may die between doing
-// something and writing it down. Whoever gives out tasks
+// A message whose drop was confirmed is never delivered, provided that callers follow this protocol:
 //
-//   - has read before what the others have written, as far as they answer;
-//   - writes in the second before it publishes anything what has become of messages, and be it of none. So whoever
-//     comes next finds what was published and not recorded close behind that (Wrote).
+//   - Before publishing, append an Intent, read it back, and check that the message is still pending. Withdraw the intent
+//     if the message was definitely not published.
+//   - Before publishing for another origin, append a Claim, collect Quorum.Claimed witnesses, and read as far as they have.
+//   - To confirm a drop, collect the Report of each region after it has appended Cancelled, and pass them to Quorum.Confirm.
 //
 // # Concurrency
 //
-// A Machine belongs to one goroutine at a time. It needs some 40 bytes for each message that waits.
-//
-// # Testing against it
-//
-// It knows no clock, no disk and no network. Its test plays regions that die, return and hear late.
+// A Machine is not safe for concurrent use. It has no clock and does no I/O.
 package later

@@ -21,6 +21,8 @@ type Machine struct {
 	// were taken out that are no messages.
 	early map[Place]Word
 	swept int
+	// intents has the places of the open Intent records of each message, and copies the copies of each message.
+	intents, copies map[Place][]Place
 }
 
 // Task is what is to be done about a message. Word is Sent, Dropped, Lapsed or Ask: the record that tells of it.
@@ -43,9 +45,26 @@ func (m *Machine) Take(region geo.Region, at geo.Offset, r Record) {
 	if r.Word.Ends() {
 		o.wrote = r.At
 	}
-	for origin, offsets := range r.Messages {
-		for _, offset := range offsets {
-			m.say(Place{origin, offset}, r.Word, r.At)
+	switch {
+	case r.Word == Release:
+		o.released = at
+	case r.Word == Claim && len(r.Messages) == 0:
+		o.claimed = max(o.claimed, at)
+	}
+	m.takeIntent(Place{region, at}, r)
+	for p := range r.Places() {
+		switch r.Word {
+		case Commit, Drop, Ask:
+			m.say(p, r.Word, r.At)
+		case Claim:
+			claimant := m.origin(p.Origin)
+			claimant.claimed = max(claimant.claimed, p.Offset)
+		case Sent, Dropped, Lapsed, Cancelled:
+			result := outcomeOf[r.Word]
+			if p.Origin == region {
+				result |= atOrigin
+			}
+			m.finish(p, result)
 		}
 	}
 }
@@ -65,9 +84,10 @@ func (m *Machine) Wrote(region geo.Region) time.Time { return m.origin(region).w
 func (m *Machine) origin(region geo.Region) *origin {
 	if m.origins == nil {
 		m.origins, m.early = map[geo.Region]*origin{}, map[Place]Word{}
+		m.intents, m.copies = map[Place][]Place{}, map[Place][]Place{}
 	}
 	if m.origins[region] == nil {
-		m.origins[region] = &origin{}
+		m.origins[region] = &origin{outcomes: outcomes{}, index: map[Fingerprint]indexed{}}
 	}
 	return m.origins[region]
 }
@@ -75,7 +95,8 @@ func (m *Machine) origin(region geo.Region) *origin {
 func (m *Machine) hold(o *origin, p Place, r Record) {
 	word, said := m.early[p]
 	delete(m.early, p)
-	if word.Ends() {
+	m.Identify(p, r.Fingerprint, r.At)
+	if m.Outcome(p) != "" {
 		return
 	}
 	o.add(p.Offset, r.Due, r.Half)
@@ -91,7 +112,7 @@ func (m *Machine) say(p Place, w Word, at time.Time) {
 		o.say(p.Offset, w, at)
 		return
 	}
-	if before, said := m.early[p]; w != Ask && (!said || w.Ends() && !before.Ends()) {
+	if _, said := m.early[p]; w != Ask && !said {
 		m.early[p] = w
 		m.sweep()
 	}
@@ -118,13 +139,40 @@ func (m *Machine) Due(now time.Time, region geo.Region, most int) (tasks []Task)
 		if !due {
 			break
 		}
-		tasks = append(tasks, Task{Place{region, offset}, word})
+		p := Place{region, offset}
+		if m.InFlight(p) { // it may be in a log already, so it cannot be dropped
+			word = Sent
+		}
+		tasks = append(tasks, Task{p, word})
 	}
 	return tasks
 }
 
 // Again takes back a task that could not be done, until a moment.
 func (m *Machine) Again(p Place, at time.Time) { m.origin(p.Origin).again(p.Offset, at) }
+
+// Retry puts a failed task back at its original position in the order.
+func (m *Machine) Retry(p Place) {
+	if s := m.origin(p.Origin).find(p.Offset); s != nil {
+		at := s.state.at()
+		if s.state.has(dropped) {
+			at = 0
+		}
+		m.Again(p, time.UnixMilli(at))
+	}
+}
+
+// FirstNeeded returns the lowest offset that a region's log must retain: a pending message, an open claim, or an unread entry.
+func (m *Machine) FirstNeeded(region geo.Region) geo.Offset {
+	first := m.Read(region) + 1
+	if claim := m.Claim(region); claim > 0 {
+		first = min(first, claim)
+	}
+	for oldest := range m.All(region) {
+		return min(first, oldest.Offset)
+	}
+	return first
+}
 
 // Next is when something is to be done about a message of an origin; false if there is none.
 func (m *Machine) Next(region geo.Region) (time.Time, bool) {

@@ -186,7 +186,7 @@ func BenchmarkFourMillionWait(b *testing.B) {
 		runtime.GC()
 		runtime.ReadMemStats(&before)
 		for i := range 4_000_000 {
-			m.Take("us-east", geo.Offset(i+1), Record{Word: Hold, Due: noon.Add(time.Duration(i*7919%4_000_000) * time.Millisecond)})
+			m.Take("us-east", geo.Offset(i+1), Record{Word: Hold, Fingerprint: Fingerprint(i + 1), Due: noon.Add(time.Duration(i*7919%4_000_000) * time.Millisecond)})
 		}
 		runtime.GC()
 		runtime.ReadMemStats(&after)

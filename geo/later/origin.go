@@ -15,6 +15,12 @@ type origin struct {
 	slots  []slot     // ascending
 	gone   int        // how many of them
 	timers []timer    // a heap: what is due first stands first. Some are outdated, and passed over
+
+	first             geo.Offset // the first retained offset
+	claimed, released geo.Offset // of the newest Claim and Release
+	outcomes          outcomes
+	index             map[Fingerprint]indexed
+	unswept           int // additions to index since its last sweep
 }
 
 // slot is one message.
@@ -97,10 +103,6 @@ func (o *origin) say(offset geo.Offset, w Word, at time.Time) {
 	}
 	decided := s.state.has(committed | dropped)
 	switch {
-	case w.Ends():
-		s.state = gone
-		o.gone++
-		o.shrink()
 	case w == Ask && s.state.has(half):
 		if s.state.times() < AskTimes {
 			s.state += asked
@@ -115,6 +117,14 @@ func (o *origin) say(offset geo.Offset, w Word, at time.Time) {
 		if !s.state.has(given) {
 			o.schedule(s, time.UnixMilli(0))
 		}
+	}
+}
+
+func (o *origin) remove(offset geo.Offset) {
+	if s := o.find(offset); s != nil {
+		s.state = gone
+		o.gone++
+		o.shrink()
 	}
 }
 

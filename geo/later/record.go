@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"strconv"
 	"strings"
@@ -31,6 +32,15 @@ const (
 	Sent    Word = "sent"
 	Dropped Word = "dropped"
 	Lapsed  Word = "lapsed"
+
+	// Withdrawn states that the messages of an Intent were not published.
+	Withdrawn Word = "withdrawn"
+	// Cancelled is a region's promise not to publish the messages, unless an Intent precedes it.
+	Cancelled Word = "cancelled"
+	// Claim announces that the region may publish other regions' messages, until its next Release. A witness repeats
+	// the claim in its own log, with the place of the original.
+	Claim   Word = "claim"
+	Release Word = "release"
 )
 
 // Ends tells whether a word is the last one about a message.
@@ -41,6 +51,9 @@ type Record struct {
 	Word Word `json:"word"`
 	// Messages are those that the word is about, by the regions in whose logs they wait; none for Hold.
 	Messages map[geo.Region][]geo.Offset `json:"messages,omitempty"`
+	// Sending are the messages of an Intent or of its withdrawal. A withdrawal also has the offset of the intent.
+	Sending map[geo.Region][]geo.Offset `json:"sending,omitempty"`
+	Intent  geo.Offset                  `json:"intent,omitempty"`
 
 	// At is when the entry was stored.
 	At time.Time `json:"-"`
@@ -48,6 +61,8 @@ type Record struct {
 	// commit. Both are for Hold.
 	Due  time.Time `json:"-"`
 	Half bool      `json:"-"`
+	// Fingerprint identifies the message of a Hold.
+	Fingerprint Fingerprint `json:"-"`
 }
 
 // Encode is the body under which the record is stored.
@@ -74,6 +89,32 @@ func About(w Word, places ...Place) Record {
 		slices.Sort(offsets)
 	}
 	return r
+}
+
+// Intent returns the record that precedes the publishing of messages. Release 673c428 reads it as an empty Sent record,
+// which also marks where to search for unrecorded messages.
+func Intent(places ...Place) Record {
+	return Record{Word: Sent, Sending: About(Sent, places...).Messages}
+}
+
+// Withdrawal returns the record that takes messages out of the intent at an offset of the same log.
+func Withdrawal(intent geo.Offset, places ...Place) Record {
+	return Record{Word: Withdrawn, Sending: About(Withdrawn, places...).Messages, Intent: intent}
+}
+
+// Places iterates over the record's Messages.
+func (r Record) Places() iter.Seq[Place] { return places(r.Messages) }
+
+func places(messages map[geo.Region][]geo.Offset) iter.Seq[Place] {
+	return func(yield func(Place) bool) {
+		for origin, offsets := range messages {
+			for _, offset := range offsets {
+				if !yield(Place{origin, offset}) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // Place is where a message waits: in the log of a region, at an offset.

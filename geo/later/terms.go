@@ -42,6 +42,8 @@ const (
 	DeliverOn = "Deliver-On"
 	Producer  = "Producer"
 	OnCommit  = "commit"
+	// Retried, with any value, marks a message that an earlier attempt may have stored in another region.
+	Retried = "Later-Retry"
 
 	// SayCommit and SayDrop name a message that waits, as its acknowledgement does, and have no message of their own.
 	SayCommit = "Commit"
@@ -165,4 +167,5 @@ const (
 	CodeClosed  = 19412 // the log takes nothing now
 	CodeUnknown = 19413 // no such message waits
 	CodeUnheard = 19414 // what became of it is not known yet
+	CodeDropped = 19415 // the id belongs to a message that was dropped
 )

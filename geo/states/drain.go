@@ -23,7 +23,7 @@ func (m *Machine) Heir() (next geo.Region, err error) {
 	}
 	wait := false
 	for _, other := range m.cfg.Regions {
-		if other == m.cfg.Self || m.decided.Of(other).State != Draining || m.silent(other, m.cfg.Terms.DownAfter) {
+		if other == m.cfg.Self || m.decided.Of(other).State != Draining || m.unavailable(other, m.cfg.Terms.DownAfter) {
 			continue
 		}
 		if other < m.cfg.Self {

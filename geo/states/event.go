@@ -40,6 +40,8 @@ func (Tick) event()    {}
 type Own struct {
 	// Serves says that its logs are open; a witness always serves.
 	Serves bool
+	// Fault is why this node cannot confirm that its region is able to work, or "".
+	Fault string
 	// Behind are the regions whose logs it has not all of, Paused those among them from which
 	// it lacks only what an order holds back.
 	Behind, Paused []geo.Region
@@ -51,11 +53,16 @@ type Own struct {
 // Sight is what a region or witness sees of the others. It goes to all of them,
 // again and again.
 type Sight struct {
-	// Silent are those it has not heard of for Terms.DownAfter.
+	// Silent are the voters that it has not heard for Terms.DownAfter, or that are impaired.
 	Silent []geo.Region `json:"silent,omitempty"`
-	// Behind and Paused are as in Own.
+	// Impaired holds the reason for each voter that answers but cannot do its work.
+	Impaired map[geo.Region]string `json:"impaired,omitempty"`
+	// Fault, Behind and Paused are as in Own.
+	Fault  string       `json:"fault,omitempty"`
 	Behind []geo.Region `json:"behind,omitempty"`
 	Paused []geo.Region `json:"paused,omitempty"`
+	// Term is that of the latest decision that it knows about its own region.
+	Term uint64 `json:"term,omitempty"`
 	// Returning says that it was given up, is back, and wants its work again.
 	Returning bool `json:"returning,omitempty"`
 	// Relapses counts how often a region was lost soon after its work had come home.

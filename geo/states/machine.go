@@ -29,6 +29,7 @@ type Machine struct {
 	cfg    Config
 	now    time.Duration
 	start  time.Duration
+	awake  time.Duration // the start, or the end of the last stall
 	own    Own
 	heard  map[geo.Region]time.Duration
 	sights map[geo.Region]seen
@@ -43,6 +44,9 @@ type Machine struct {
 	home     map[geo.Region]time.Duration
 	relapses map[geo.Region]int
 	actions  []Action
+
+	faults       map[geo.Region]*faults // for Self, those of this node only
+	abstainUntil time.Duration          // see failed
 }
 
 type seen struct {
@@ -54,28 +58,28 @@ type seen struct {
 func New(cfg Config, now time.Duration) *Machine {
 	cfg.Terms = cfg.Terms.withDefaults()
 	return &Machine{
-		cfg: cfg, now: now, start: now, heard: map[geo.Region]time.Duration{}, sights: map[geo.Region]seen{}, decided: Table{},
+		cfg: cfg, now: now, start: now, awake: now, heard: map[geo.Region]time.Duration{}, sights: map[geo.Region]seen{}, decided: Table{},
 		needed: map[geo.Region]time.Duration{}, claims: map[geo.Region]bool{},
-		home: map[geo.Region]time.Duration{}, relapses: map[geo.Region]int{},
+		home: map[geo.Region]time.Duration{}, relapses: map[geo.Region]int{}, faults: map[geo.Region]*faults{},
 	}
 }
 
 // Step takes in an event and says what to do.
 func (m *Machine) Step(now time.Duration, event Event) []Action {
 	m.actions = nil
-	m.pass(now)
+	m.Advance(now)
 	switch e := event.(type) {
 	case Heard:
 		m.heard[e.From] = max(m.heard[e.From], m.now-max(e.Ago, 0))
 	case Told:
-		m.heard[e.From] = m.now
-		m.sights[e.From] = seen{e.Sight, m.now}
+		m.told(e.From, e.Sight)
 	case Decided:
 		m.take(e.Standing)
 	case Ended:
 		delete(m.claims, e.Region)
 	case Tick:
 		m.own = e.Own
+		m.report(m.cfg.Self, e.Own.Fault)
 	}
 	m.look()
 	for _, region := range m.cfg.Regions {
@@ -85,14 +89,26 @@ func (m *Machine) Step(now time.Duration, event Event) []Action {
 	return m.actions
 }
 
-// pass lets time pass. What the machine slept through says nothing about others:
+// told records a node's sight. A node with a fault does not replace the sight of a working node of its region.
+func (m *Machine) told(from geo.Region, s Sight) {
+	m.heard[from] = m.now
+	m.report(from, s.Fault)
+	if last, recent := m.sight(from); s.Fault == "" || !recent || last.Fault != "" {
+		m.sights[from] = seen{s, m.now}
+	}
+}
+
+// Advance moves the clock forward. What the machine slept through says nothing about others:
 // their words wait in its sockets, and what they saw is too old.
-func (m *Machine) pass(now time.Duration) {
+func (m *Machine) Advance(now time.Duration) {
 	if gap := now - m.now; gap > m.cfg.Terms.DownAfter/2 {
 		for region := range m.heard {
 			m.heard[region] += gap
 		}
-		m.start += gap
+		for _, f := range m.faults {
+			f.since += gap
+		}
+		m.start, m.awake = m.start+gap, now
 		m.sights, m.well = map[geo.Region]seen{}, 0
 	}
 	m.now = max(m.now, now)
@@ -145,17 +161,17 @@ func (m *Machine) silent(region geo.Region, limit time.Duration) bool {
 	return m.now-m.start >= max(limit, m.cfg.Terms.Grace)
 }
 
-// lost tells whether a majority of all voters finds a region silent.
+// lost tells whether a majority of all voters finds a region silent or impaired.
 func (m *Machine) lost(region geo.Region) bool {
 	return m.majority(func(voter geo.Region) bool { return m.misses(voter, region) })
 }
 
 func (m *Machine) misses(voter, region geo.Region) bool {
 	if voter == m.cfg.Self {
-		return m.silent(region, m.cfg.Terms.DownAfter)
+		return m.failed(region, m.cfg.Terms.DownAfter)
 	}
 	s, ok := m.sight(voter)
-	return ok && slices.Contains(s.Silent, region)
+	return ok && !m.impaired(voter) && slices.Contains(s.Silent, region)
 }
 
 // sight is what a voter saw a moment ago.
@@ -222,7 +238,7 @@ func (m *Machine) Win(region geo.Region, term uint64) (Standing, error) {
 		// ordered away since it began, it sees by the time.
 		s.State, s.Reason, s.Since = Drained, m.why(region), before.Since
 	case region != m.cfg.Self:
-		s.State, s.Reason = Down, m.why(region)
+		s.State, s.Reason, s.Forced = Down, m.why(region), before.Forced
 	case m.stranded() || m.deserted():
 		s.Reason = "no other region serves any more"
 	}
@@ -242,6 +258,8 @@ func (m *Machine) why(region geo.Region) string {
 			return text
 		}
 		return text + atFirst + before.Reason
+	case m.Impairment(region) != "":
+		return impairedReason(m.Impairment(region))
 	case m.lost(region):
 		return "a majority hears nothing of it"
 	}
@@ -261,10 +279,16 @@ func (m *Machine) join() {
 
 // Sight is what to tell the others.
 func (m *Machine) Sight() Sight {
-	s := Sight{Behind: m.own.Behind, Paused: m.own.Paused, Returning: m.returning(), Relapses: maps.Clone(m.relapses)}
+	s := Sight{Term: m.decided.Of(m.cfg.Self).Term, Fault: m.own.Fault, Behind: m.own.Behind, Paused: m.own.Paused, Returning: m.returning(), Relapses: maps.Clone(m.relapses)}
 	for _, v := range m.cfg.voters() {
-		if m.silent(v, m.cfg.Terms.DownAfter) {
+		if m.failed(v, m.cfg.Terms.DownAfter) {
 			s.Silent = append(s.Silent, v)
+		}
+		if why := m.Impairment(v); why != "" && v != m.cfg.Self {
+			if s.Impaired == nil {
+				s.Impaired = map[geo.Region]string{}
+			}
+			s.Impaired[v] = why
 		}
 	}
 	return s
@@ -290,10 +314,13 @@ func (m *Machine) Table() Table {
 func (m *Machine) see(s Standing) Standing {
 	sight, heard := m.sight(s.Region)
 	back := heard && sight.Returning || s.Region == m.cfg.Self && m.returning()
+	s.Impairment = m.Impairment(s.Region)
 	switch {
+	case s.State == Up && s.Impairment != "":
+		s.State, s.Reason = Suspect, impairedReason(s.Impairment)
 	case s.State == Up && m.silent(s.Region, m.cfg.Terms.SuspectAfter):
 		s.State, s.Reason = Suspect, fmt.Sprintf("%s hears nothing of it", m.cfg.Self)
-	case s.State.Away() && back:
+	case s.State.Away() && back && s.Impairment == "" && !s.Forced:
 		s.State, s.Reason = Returning, m.progress(s.Region)
 	}
 	return s

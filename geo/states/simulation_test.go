@@ -57,7 +57,7 @@ func TestWhateverHappensWorkComesHome(t *testing.T) {
 func (w *world) happen() {
 	p := w.parties[w.rand.IntN(len(w.parties))]
 	other := w.parties[w.rand.IntN(len(w.parties))]
-	switch w.rand.IntN(9) {
+	switch w.rand.IntN(10) {
 	case 0, 1:
 		w.say("%s crashes", p.name)
 		p.crash()
@@ -80,6 +80,9 @@ func (w *world) happen() {
 		}
 	case 7:
 		w.flaps[p.name] = w.span(time.Second, 5*time.Second)
+	case 8:
+		w.say("%s loses its quorum", p.name)
+		p.fault = noQuorum
 	default:
 		clear(w.cut)
 		clear(w.flaps)
@@ -91,7 +94,7 @@ func (w *world) heal() {
 	clear(w.cut)
 	clear(w.flaps)
 	for _, p := range w.parties {
-		p.asleep = false
+		p.asleep, p.fault = false, ""
 		if p.machine == nil {
 			p.start()
 		}

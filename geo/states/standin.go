@@ -43,18 +43,18 @@ func (m *Machine) orphaned(region geo.Region) bool {
 // stand in for it. It takes twice as long as a majority would.
 func (m *Machine) alone(region geo.Region) bool {
 	return m.mayDecideAlone() &&
-		m.decided.Of(region).StandIn == region && m.silent(region, 2*m.cfg.Terms.DownAfter)
+		m.decided.Of(region).StandIn == region && m.failed(region, 2*m.cfg.Terms.DownAfter)
 }
 
 // delay is how long this region waits for those in front of it to stand in for
 // another one; able is false where it can't do so itself.
 func (m *Machine) delay(region geo.Region) (wait time.Duration, able bool) {
 	for _, next := range m.cfg.after(region) {
-		if m.lost(next) || m.decided.Of(next).State != Up {
+		if m.lost(next) || m.impaired(next) || m.decided.Of(next).State != Up {
 			continue
 		}
 		if next == m.cfg.Self {
-			return wait, m.own.Serves
+			return wait, m.able()
 		}
 		wait += m.cfg.Terms.Turn
 	}
@@ -65,7 +65,7 @@ func (m *Machine) delay(region geo.Region) (wait time.Duration, able bool) {
 // before this process began, and wants it again.
 func (m *Machine) returning() bool {
 	s, known := m.decided[m.cfg.Self]
-	return known && s.State != Up && !m.own.Ordered
+	return known && s.State != Up && !s.Forced && !m.own.Ordered
 }
 
 // wantsHome tells whether the own region is to take its work back now, alone if it has to.
@@ -74,7 +74,7 @@ func (m *Machine) wantsHome() (alone, wanted bool) {
 	switch {
 	case m.deserted():
 		return true, true
-	case m.well == 0:
+	case m.well == 0 || !m.able():
 		return false, false
 	case stranded:
 		return false, true
@@ -90,11 +90,11 @@ func (m *Machine) wantsHome() (alone, wanted bool) {
 // silent, and the terms allow to take it back without its vote.
 func (m *Machine) deserted() bool {
 	s := m.decided.Of(m.cfg.Self)
-	return m.mayDecideAlone() && s.State.Away() && m.silent(s.StandIn, 2*m.cfg.Terms.DownAfter)
+	return m.mayDecideAlone() && s.State.Away() && m.failed(s.StandIn, 2*m.cfg.Terms.DownAfter)
 }
 
 func (m *Machine) mayDecideAlone() bool {
-	return m.cfg.Terms.Alone && !m.cfg.Terms.Manual && len(m.cfg.voters()) == 2 && m.own.Serves
+	return m.cfg.Terms.Alone && !m.cfg.Terms.Manual && len(m.cfg.voters()) == 2 && m.able()
 }
 
 // lags tells whether something is on its way between the own region and another one
@@ -106,7 +106,7 @@ func (m *Machine) lags() bool { return len(m.lacked()) > 0 || len(m.lacking(m.cf
 // don't find there what was finished elsewhere, and work on some messages twice.
 func (m *Machine) lacked() (late []geo.Region) {
 	for _, other := range m.cfg.Regions {
-		if _, heard := m.sight(other); other != m.cfg.Self && heard && slices.Contains(m.own.Behind, other) && !slices.Contains(m.own.Paused, other) {
+		if _, heard := m.sight(other); other != m.cfg.Self && heard && !m.impaired(other) && slices.Contains(m.own.Behind, other) && !slices.Contains(m.own.Paused, other) {
 			late = append(late, other)
 		}
 	}
@@ -121,7 +121,7 @@ func (m *Machine) lacking(region geo.Region) (late []geo.Region) {
 		if other == m.cfg.Self {
 			s, heard = Sight{Behind: m.own.Behind, Paused: m.own.Paused}, true
 		}
-		if other != region && heard && slices.Contains(s.Behind, region) && !slices.Contains(s.Paused, region) {
+		if other != region && heard && !m.impaired(other) && slices.Contains(s.Behind, region) && !slices.Contains(s.Paused, region) {
 			late = append(late, other)
 		}
 	}
@@ -143,13 +143,16 @@ func (m *Machine) Successor(region geo.Region) (next geo.Region, ok bool) {
 func (m *Machine) Serves(region geo.Region) bool { return m.serves(region) }
 
 func (m *Machine) serves(region geo.Region) bool {
-	return !m.lost(region) && !m.silent(region, m.cfg.Terms.DownAfter) && m.decided.Of(region).State == Up
+	if region == m.cfg.Self && m.faulty(region) {
+		return false
+	}
+	return !m.lost(region) && !m.unavailable(region, m.cfg.Terms.DownAfter) && m.decided.Of(region).State == Up
 }
 
-// Silent are the voters that this one has not heard of for Terms.SuspectAfter.
+// Silent returns the other voters that are impaired, or have not been heard for Terms.SuspectAfter.
 func (m *Machine) Silent() (silent []geo.Region) {
 	for _, v := range m.cfg.voters() {
-		if m.silent(v, m.cfg.Terms.SuspectAfter) {
+		if m.unavailable(v, m.cfg.Terms.SuspectAfter) {
 			silent = append(silent, v)
 		}
 	}
@@ -182,6 +185,8 @@ func (m *Machine) Silence(voter geo.Region) time.Duration {
 // answers for those that are silent, it need not hear them.
 func (m *Machine) Unfit(answered bool) string {
 	switch {
+	case m.own.Fault != "":
+		return m.own.Fault
 	case !m.own.Serves:
 		return "its logs are not open"
 	case m.well == 0 && !answered:

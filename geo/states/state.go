@@ -14,7 +14,7 @@ type State string
 const (
 	Joining   State = "joining"   // is new, and has yet to catch up
 	Up        State = "up"        // serves
-	Suspect   State = "suspect"   // is silent; nothing is decided yet
+	Suspect   State = "suspect"   // is silent or impaired; nothing is decided yet
 	Down      State = "down"      // a majority has given it up
 	Returning State = "returning" // is back, and catches up
 	Draining  State = "draining"  // hands its work over, as ordered
@@ -40,6 +40,12 @@ type Standing struct {
 	Since time.Time `json:"since,omitzero"`
 	// Reason tells a person why.
 	Reason string `json:"reason,omitempty"`
+	// Forced marks a forced failover, after which the region does not fail back automatically.
+	Forced bool `json:"forced,omitempty"`
+	// Stopped marks a failover without a majority, for which the operator has declared the region stopped.
+	Stopped bool `json:"stopped,omitempty"`
+	// Impairment is why the region cannot do its work although it answers. It is a current observation, not part of the decision.
+	Impairment string `json:"impairment,omitempty"`
 }
 
 // After tells whether s replaces t: the higher term does. Two decisions of one term

@@ -39,14 +39,16 @@ type event struct {
 }
 
 type party struct {
-	w       *world
-	name    geo.Region
-	machine *Machine      // nil while it is down
-	skew    time.Duration // of its clock
-	asleep  bool
-	life    int
-	log     map[string]Standing // its control log: the last record of a key
-	claims  map[geo.Region]bool
+	w        *world
+	name     geo.Region
+	machine  *Machine      // nil while it is down
+	skew     time.Duration // of its clock
+	asleep   bool
+	fault    string // reported by the party
+	minority string // reported by a second node of its region
+	life     int
+	log      map[string]Standing // its control log: the last record of a key
+	claims   map[geo.Region]bool
 }
 
 func newWorld(seed uint64, cfg Config) *world {
@@ -112,7 +114,7 @@ func (w *world) run(d time.Duration) {
 				continue
 			}
 			if (int(w.now/beat)+i)%5 == 0 {
-				p.step(Tick{Own: Own{Serves: true, Ordered: w.ordered[p.name]}})
+				p.step(Tick{Own: Own{Serves: true, Fault: p.fault, Ordered: w.ordered[p.name]}})
 			}
 			p.talk(i)
 		}
@@ -133,6 +135,9 @@ func (p *party) talk(i int) {
 		p.w.after(p.w.span(0, 150*time.Millisecond), func() {
 			if to.machine != nil && !to.asleep {
 				to.step(Told{From: p.name, Sight: sight})
+				if p.minority != "" {
+					to.step(Told{From: p.name, Sight: Sight{Fault: p.minority, Silent: p.w.cfg.voters()}})
+				}
 				to.read(p)
 			}
 		})

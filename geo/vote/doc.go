@@ -45,6 +45,8 @@
 //     everything that it has granted to others must have lapsed. The vote binds
 //     from when it is handed to the disk (no grants, no other vote), and counts
 //     when it is on disk. So it is one vote per number, before and after a crash.
+//     A claim that is already open may have opened F itself. Such a late vote
+//     elects nobody, and only lets the voter grant the lease.
 //  3. The claimant is elected once it has READ votes for its term from a majority.
 //     Two majorities share a voter, which voted once per number: one winner per
 //     number. The claimant writes that down, and only then do holders act on it.

@@ -140,3 +140,20 @@ func TestWhoKnowsOfTooManyLogsGrantsNothing(t *testing.T) {
 	p.pass(10 * time.Second)
 	p.wantServing("a", true)
 }
+
+// A witness that starts after the election must grant the lease too. Otherwise the master loses its lease with its slave.
+func TestLateVoterGrantsTheLease(t *testing.T) {
+	p := newPair(t, theTopic, FirstVoters("a", "b", "c"), "a", "b", "c")
+	p.away = map[Party]bool{"c": true}
+	p.pass(time.Second)
+	p.tell("a", Claim{})
+	p.pass(time.Second)
+	p.wantServing("a", true)
+	p.back("c")
+	p.pass(time.Second)
+	p.away["b"] = true
+	for range 50 {
+		p.pass(100 * time.Millisecond)
+		p.wantServing("a", true)
+	}
+}

@@ -74,7 +74,9 @@ func (m *Machine) bestClaim() (best *Record) {
 		if c == nil || c.Stage == Withdrawn || c.Term.N <= max(last.Term.N, m.passed) || !c.Voters.Same(m.voters) || !m.reaches(p) {
 			continue
 		}
-		if c.Epoch > max(last.Epoch, m.knownEpoch()) && (best == nil || c.Term.Compare(best.Term) > 0) {
+		// A voter that missed the election already knows the winner's epoch. It must still vote, or it never grants the lease.
+		newest := c.Epoch > m.knownEpoch() || c.Epoch == m.knownEpoch() && c.Stage == Open
+		if c.Epoch > last.Epoch && newest && (best == nil || c.Term.Compare(best.Term) > 0) {
 			best = c
 		}
 	}

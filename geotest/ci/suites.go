@@ -72,17 +72,27 @@ func suites(all []test) ([]*suite, error) {
 		return &s
 	}
 
+	// mostlyFakeTime selects the packages whose concurrent tests run in testing/synctest.
+	mostlyFakeTime := func(t test) bool {
+		return t.in("admin", "geo", "mirror") || t.in("node") && t.Dir != "node" && t.Dir != "node/dev"
+	}
+
 	list := []*suite{
 		module(suite{name: "unit", gate: true, dir: "."}),
 		isolated(suite{name: "upgrade", gate: true, workers: 2, build: []string{"-tags=slow,upgrade"}}, tagged("slow,upgrade")),
 		// The tests of chaos and geotest exercise child processes, which have no race detector.
 		// Instrumented brokers are so slow that they miss deadlines at the usual parallelism.
 		packages(suite{name: "race", gate: true, dir: ".", build: []string{"-race"}, args: []string{"-test.short", "-test.parallel=5"}, skips: []string{"-short: "}},
-			func(t test) bool { return !t.in("chaos", "geotest") }),
+			func(t test) bool { return !t.in("chaos", "geotest") && !mostlyFakeTime(t) }),
+		// Go 1.26 shares one race context among the timers of a synctest bubble, and crashes if two threads run expired
+		// timers at once (go.dev/issue/78156). The detector tracks synchronization, so it also works with one thread.
+		packages(suite{name: "race-serial", gate: true, dir: ".", build: []string{"-race"}, args: []string{"-test.short", "-test.parallel=5", "-test.cpu=1"}, skips: []string{"-short: "}},
+			mostlyFakeTime),
 		packages(suite{name: "simulate-links", gate: true, dir: ".", args: []string{"-chaos.runs=200"}},
 			func(t test) bool { return t.Dir == "mirror" }),
 		packages(suite{name: "simulate-votes", gate: true, dir: ".", args: []string{"-rapid.checks=200"}},
 			func(t test) bool { return t.Dir == "geo/states" || t.Dir == "geo/vote" }),
+		isolated(suite{name: "lab", gate: true, workers: 1, build: []string{"-tags=slow,lab"}}, tagged("lab,slow")),
 		module(suite{name: "examples", gate: true, dir: "examples/tracing"}),
 	}
 	slow := tagged("slow")

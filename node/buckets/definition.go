@@ -17,6 +17,9 @@ type Definition struct {
 	Deleted bool       `json:"deleted,omitempty"`
 	// Former are the logs that the bucket had at other homes, the newest last.
 	Former []Former `json:"former,omitempty"`
+	// Floor is above every revision of the deleted buckets of this name. A bucket that is created again continues
+	// after it, so that watchers miss no put and an old revision never matches a new value.
+	Floor geo.Offset `json:"floor,omitempty"`
 }
 
 // Former is a log that a bucket had.
@@ -70,7 +73,7 @@ func (d Definition) begins() geo.Offset {
 // through is how far the bucket has what is in a log that it had before. One that it doesn't name was made at
 // the same moment as another one, which counts: the two have in common what the log before them had.
 func (d Definition) through(log geo.CommitLog) geo.Offset {
-	common := geo.Offset(0)
+	common := d.Floor
 	for _, f := range d.Former {
 		if f.Log == log.Stream() {
 			return f.Through

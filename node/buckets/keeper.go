@@ -56,6 +56,8 @@ type Node interface {
 	// Make makes an own log that begins as another one, behind its fence, and Settle says that it is whole.
 	Make(ctx context.Context, log configs.Log, id geo.CommitLog, like geo.Extent) (logs.Stored, error)
 	Settle(id geo.CommitLog, end geo.Offset) error
+	// Blocked returns why the link of a log is paused or halted, or "".
+	Blocked(geo.CommitLog) string
 	// Worked finds a log that the node works on, or nil.
 	Worked(geo.CommitLog) *logs.Log
 }
@@ -65,7 +67,8 @@ type Keeper struct {
 	Deps
 	news    chan struct{} // holds a token when a definition is new
 	carrier *carrier
-	left    map[geo.Bucket]uint64 // of Run: up to which number nothing is here of former logs
+	left    map[geo.Bucket]uint64  // of Run: up to which number nothing is here of former logs
+	checked map[geo.Bucket]checked // of Run
 
 	mu       sync.Mutex // guards problems
 	problems map[geo.Bucket]string
@@ -73,7 +76,7 @@ type Keeper struct {
 
 // New is the Keeper of a node whose broker runs.
 func New(deps Deps) *Keeper {
-	k := &Keeper{Deps: deps, news: make(chan struct{}, 1), left: map[geo.Bucket]uint64{}, problems: map[geo.Bucket]string{}}
+	k := &Keeper{Deps: deps, news: make(chan struct{}, 1), left: map[geo.Bucket]uint64{}, checked: map[geo.Bucket]checked{}, problems: map[geo.Bucket]string{}}
 	k.carrier = &carrier{keeper: k, room: make(chan struct{}, mostCarried), subs: map[geo.Bucket]*nats.Subscription{}, last: map[string]chan struct{}{}}
 	return k
 }
@@ -147,17 +150,26 @@ func (k *Keeper) keep(ctx context.Context, d Definition) error {
 	if err := k.carrier.carry(d.Bucket, d.Home != k.Config.Region); err != nil {
 		return err
 	}
+	if err := k.Broker.CloseDivergedBucket(ctx, d.Bucket); err != nil { // on every node: only followers notice it
+		return err
+	}
 	log := k.Node.Worked(d.Log())
 	if log == nil || !k.acts(ctx, log) {
 		return nil
 	}
-	if state, err := k.Broker.Bucket(ctx, d.Bucket); err != nil || state.Log != d.Log().Stream() && !k.ready(ctx, d, log) {
+	state, err := k.Broker.Bucket(ctx, d.Bucket)
+	if err == nil && state.Log == d.Log().Stream() {
+		err = k.dropStale(ctx, d, log, state)
+	} else if err == nil && !k.ready(ctx, d, log) {
+		return nil
+	}
+	if err != nil {
 		return err
 	}
 	if err := k.Broker.OpenBucket(ctx, d.Log()); err != nil || k.left[d.Bucket] == d.Number {
 		return err
 	}
-	err := k.leave(ctx, d, func(geo.CommitLog) bool { return true })
+	err = k.leave(ctx, d, func(geo.CommitLog) bool { return true })
 	if err == nil {
 		k.left[d.Bucket] = d.Number
 	}
@@ -175,11 +187,13 @@ func (k *Keeper) ready(ctx context.Context, d Definition, log *logs.Log) bool {
 	if err != nil || extent.Last < d.begins() {
 		return false
 	}
-	if log.IsOrigin() || k.lost(d.Home) {
-		return true
-	}
+	return log.IsOrigin() || k.lost(d.Home) || caughtUp(log, extent)
+}
+
+// caughtUp reports whether a replica with that extent has everything that its link's source has.
+func caughtUp(log *logs.Log, extent geo.Extent) bool {
 	s := log.Link.Status()
-	return s.State == mirror.StateStreaming && s.Applied >= s.Head.Last
+	return s.State == mirror.StateStreaming && extent.Last >= s.Head.Last
 }
 
 // acts tells whether this node is the one of its region that makes the bucket, or has a broker of its own.

@@ -14,7 +14,6 @@ import (
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/mirror"
 	"geomq/node/ends"
 	"geomq/node/logs"
 	"geomq/node/steps"
@@ -27,6 +26,9 @@ import (
 
 // closing is what the new home sends to the old one, in place of a client's subject.
 const closing = "close."
+
+// moving, followed by the new home, is the reason for which the old home's log is closed.
+const moving = "it gets another home, "
 
 // closed is the old home's answer.
 type closed struct {
@@ -102,11 +104,8 @@ func (o Orders) movable(ctx context.Context, d Definition, order admin.MoveBucke
 func (o Orders) move(ctx context.Context, s steps.Steps, d Definition, order admin.MoveBucketOrder) (next Definition, err error) {
 	log, through := o.Node.Worked(d.Log()), geo.Offset(0)
 	if order.Lost {
-		told, _ := log.AskAll(ctx, log.OtherRegions())
-		for _, there := range told {
-			through = max(through, there.Extent.Last)
-		}
-	} else {
+		through, err = o.longestCopy(ctx, d, log)
+	} else if err = o.blocked(d); err == nil {
 		err = s.Do(ctx, "close it in "+string(d.Home), 0, "puts are refused until it is open again", func(ctx context.Context, _ func(uint64)) (err error) {
 			through, err = o.closeAt(ctx, d, order.Home)
 			return err
@@ -116,15 +115,18 @@ func (o Orders) move(ctx context.Context, s steps.Steps, d Definition, order adm
 		return d, err
 	}
 	err = s.Do(ctx, "get the rest of it", uint64(through), "", func(ctx context.Context, done func(uint64)) error {
-		return steps.Until(ctx, func() bool {
-			held, err := log.Lookup(ctx)
-			if errors.Is(err, mirror.ErrNoLog) {
-				return through == 0
+		var blocked error
+		err := steps.Until(ctx, func() bool {
+			last := localEnd(ctx, log)
+			if done(uint64(last)); last < through {
+				blocked = o.blocked(d)
 			}
-			extent, err := held.Extent(ctx)
-			done(uint64(extent.Last))
-			return err == nil && extent.Last >= through
+			return last >= through || blocked != nil
 		})
+		if blocked != nil && !order.Lost {
+			blocked = fmt.Errorf("%w. The bucket stays closed until then; geomq bucket move %s --home %s opens it where it is", blocked, d.Bucket, d.Home)
+		}
+		return errors.Join(err, blocked)
 	})
 	if err != nil {
 		return d, err
@@ -139,6 +141,39 @@ func (o Orders) move(ctx context.Context, s steps.Steps, d Definition, order adm
 		return err
 	})
 	return next, err
+}
+
+// blocked returns an error if this region's copy of the bucket cannot catch up.
+func (o Orders) blocked(d Definition) error {
+	if why := o.Node.Blocked(d.Log()); why != "" {
+		return fmt.Errorf("%w: %s cannot fetch the newest puts of bucket %s, because its link is not running (%s): see geomq link ls, resume or repair the link, and move the bucket again", admin.ErrRefused, o.Config.Region, d.Bucket, why)
+	}
+	return nil
+}
+
+// longestCopy returns where the most complete copy of a bucket with a lost home ends. A region that is not lost
+// itself has to answer, because it may have puts that no other region has.
+func (o Orders) longestCopy(ctx context.Context, d Definition, log *logs.Log) (last geo.Offset, err error) {
+	told, silent := log.AskAll(ctx, log.OtherRegions())
+	for region, err := range silent {
+		if region != d.Home && !o.lost(region) {
+			return 0, fmt.Errorf("%w: %s may have the most complete copy of bucket %s, and did not say where it ends: %w; try again", admin.ErrNotReady, region, d.Bucket, err)
+		}
+	}
+	for _, there := range told {
+		last = max(last, there.Extent.Last)
+	}
+	return last, nil
+}
+
+// localEnd returns the last offset of this region's copy, or 0 if there is none or it cannot be read.
+func localEnd(ctx context.Context, log *logs.Log) geo.Offset {
+	held, err := log.Lookup(ctx)
+	if err != nil {
+		return 0
+	}
+	extent, _ := held.Extent(ctx)
+	return extent.Last
 }
 
 // closeAt has the home refuse puts, and returns where its log ends.
@@ -165,7 +200,10 @@ func (k *Keeper) close(ctx context.Context, m *nats.Msg) []byte {
 	answer := closed{}
 	err := errors.New("its home is elsewhere")
 	if known && !d.Deleted && d.Home == k.Config.Region {
-		err = k.Node.Close(ctx, d.Log(), "it gets another home, "+string(m.Data))
+		err = errors.New("its log is being opened, so its end is not known yet")
+		if log := k.Node.Worked(d.Log()); log != nil && log.Opened() {
+			err = k.Node.Close(ctx, d.Log(), moving+string(m.Data))
+		}
 	}
 	if err == nil {
 		var log *broker.CommitLog

@@ -11,7 +11,7 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/node/logs"
+	"geomq/node/ends"
 	"geomq/node/steps"
 )
 
@@ -27,7 +27,7 @@ func (o Orders) CreateBucket(ctx context.Context, order admin.CreateBucketOrder,
 	}
 	s := steps.New(report, order.DryRun)
 	known, is := o.Of(order.Bucket)
-	d := Definition{Bucket: order.Bucket, Number: known.Number + 1, Home: order.Home, History: order.History}
+	d := Definition{Bucket: order.Bucket, Number: known.Number + 1, Home: order.Home, History: order.History, Floor: known.Floor}
 	switch {
 	case is && !known.Deleted && (known.Home != order.Home || known.History != order.History):
 		return admin.Outcome{}, fmt.Errorf("%w: there is a bucket %s already, with its home in %s and a history of %d", admin.ErrRefused, known.Bucket, known.Home, known.History)
@@ -36,6 +36,14 @@ func (o Orders) CreateBucket(ctx context.Context, order admin.CreateBucketOrder,
 	default:
 		if err := o.possible(ctx, d); err != nil {
 			return admin.Outcome{}, err
+		}
+		if err := o.checkTeamBuckets(ctx, d.Bucket); err != nil {
+			return admin.Outcome{}, err
+		}
+		if d.Floor > 0 && !order.DryRun {
+			if err := o.createAfterFloor(ctx, d); err != nil {
+				return admin.Outcome{}, err
+			}
 		}
 	}
 	text := fmt.Sprintf("bucket %s is in every region, written by way of %s", d.Bucket, d.Home)
@@ -49,6 +57,32 @@ func (o Orders) CreateBucket(ctx context.Context, order admin.CreateBucketOrder,
 	return admin.Outcome{Text: text + ". NATS clients use it by its name wherever they are"}, err
 }
 
+// createAfterFloor creates the empty log of a bucket whose name was used before.
+func (o Orders) createAfterFloor(ctx context.Context, d Definition) error {
+	log, err := o.Node.Make(ctx, o.logOf(d), d.Log(), geo.Extent{First: d.Floor + 1, Last: d.Floor, Epochs: geo.FirstEpochs()})
+	if err == nil {
+		err = log.Flush(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return o.Node.Settle(d.Log(), d.Floor)
+}
+
+// floor returns an offset above the bucket's revisions. The margin covers puts that the home accepts before it
+// learns of the deletion.
+func (o Orders) floor(ctx context.Context, d Definition) geo.Offset {
+	last := max(d.Floor, d.begins())
+	if log := o.Node.Worked(d.Log()); log != nil {
+		told, _ := log.AskAll(ctx, log.OtherRegions())
+		for _, there := range told {
+			last = max(last, there.Extent.Last)
+		}
+		last = max(last, localEnd(ctx, log))
+	}
+	return last + ends.Margin
+}
+
 // possible refuses a bucket that could not be made.
 func (o Orders) possible(ctx context.Context, d Definition) error {
 	if o.Config.Broker.Elects() {
@@ -57,19 +91,49 @@ func (o Orders) possible(ctx context.Context, d Definition) error {
 	if why := o.Full(1); why != "" {
 		return fmt.Errorf("%w: %s", admin.ErrRefused, why)
 	}
+	all, err := o.clientStreams(ctx)
+	if err != nil {
+		return err
+	}
 	var there []string
-	for _, own := range o.Own() {
+	for _, own := range all {
 		if slices.Contains(own.Streams, d.Bucket.Stream()) {
 			there = append(there, string(own.Region))
 		}
-	}
-	if _, err := o.Broker.Bucket(ctx, d.Bucket); logs.IsConflict(err) && !slices.Contains(there, string(d.Home)) {
-		there = append(there, string(d.Home)) // it was made just now
 	}
 	if len(there) > 0 {
 		return fmt.Errorf("%w: clients have made a bucket %s for themselves in %s: copy what is needed, and delete it there (nats kv del %s), or take another name", admin.ErrRefused, d.Bucket, strings.Join(there, ", "), d.Bucket)
 	}
 	return nil
+}
+
+// checkTeamBuckets refuses the name of a new bucket if a team uses it.
+func (o Orders) checkTeamBuckets(ctx context.Context, bucket geo.Bucket) error {
+	all, err := o.clientStreams(ctx)
+	if err != nil {
+		return err
+	}
+	for _, own := range all {
+		for _, name := range own.Streams {
+			if team, is := strings.CutSuffix(name, "/"+bucket.Stream()); is {
+				return fmt.Errorf("%w: team %s has its own bucket %s in %s: take another name, or have the team delete it (nats kv del %s)", admin.ErrRefused, team, bucket, own.Region, bucket)
+			}
+		}
+	}
+	return nil
+}
+
+// clientStreams returns the streams that clients have created, by region.
+func (o Orders) clientStreams(ctx context.Context) ([]admin.OwnStreams, error) {
+	here := admin.OwnStreams{Region: o.Config.Region}
+	local, err := o.Broker.OwnStreams(ctx) // o.Own may be several seconds old
+	if err != nil {
+		return nil, fmt.Errorf("%w: list the streams of clients in %s: %w; try again", admin.ErrNotReady, here.Region, err)
+	}
+	for _, stream := range local {
+		here.Streams = append(here.Streams, stream.String())
+	}
+	return append(slices.DeleteFunc(o.Own(), func(own admin.OwnStreams) bool { return own.Region == here.Region }), here), nil
 }
 
 // record writes a definition into the control log, for all regions to read.
@@ -152,6 +216,7 @@ func (o Orders) DeleteBucket(ctx context.Context, order admin.DeleteBucketOrder,
 	if err != nil {
 		return admin.Outcome{}, err
 	}
+	d.Floor = o.floor(ctx, d)
 	d.Number, d.Deleted = d.Number+1, true
 	text := fmt.Sprintf("bucket %s is gone in every region, with all that was in it", d.Bucket)
 	if order.DryRun {

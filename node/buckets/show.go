@@ -2,6 +2,8 @@ package buckets
 
 import (
 	"context"
+	"fmt"
+	"strings"
 
 	"geomq/admin"
 	"geomq/geo"
@@ -27,6 +29,11 @@ func (k *Keeper) copy(ctx context.Context, d Definition) admin.BucketCopy {
 	log := k.Node.Worked(d.Log())
 	if k.lost(d.Home) || d.Home == k.Config.Region && log != nil && (!log.Opened() || log.Now().Fenced != "") {
 		c.State = admin.BucketReadOnly
+	}
+	if log != nil {
+		if next, is := strings.CutPrefix(log.Now().Fenced, moving); is {
+			c.Problem = fmt.Sprintf("puts are refused until its move to %s is finished. If the move was interrupted, repeat it (geomq bucket move %s --home %s), or cancel it (geomq bucket move %s --home %s)", next, d.Bucket, next, d.Bucket, d.Home)
+		}
 	}
 	return c
 }

@@ -11,6 +11,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/entry"
+	"geomq/node/lifecycle"
 	"geomq/node/logs"
 	"geomq/node/steps"
 )
@@ -45,7 +46,7 @@ func (k *Keeper) Delete(ctx context.Context, order admin.DeleteOrder, report adm
 	if err != nil {
 		return admin.Outcome{}, err
 	}
-	return k.erase(ctx, steps.New(report, order.DryRun), log, order.Reason, order.Offsets, nil)
+	return k.erase(ctx, steps.New(report, order.DryRun), log, deletion{reason: order.Reason, ranges: order.Offsets, acceptLoss: order.AcceptLoss})
 }
 
 // unread says why not all of ranges can be deleted: an entry is recorded with its
@@ -62,11 +63,7 @@ func unread(ctx context.Context, log *logs.Log, held logs.Stored, ranges geo.Ran
 	if extent.First > 1 {
 		known = known.Add(geo.Range{First: 1, Last: extent.First - 1})
 	}
-	for _, p := range planned {
-		for _, r := range geo.RangesOf(p.Offsets) {
-			known = known.Add(r)
-		}
-	}
+	known = geo.Union(known, geo.Deleted(planned))
 	if ranges[0].First > extent.Last {
 		return fmt.Errorf("%w: %s ends at %d in %s; offset %d is not there yet", admin.ErrRefused, log.ID, extent.Last, log.ID.Origin, ranges[0].First)
 	}
@@ -80,14 +77,23 @@ func unread(ctx context.Context, log *logs.Log, held logs.Stored, ranges geo.Ran
 
 // Erase deletes the entries at these offsets in all regions.
 func (k *Keeper) Erase(ctx context.Context, s steps.Steps, log *logs.Log, reason string, gone geo.Ranges) error {
-	_, err := k.erase(ctx, s, log, reason, gone, nil)
+	_, err := k.erase(ctx, s, log, deletion{reason: reason, ranges: gone, internal: true})
 	return err
 }
 
-// erase deletes the entries in ranges that are meant, all where meant is nil: their
+// deletion selects entries to erase.
+type deletion struct {
+	ranges     geo.Ranges
+	match      func(*entry.Entry) bool // nil matches all
+	reason     string
+	acceptLoss string
+	internal   bool // a feature deletes its own entries, so features are not consulted
+}
+
+// erase deletes the selected entries: their
 // deletion is recorded first, block by block, so that every holder learns why they
 // are missing.
-func (k *Keeper) erase(ctx context.Context, s steps.Steps, log *logs.Log, reason string, ranges geo.Ranges, meant func(*entry.Entry) bool) (admin.Outcome, error) {
+func (k *Keeper) erase(ctx context.Context, s steps.Steps, log *logs.Log, d deletion) (admin.Outcome, error) {
 	end, err := k.Node.BeginDeletion(ctx, log)
 	if err != nil {
 		return admin.Outcome{}, err
@@ -100,9 +106,12 @@ func (k *Keeper) erase(ctx context.Context, s steps.Steps, log *logs.Log, reason
 			return admin.Outcome{}, err
 		}
 	}
-	planned, count, err := plannedDeletions(ctx, held, ranges, meant)
-	if err == nil && meant == nil {
-		err = unread(ctx, log, held, ranges, planned)
+	planned, count, err := plannedDeletions(ctx, held, d.ranges, d.match)
+	if err == nil && d.match == nil {
+		err = unread(ctx, log, held, d.ranges, planned)
+	}
+	if err == nil && !d.internal {
+		err = k.Features.Approve(ctx, s, lifecycle.Operation{Kind: lifecycle.LogDelete, Stream: log, Offsets: geo.Deleted(planned), AcceptLoss: d.acceptLoss})
 	}
 	if err != nil {
 		return admin.Outcome{}, err
@@ -112,7 +121,7 @@ func (k *Keeper) erase(ctx context.Context, s steps.Steps, log *logs.Log, reason
 		outcome.Text = fmt.Sprintf("%s of %s would be deleted", geo.Entries(count), log.ID)
 	}
 	err = s.Do(ctx, "record the deletions", uint64(len(planned)), "", func(ctx context.Context, done func(uint64)) error {
-		return held.RecordDeletions(ctx, planned, reason, done)
+		return held.RecordDeletions(ctx, planned, d.reason, done)
 	})
 	if err != nil || count == 0 {
 		return outcome, err
@@ -121,7 +130,7 @@ func (k *Keeper) erase(ctx context.Context, s steps.Steps, log *logs.Log, reason
 		// Replicas remove them whatever becomes of who gave the order.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), erasePatience)
 		defer cancel()
-		return k.removeDeleted(ctx, log, held, planned, reason, done)
+		return k.removeDeleted(ctx, log, held, planned, d.reason, done)
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/node/lead"
+	"geomq/node/lifecycle"
 	"geomq/node/logs"
 )
 
@@ -20,6 +21,8 @@ type Deps struct {
 	Lead   lead.Lead
 	Node   Node
 	Log    *slog.Logger
+	// Features are consulted by operations.
+	Features *lifecycle.Registry
 	// MaxEntry is the largest entry that producers may write.
 	MaxEntry int64
 }

@@ -12,6 +12,7 @@ import (
 	"geomq/geo/control"
 	"geomq/geo/entry"
 	"geomq/geo/later"
+	"geomq/node/lifecycle"
 	"geomq/node/logs"
 	"geomq/node/steps"
 )
@@ -137,7 +138,7 @@ func (k *Keeper) purge(ctx context.Context, order admin.PurgeOrder, report admin
 	if err != nil {
 		return admin.Outcome{}, err
 	}
-	held := log.Stored()
+	s, held := steps.New(report, order.DryRun), log.Stored()
 	extent, err := held.Extent(ctx)
 	if err != nil {
 		return admin.Outcome{}, err
@@ -147,13 +148,13 @@ func (k *Keeper) purge(ctx context.Context, order admin.PurgeOrder, report admin
 		if err != nil {
 			return admin.Outcome{}, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
 		}
-		return k.erase(ctx, steps.New(report, order.DryRun), log, order.Reason, geo.Ranges{extent.Range()}, func(e *entry.Entry) bool {
-			subject, waits := later.Subject(string(e.Subject))
-			if !waits {
-				subject = string(e.Subject)
+		match := func(e *entry.Entry) bool {
+			if subject, waits := later.Subject(string(e.Subject)); waits {
+				return topic.Matches(subject)
 			}
-			return topic.Matches(subject)
-		})
+			return topic.Matches(string(e.Subject))
+		}
+		return k.erase(ctx, s, log, deletion{ranges: geo.Ranges{extent.Range()}, match: match, reason: order.Reason, acceptLoss: order.AcceptLoss})
 	}
 	there, err := held.Present(ctx, extent.Range())
 	if err != nil {
@@ -167,7 +168,11 @@ func (k *Keeper) purge(ctx context.Context, order admin.PurgeOrder, report admin
 		return admin.Outcome{}, fmt.Errorf("%w: %s ends at %d in %s; offset %d is not there yet", admin.ErrRefused, order.Log, extent.Last, log.ID.Origin, first)
 	}
 	gone := geo.Range{First: extent.First, Last: first - 1}
-	return k.trim(ctx, steps.New(report, order.DryRun), log, order.Reason, gone, there.Intersect(gone).Len())
+	op := lifecycle.Operation{Kind: lifecycle.LogPurge, Stream: log, Offsets: there.Intersect(gone), AcceptLoss: order.AcceptLoss}
+	if err := k.Features.Approve(ctx, s, op); err != nil {
+		return admin.Outcome{}, err
+	}
+	return k.trim(ctx, s, log, order.Reason, gone, op.Offsets.Len())
 }
 
 // newest is the offset at which the newest n entries begin, holes not counted.

@@ -196,7 +196,9 @@ type Ack struct {
 func (l Ledger) Publish(ctx context.Context, log *logs.Log, subject string, header, body []byte) (ack Ack, err error) {
 	ctx, cancel := context.WithTimeout(ctx, publishPatience)
 	defer cancel()
-	conn, err := wire.Dial(ctx, l.Broker.Plain("geomq republish"))
+	cfg := l.Broker.Plain("geomq republish")
+	cfg.AnySubject = true
+	conn, err := wire.Dial(ctx, cfg)
 	if err != nil {
 		return ack, err
 	}
@@ -204,6 +206,9 @@ func (l Ledger) Publish(ctx context.Context, log *logs.Log, subject string, head
 	reply, err := conn.Request(ctx, subject, header, body)
 	if errors.Is(err, wire.ErrNoResponders) {
 		return ack, fmt.Errorf("%w: %s takes nothing from producers now: %s", admin.ErrNotReady, log.ID, l.Node.Problem(log))
+	}
+	if errors.Is(err, wire.ErrSubject) || errors.Is(err, wire.ErrMaxPayload) {
+		return ack, fmt.Errorf("%w: %w", admin.ErrRefused, err)
 	}
 	if err == nil {
 		err = json.Unmarshal(reply.Body, &ack)

@@ -89,6 +89,18 @@ func (b *Recent) behind(c admin.EventCursor) (found []Event) {
 	return found
 }
 
+// Latest returns the time of the newest event of a kind, or zero if there is none.
+func (b *Recent) Latest(kind control.Kind) (at time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, e := range b.events {
+		if e.Kind == kind && e.At.After(at) {
+			at = e.At
+		}
+	}
+	return at
+}
+
 // Stopped is when the last of a region's nodes was stopped in good order. It is zero where
 // one was not: it runs, or died.
 func (b *Recent) Stopped(region geo.Region) (at time.Time) {

@@ -3,10 +3,10 @@ package fetches
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -25,18 +25,18 @@ const (
 	mostFetches = 1000
 	// courierPause is how often a broker is asked that has no way to members yet.
 	courierPause = 100 * time.Millisecond
-	// A request for a first entry lasts for shortWait, since nobody can take one back. Where nothing comes the next
+	// A request for a first entry lasts for shortWait, and then probes again. Where nothing comes the next
 	// ones last longer, up to longWait: each costs all consumers of the group an answer.
 	shortWait, longWait = time.Second, 8 * time.Second
-	// answerPatience is how much longer consumers may take. One without a word has all entries under way that may
-	// be, or rests. In strict order most have, so that orderedPatience is short.
-	answerPatience, orderedPatience = 250 * time.Millisecond, 20 * time.Millisecond
+	// probeTimeout is how long a probe may be answered late. A consumer that has reached MaxAckPending does not answer.
+	// probeGrace is how long other consumers may answer after the first one that has a message.
+	probeTimeout, probeGrace = 250 * time.Millisecond, time.Millisecond
+	// pullExpiry ends a pull request whose messages another member has taken since the probe.
+	pullExpiry = 250 * time.Millisecond
 	// mostAhead is how many entries are asked for at once where none before them met the condition.
 	mostAhead = 64
-	// leavePatience is how long a broker may take to say that nothing more is on its way.
-	leavePatience = 10 * time.Second
-	// backPatience is how long a region may take to hear that a delivery doesn't count.
-	backPatience = time.Second
+	// replyTimeout is how long a broker may take to end a pull request, or to exempt a delivery from MaxDeliver.
+	replyTimeout = 5 * time.Second
 )
 
 // Config is what entries are fetched with. All fields are needed.
@@ -126,30 +126,26 @@ func (f *fetch) run(ctx context.Context) error {
 	wait := shortWait
 	for ahead := 0; f.told.Entries < f.batch && f.courier.Hears(f.inbox); {
 		before := f.told
-		for _, at := range rand.Perm(len(f.work.Here)) { // so that none waits for the others to be empty
-			if left := f.batch - f.told.Entries; left > 0 {
-				if err := f.take(f.work.Here[at:at+1], next{Batch: max(left, ahead), NoWait: true}); err != nil {
-					return err
-				}
+		ready, err := f.probe(context.WithoutCancel(ctx), f.work.Here, 0)
+		if err == nil && len(ready) == 0 && f.told.Entries == 0 && ctx.Err() == nil {
+			begun := time.Now()
+			ready, err = f.probe(ctx, slices.Concat(f.work.Here, f.work.Elsewhere), min(wait, time.Until(until)))
+			if wait = min(2*wait, longWait); err == nil && len(ready) == 0 {
+				sleep.For(ctx, shortWait-time.Since(begun)) // consumers where nobody more can wait say so at once
+			}
+		}
+		for _, at := range rand.Perm(len(ready)) { // so that none waits for the others to be empty
+			if left := f.batch - f.told.Entries; left > 0 && err == nil {
+				err = f.pull(ready[at], max(left, ahead))
 			}
 		}
 		switch {
-		case ctx.Err() != nil || f.told == before && f.told.Entries > 0:
-			return nil
+		case err != nil || ctx.Err() != nil || f.told == before && f.told.Entries > 0:
+			return err
 		case f.told.Entries > before.Entries:
 			ahead = 0
 		case f.told.Passed > before.Passed:
 			ahead = min(2*ahead+1, mostAhead, f.work.Group.MaxAckPending)
-		default:
-			begun := time.Now()
-			asks := next{Batch: 1, NoWait: true, Expires: min(wait, time.Until(until))}
-			wait = min(2*wait, longWait)
-			if err := f.take(slices.Concat(f.work.Here, f.work.Elsewhere), asks); err != nil {
-				return err
-			}
-			if f.told == before {
-				sleep.For(ctx, shortWait-time.Since(begun)) // consumers where nobody more can wait say so at once
-			}
 		}
 	}
 	return nil
@@ -158,49 +154,73 @@ func (f *fetch) run(ctx context.Context) error {
 // next is JetStream's request for entries. With NoWait it ends where there are no more; with Expires, too, it
 // waits for a first one.
 type next struct {
-	Batch   int           `json:"batch"`
-	NoWait  bool          `json:"no_wait"`
-	Expires time.Duration `json:"expires,omitempty"`
+	Batch    int           `json:"batch"`
+	MaxBytes int           `json:"max_bytes,omitempty"`
+	NoWait   bool          `json:"no_wait"`
+	Expires  time.Duration `json:"expires,omitempty"`
 }
 
-// take asks the group's consumers until each has given all that it wants to, or, where they wait, one has
-// given something.
-func (f *fetch) take(streams []string, asks next) error {
-	inbox, answers := f.Conn.NewInbox(), make(chan *nats.Msg, len(streams)*(asks.Batch+1)) // and a last word of each
+func (f *fetch) request(stream, inbox string, request next) error {
+	data, _ := json.Marshal(request) // numbers: can't fail
+	return f.Conn.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+stream+"."+f.group, inbox, data)
+}
+
+// probe returns the streams whose consumers have a message to deliver, waiting up to wait for the
+// first one. A pull request cannot be cancelled, and a message delivered to an abandoned request
+// counts as delivered. So a probe allows only one byte: the consumer reports that its next message
+// is too large instead of delivering it, and the request is safe to abandon.
+func (f *fetch) probe(ctx context.Context, streams []string, wait time.Duration) (ready []string, err error) {
+	inbox, answers := f.Conn.NewInbox()+".", make(chan *nats.Msg, len(streams))
+	sub, err := f.Conn.ChanSubscribe(inbox+"*", answers)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = sub.Unsubscribe() }() // fails only on a closed connection
+	for _, i := range rand.Perm(len(streams)) {
+		if err := f.request(streams[i], inbox+strconv.Itoa(i), next{Batch: 1, MaxBytes: 1, NoWait: true, Expires: max(wait, 0)}); err != nil {
+			return nil, err
+		}
+	}
+	timeout := time.NewTimer(wait + probeTimeout)
+	defer timeout.Stop()
+	for range streams {
+		select {
+		case m := <-answers:
+			i, err := strconv.Atoi(strings.TrimPrefix(m.Subject, inbox))
+			if err == nil && strings.Contains(m.Header.Get("Description"), "Exceeds MaxBytes") {
+				ready = append(ready, streams[i])
+				timeout.Reset(probeGrace)
+			}
+		case <-timeout.C:
+			return ready, nil
+		case <-ctx.Done():
+			return ready, nil
+		}
+	}
+	return ready, nil
+}
+
+// pull requests up to n messages from one consumer, and handles them until the consumer has ended
+// the request.
+func (f *fetch) pull(stream string, n int) error {
+	inbox, answers := f.Conn.NewInbox(), make(chan *nats.Msg, n+1) // and the final status
 	sub, err := f.Conn.ChanSubscribe(inbox, answers)
 	if err != nil {
 		return err
 	}
-	request, _ := json.Marshal(asks) // numbers: can't fail
-	for _, stream := range streams {
-		if err := f.Conn.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+stream+"."+f.group, inbox, request); err != nil {
-			return err
-		}
+	defer func() { _ = sub.Unsubscribe() }() // fails only on a closed connection
+	if err := f.request(stream, inbox, next{Batch: n, NoWait: true, Expires: pullExpiry}); err != nil {
+		return err
 	}
-	patience := asks.Expires + answerPatience
-	if f.work.Group.Ordered {
-		patience = asks.Expires + orderedPatience
-	}
-	for open, left := len(streams), asks.Batch; open > 0 && left > 0; {
+	for range n {
 		select {
 		case m := <-answers:
 			if m.Reply == "" {
-				open-- // a consumer has nothing more to give
-				continue
+				return nil
 			}
 			f.judge(m)
-			left--
-		case <-time.After(patience):
-			open = 0
-		}
-	}
-	// What is on its way yet is taken, too: else it would be under way, and nobody would know.
-	if err := errors.Join(sub.Drain(), f.Conn.FlushTimeout(leavePatience)); err != nil {
-		return err
-	}
-	for len(answers) > 0 {
-		if m := <-answers; m.Reply != "" {
-			f.judge(m)
+		case <-time.After(pullExpiry + replyTimeout):
+			return fmt.Errorf("the consumer of %s did not answer; messages that it may have sent are redelivered after the ack wait: fetch again", stream)
 		}
 	}
 	return nil
@@ -219,7 +239,7 @@ func (f *fetch) judge(m *nats.Msg) {
 		f.courier.Bring(f.inbox, m)
 	default:
 		if f.work.Group.MaxDeliver > 0 {
-			_, _ = f.Conn.Request(group.BrokenOff(meta.Stream, f.group), fmt.Append(nil, meta.Sequence.Stream), backPatience) // else it counts
+			_, _ = f.Conn.Request(group.BrokenOff(meta.Stream, f.group), fmt.Append(nil, meta.Sequence.Stream), replyTimeout) // else it counts
 		}
 		_ = f.Conn.Publish(m.Reply, []byte("-NAK")) // else it comes after the ack wait
 	}

@@ -28,6 +28,8 @@ type consumer struct {
 	refused  string     // why it can't be looked after
 	retry    time.Time
 	unfit    unfit
+	expiry   expiryMonitor
+	stall    stallMonitor
 	// brokenOff is how many deliveries of open entries don't count.
 	brokenOff map[geo.Offset]int
 }

@@ -14,98 +14,122 @@ import (
 	"geomq/geo/group"
 	"geomq/node/groups/deadletters"
 	"geomq/node/logs"
+	"geomq/node/steps"
 )
 
 // bury publishes what the group's members have given up as dead letters. Until one is
 // acknowledged its entry counts as open, so that no region takes it for done.
-func (w *work) bury(ctx context.Context, g *group.Definition, state *consumer) error {
+//
+// A failed message is retried later and does not delay the others. After giveUpPatience the rest
+// is left for the next round, so that the log's other groups are served in between.
+func (w *work) bury(ctx context.Context, g *group.Definition, state *consumer) {
 	if len(state.acked.GivenUp) == 0 && len(state.unfit) == 0 {
-		return nil
+		return
 	}
-	k := w.keeper
-	dead := k.Dead.Log(w.ID.Log)
-	if dead == nil {
-		return fmt.Errorf("%d entries were given up, and %s has no log %s%s for them: geomq group create with the same settings says why", len(state.acked.GivenUp), k.Config.Region, w.ID.Log, deadletters.Suffix)
-	}
+	// Messages that have not failed come first, so that slow failures cannot starve them.
+	queue := slices.Clone(state.acked.GivenUp)
+	slices.SortStableFunc(queue, func(a, b geo.Offset) int { return state.unfit[a].retryAt.Compare(state.unfit[b].retryAt) })
 	var left []geo.Offset // the consumer's file says so a little later
-	still := unfit{}
-	for _, o := range state.acked.GivenUp {
-		if state.unfit.rests(o) != nil {
-			left, still[o] = append(left, o), state.unfit[o]
-			continue
+	failed, began := unfit{}, time.Now()
+	for _, o := range queue {
+		f := state.unfit[o]
+		if time.Now().After(f.retryAt) && time.Since(began) < giveUpPatience {
+			if f.err = w.buryOne(ctx, g, o); f.err == nil {
+				continue
+			}
+			if f.retryAt = time.Now().Add(time.Second); f.refused() {
+				f.retryAt = time.Now().Add(unfitPause)
+			}
 		}
-		err := w.buryOne(ctx, g, dead, o)
-		if errors.Is(err, admin.ErrRefused) { // the others need not wait for it
-			left, still[o] = append(left, o), refusal{err, time.Now()}
-			continue
-		}
-		if err == nil {
-			err = w.held.AckGivenUp(ctx, g.Name, o)
-		}
-		if err != nil {
-			return fmt.Errorf("make a dead letter of offset %d: %w", o, err)
+		if left = append(left, o); f.err != nil {
+			failed[o] = f
 		}
 	}
-	if count := len(state.acked.GivenUp) - len(left); count > 0 {
+	if count := len(queue) - len(left); count > 0 {
 		w.Logger.Warn("a consumer group gave entries up: see geomq group dead-letters ls", "group", g.Name, "entries", count)
 	}
-	state.acked.GivenUp, state.unfit = left, still
-	w.showUnburied(g.Name, state.unfit.text(g.Name, w.ID))
-	return nil
+	slices.Sort(left)
+	state.acked.GivenUp, state.unfit = left, failed
 }
 
-// unfitPause parts two tries to make a dead letter of an entry that was refused as one.
+// unfitPause is the retry interval for a dead letter that the log refused.
 const unfitPause = time.Minute
 
-// unfit are entries that were given up and refused as dead letters. They count as open.
-type unfit map[geo.Offset]refusal
+// unfit holds the messages whose dead letters could not be stored. They count as not done.
+type unfit map[geo.Offset]storeFailure
 
-type refusal struct {
-	why error
-	at  time.Time
+type storeFailure struct {
+	err     error
+	retryAt time.Time
 }
 
-// rests tells why nothing is tried with an entry now, nil if it may be.
-func (u unfit) rests(o geo.Offset) error {
-	if r := u[o]; time.Since(r.at) < unfitPause {
-		return r.why
-	}
-	return nil
+func (f storeFailure) refused() bool { return errors.Is(f.err, admin.ErrRefused) }
+
+// offsets returns, in ascending order, either the refused messages or the others.
+func (u unfit) offsets(refused bool) []geo.Offset {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(u)), func(o geo.Offset) bool { return u[o].refused() != refused })
 }
 
-// text says to a person what there is, or nothing.
-func (u unfit) text(group string, log geo.CommitLog) string {
-	if len(u) == 0 {
+// failure describes the first error that may be transient, or returns "".
+func (u unfit) failure() string {
+	offsets := u.offsets(false)
+	if len(offsets) == 0 {
 		return ""
 	}
-	offsets := slices.Sorted(maps.Keys(u))
-	return fmt.Sprintf("group %s gave up %d entries that can't become dead letters, stay here and count as open; the first is offset %d: %v. Work on it by hand, then delete it: geomq log delete %s %d",
-		group, len(offsets), offsets[0], u[offsets[0]].why, log, offsets[0])
+	return fmt.Sprintf("the dead letter for offset %d cannot be stored: %v", offsets[0], u[offsets[0]].err)
 }
 
-// showUnburied keeps the text of a group for the admin API.
-func (d *served) showUnburied(group, text string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.unburied[group] = text; text == "" {
-		delete(d.unburied, group)
+// text describes the refused messages, or returns "".
+func (u unfit) text(group string, log geo.CommitLog) string {
+	offsets := u.offsets(true)
+	if len(offsets) == 0 {
+		return ""
 	}
+	return fmt.Sprintf("group %s gave up %d entries that can't become dead letters, stay here and count as open; the first is offset %d: %v. Work on it by hand, then delete it: geomq log delete %s %d",
+		group, len(offsets), offsets[0], u[offsets[0]].err, log, offsets[0])
 }
 
-func (w *work) buryOne(ctx context.Context, g *group.Definition, dead *logs.Log, o geo.Offset) error {
+// deadLog returns this region's log for the group's dead letters, or nil.
+func (w *work) deadLog(g *group.Definition) *logs.Log {
+	if g.IsRetry() {
+		return w.keeper.Dead.Log(deadletters.Source(w.ID.Log))
+	}
+	return w.keeper.Dead.Log(w.ID.Log)
+}
+
+// buryOne stores the dead letter of a message and then acknowledges the message.
+func (w *work) buryOne(ctx context.Context, g *group.Definition, o geo.Offset) error {
+	dead := w.deadLog(g)
+	if dead == nil {
+		return fmt.Errorf("%s has no log %s%s; geomq group create with the same settings says why", w.Region, w.ID.Log, deadletters.Suffix)
+	}
+	// There is no entry if retention or an operator has removed it.
 	for e, err := range logs.Entries(ctx, w.held, geo.Range{First: o, Last: o}) {
+		if err == nil {
+			err = w.keeper.Dead.Bury(ctx, dead, g.Name, fmt.Sprintf("%s/%d", w.ID, o), e, [2]string{deadletters.HeaderDeliveries, strconv.Itoa(g.MaxDeliver)})
+		}
 		if err != nil {
 			return err
 		}
-		return w.keeper.Dead.Bury(ctx, dead, g.Name, fmt.Sprintf("%s/%d", w.ID, o), e, [2]string{deadletters.HeaderDeliveries, strconv.Itoa(g.MaxDeliver)})
 	}
-	return nil // retention has taken it meanwhile
+	return w.held.AckGivenUp(ctx, g.Name, o)
 }
 
 // DeadLetters implements admin.GroupKeeper.
 func (o Orders) DeadLetters(ctx context.Context, name string, limit int) ([]admin.DeadLetter, error) {
 	all, err := o.Dead.List(ctx, name, limit)
-	if err == nil && len(all) == 0 { // else it may be a producer's name: see deadletters.Keeper.Lapse
+	if err != nil || len(all) > 0 { // name may also be a producer's: see deadletters.Keeper.Lapse
+		return all, err
+	}
+	// An empty list is only true if no replica lags.
+	for _, log := range o.Logs() {
+		if deadletters.IsLog(&log.Config) {
+			if err := o.awaitReplica(ctx, log); err != nil {
+				return nil, err
+			}
+		}
+	}
+	if all, err = o.Dead.List(ctx, name, limit); err == nil && len(all) == 0 {
 		_, err = o.named(name)
 	}
 	return all, err
@@ -116,5 +140,23 @@ func (o Orders) RepublishDead(ctx context.Context, order admin.RepublishDeadOrde
 	if err := o.Lead.Elsewhere(); err != nil {
 		return admin.Outcome{}, err
 	}
-	return o.Dead.Republish(ctx, order, report)
+	groups, _ := o.Positions.Definitions()
+	return o.Dead.Republish(ctx, order, groups, report)
+}
+
+// RetryDead implements admin.GroupRecoverer.
+func (o Orders) RetryDead(ctx context.Context, order admin.RetryDeadOrder, report admin.Report) (admin.Outcome, error) {
+	if err := o.Lead.Elsewhere(); err != nil {
+		return admin.Outcome{}, err
+	}
+	g, err := o.named(order.Name)
+	if err != nil {
+		return admin.Outcome{}, err
+	}
+	n, err := deadletters.Retry(ctx, o.Dead, steps.New(report, order.DryRun), g)
+	verb := "are"
+	if order.DryRun {
+		verb = "would be"
+	}
+	return admin.Outcome{Entries: n, Text: fmt.Sprintf("%d dead letters in %s %s queued again for group %s only", n, o.Config.Region, verb, g.Name)}, err
 }

@@ -45,7 +45,7 @@ func (k *Keeper) heirs() (heirs []geo.Region, err error) {
 	definitions, _ := k.Positions.Definitions()
 	for _, name := range TakeTurns(definitions) {
 		g := k.Positions.Definition(name)
-		for _, log := range k.logsOf(g) {
+		for _, log := range k.activeLogs(g) {
 			if !slices.ContainsFunc(log.Workers(), func(r geo.Region) bool { return r != k.Config.Region }) {
 				continue
 			}

@@ -33,6 +33,10 @@ type Deps struct {
 
 	// Logs are all that the node has, control logs too.
 	Logs func() []*logs.Log
+	// Spread returns the current queues and key of a log at its origin, which an operator may have changed.
+	Spread func(*logs.Log) geo.Spread
+	// Paused reports whether an operator has paused the link of a log.
+	Paused func(*logs.Log) bool
 	// Record writes into the region's control log.
 	Record func(control.Record) (written <-chan struct{})
 	// Tell brings news to a region, or to a node by its name, and returns the answer.
@@ -55,13 +59,14 @@ type Keeper struct {
 	known chan struct{} // closed when the other regions have told what they know of groups
 	asked sync.Once
 
-	mu   sync.Mutex // guards logs
-	logs map[geo.CommitLog]*served
+	mu     sync.Mutex            // guards the following fields
+	purged map[string]geo.Offset // by stream: the offset through which an operator purged it
+	logs   map[geo.CommitLog]*served
 }
 
 // New is the Keeper of a node whose logs are not open yet.
 func New(deps Deps) *Keeper {
-	return &Keeper{Deps: deps, known: make(chan struct{}), logs: map[geo.CommitLog]*served{}}
+	return &Keeper{Deps: deps, known: make(chan struct{}), purged: map[string]geo.Offset{}, logs: map[geo.CommitLog]*served{}}
 }
 
 // served is a log on which groups may work, and what is known of them there.
@@ -72,6 +77,7 @@ type served struct {
 
 	mu       sync.Mutex        // guards what follows
 	problems map[string]string // why a group can't be looked after
+	stuck    map[string]string // why a group is blocked
 	unburied map[string]string // what became no dead letters, and why, by group
 	again    map[string]uint64 // offsets that were given out again, by group
 	made     map[string]bool   // groups that have a consumer, as this node knows
@@ -83,7 +89,7 @@ func (k *Keeper) of(log *logs.Log) *served {
 	defer k.mu.Unlock()
 	s := k.logs[log.ID]
 	if s == nil {
-		s = &served{Log: log, keeper: k, problems: map[string]string{}, unburied: map[string]string{}, again: map[string]uint64{}, made: map[string]bool{}, waits: map[string]string{}}
+		s = &served{Log: log, keeper: k, problems: map[string]string{}, stuck: map[string]string{}, unburied: map[string]string{}, again: map[string]uint64{}, made: map[string]bool{}, waits: map[string]string{}}
 		k.logs[log.ID] = s
 	}
 	return s
@@ -103,6 +109,12 @@ func (k *Keeper) Undone(log *logs.Log) string {
 // define takes in a definition, and the node begins with logs for dead letters that it needs.
 func (k *Keeper) define(g *group.Definition) {
 	k.Positions.Define(g)
+	// Every broker protects the group from its own clients, also if it leads none of the logs.
+	if on := k.logsOf(g); len(on) > 0 && !g.Deleted {
+		if err := on[0].Store.Broker.ProtectGroup(g.Name); err != nil {
+			k.Log.Error("clients can reconfigure a consumer group", "group", g.Name, "error", err)
+		}
+	}
 	for _, dead := range k.Dead.Made.Provide([]*group.Definition{g}) {
 		k.Begin(dead)
 	}
@@ -118,6 +130,45 @@ func (k *Keeper) logsOf(g *group.Definition) (on []*logs.Log) {
 	return on
 }
 
+// consumes returns the settings of g's consumer on a log, or nil if it has none there.
+func (k *Keeper) consumes(d *logs.Log, g *group.Definition) *group.Definition {
+	if serves(d, g) {
+		return g
+	}
+	return k.Dead.Made.Retries(&d.Config, g)
+}
+
+// activeLogs returns logsOf(g) and the dead-letter logs in which retries are waiting for g.
+func (k *Keeper) activeLogs(g *group.Definition) []*logs.Log {
+	on := k.logsOf(g)
+	for _, d := range k.Logs() {
+		if k.Dead.Made.Retries(&d.Config, g) == nil {
+			continue
+		}
+		part := g.PartOf(d.ID, k.Config.Region)
+		if k.Positions.Share(positions.Key{Group: g.Name, Part: part}, g.Start(part), d.ID.Origin).Left > 0 {
+			on = append(on, d)
+		}
+	}
+	return on
+}
+
+// NotePurge takes a control.LogDeleted record, so that purged messages do not count as expired.
+// Deletions of single messages are in the log's deletion journal instead.
+func (k *Keeper) NotePurge(r control.Record) {
+	if strings.HasSuffix(r.Key, fmt.Sprintf("/before/%d", r.Offset+1)) {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.purged[r.Log] = max(k.purged[r.Log], r.Offset)
+	}
+}
+
+func (k *Keeper) purgedThrough(log geo.CommitLog) geo.Offset {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.purged[log.Stream()]
+}
+
 // Streams are the logs of a group, by whether this region works on them; none where there is no such group.
 func (k *Keeper) Streams(name string) (g *group.Definition, here, elsewhere []string) {
 	g, err := k.named(name)
@@ -125,7 +176,7 @@ func (k *Keeper) Streams(name string) (g *group.Definition, here, elsewhere []st
 		return nil, nil, nil
 	}
 	self := k.Config.Region
-	for _, d := range k.logsOf(g) {
+	for _, d := range k.activeLogs(g) {
 		part := g.PartOf(d.ID, self)
 		turn := k.Positions.Share(positions.Key{Group: name, Part: part}, g.Start(part), d.ID.Origin).Turn
 		if g.Scope == group.Everywhere || turn.Region == self {

@@ -7,7 +7,6 @@ import (
 
 	"geomq/admin"
 	"geomq/broker"
-	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/node/groups/positions"
@@ -15,9 +14,9 @@ import (
 )
 
 // checkOrder refuses a group of strict order where entries of one key are in several queues.
-func checkOrder(g *group.Definition, on []*logs.Log) error {
+func checkOrder(g *group.Definition, on []*logs.Log, spreadOf func(*logs.Log) geo.Spread) error {
 	for _, d := range on {
-		if g.Ordered && d.ID.Queue != geo.SoleQueue && d.Config.Key == (configs.Key{}) {
+		if spread := spreadOf(d); g.Ordered && spread.Several() && spread.Key == 0 && spread.Header == "" {
 			return fmt.Errorf("%w: log %s has several queues and no key, so that there is no order to keep; give it one, such as key: {token: 3}, or one queue",
 				admin.ErrRefused, d.ID.Log)
 		}

@@ -13,6 +13,8 @@ import (
 	"geomq/geo/control"
 	"geomq/geo/group"
 	"geomq/geo/sleep"
+	"geomq/node/groups/positions"
+	"geomq/node/lifecycle"
 	"geomq/node/logs"
 	"geomq/node/steps"
 )
@@ -39,7 +41,7 @@ func (o Orders) CreateGroup(ctx context.Context, order admin.CreateGroupOrder, r
 	if len(on) == 0 {
 		return admin.Outcome{}, fmt.Errorf("%w: no log in %s has a topic that overlaps %s; see geomq log ls", admin.ErrBadRequest, o.Config.Region, g.Topic)
 	}
-	if err := errors.Join(checkOrder(g, on), o.Dead.Check(g, on)); err != nil {
+	if err := errors.Join(checkOrder(g, on, o.Spread), o.Dead.Check(g, on)); err != nil {
 		return admin.Outcome{}, err
 	}
 	known := o.Positions.Definition(g.Name)
@@ -85,6 +87,9 @@ func (o Orders) DeleteGroup(ctx context.Context, order admin.DeleteGroupOrder, r
 	if err != nil {
 		return admin.Outcome{}, err
 	}
+	if err := o.checkRetriesFinished(ctx, known); err != nil {
+		return admin.Outcome{}, err
+	}
 	g := *known
 	g.Deleted, g.Starts = true, nil
 	outcome := admin.Outcome{Text: fmt.Sprintf("group %s and its positions are gone in every region", g.Name)}
@@ -92,6 +97,35 @@ func (o Orders) DeleteGroup(ctx context.Context, order admin.DeleteGroupOrder, r
 		outcome.Text = fmt.Sprintf("group %s and its positions would be gone in every region", g.Name)
 	}
 	return outcome, o.record(ctx, steps.New(report, order.DryRun), known, &g, fmt.Sprintf("group %s is deleted", g.Name))
+}
+
+// checkRetriesFinished returns an error if g has yet to process retried dead letters. They are no longer listed as
+// dead letters, and a recreated group would not receive them.
+func (o Orders) checkRetriesFinished(ctx context.Context, g *group.Definition) error {
+	var resets []string
+	for _, log := range o.Logs() {
+		if o.Dead.Made.Retries(&log.Config, g) == nil {
+			continue
+		}
+		if err := o.awaitReplica(ctx, log); err != nil {
+			return err
+		}
+		origin := log.ID.Origin // a region retries only the dead letters in its own log
+		part := g.PartOf(log.ID, origin)
+		share := o.Positions.Share(positions.Key{Group: g.Name, Part: part}, g.Start(part), origin)
+		first, err := firstUnprocessed(ctx, lifecycle.Operation{}, g.Retry(sourceOf(log.ID).Log, origin), log, share)
+		if err != nil {
+			return fmt.Errorf("%w: read the retries of group %s in %s: %w; try again", admin.ErrNotReady, g.Name, log.ID, err)
+		}
+		if first > 0 {
+			resets = append(resets, skipCommand(g, log.ID))
+		}
+	}
+	if len(resets) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: group %s has retried dead letters that would be lost; let its members process them, or skip them: %s",
+		admin.ErrRefused, g.Name, strings.Join(resets, "; "))
 }
 
 func names(on []*logs.Log) string {

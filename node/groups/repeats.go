@@ -40,7 +40,7 @@ func (w *work) leaveOut(ctx context.Context, g *group.Definition, state *consume
 	if err != nil {
 		return false, false, fmt.Errorf("look for what is done in the logs of other regions: %w", err)
 	}
-	if !whole {
+	if !whole || !level {
 		w.Logger.Warn("there was too little time to look for all that a consumer group has done in the logs of other regions: some of it may be worked on again", "group", g.Name)
 	}
 	if len(twice) == 0 {

@@ -35,9 +35,15 @@ func (o Orders) ResetGroup(ctx context.Context, order admin.ResetGroupOrder, rep
 	}
 	var outcome admin.Outcome
 	var moves []string
-	for _, d := range o.logsOf(known) {
-		if order.Log != "" && order.Log != d.ID.Stream() {
+	for _, d := range o.Logs() {
+		named := order.Log == d.ID.Stream() && o.consumes(d, known) != nil // retries are reset only by name
+		if !named && (order.Log != "" || !serves(d, known)) {
 			continue
+		}
+		if order.Now || order.Time != nil {
+			if err := o.awaitReplica(ctx, d); err != nil {
+				return admin.Outcome{}, err
+			}
 		}
 		held, err := d.Lookup(ctx)
 		if err != nil {

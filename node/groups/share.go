@@ -45,7 +45,7 @@ func TakeTurns(known []*group.Definition) (names []string) {
 func (k *Keeper) Rest(ctx context.Context) {
 	known, _ := k.Positions.Definitions()
 	for _, log := range k.Logs() {
-		Pause(ctx, log, TakeTurns(slices.DeleteFunc(slices.Clone(known), func(g *group.Definition) bool { return !serves(log, g) })))
+		Pause(ctx, log, TakeTurns(slices.DeleteFunc(slices.Clone(known), func(g *group.Definition) bool { return k.consumes(log, g) == nil })))
 	}
 }
 
@@ -114,7 +114,17 @@ func (k *Keeper) Run(ctx context.Context) {
 	for _, sharer := range k.sharers() {
 		stir := make(chan struct{}, 1)
 		stirred[sharer] = stir
-		asking.Go(func() { k.ask(ctx, sharer) })
+		answered := make(chan struct{})
+		telling.Go(func() {
+			defer close(answered)
+			k.ask(ctx, sharer)
+		})
+		asking.Go(func() {
+			select {
+			case <-answered:
+			case <-time.After(askedPatience): // an outdated position repeats messages, but skips none
+			}
+		})
 		telling.Go(func() {
 			k.Lead.While(ctx, func(ctx context.Context) { k.tell(ctx, sharer, stir) })
 		})
@@ -150,13 +160,13 @@ func (k *Keeper) save() {
 	}
 }
 
-// ask learns what a region knows. It returns when that is all, or when it took
-// too long.
+// ask fetches all positions from a region, and retries until it has them or ctx is cancelled:
+// unasked, a region sends only the positions that change.
 func (k *Keeper) ask(ctx context.Context, region geo.Region) {
-	ctx, cancel := context.WithTimeout(ctx, askedPatience)
-	defer cancel()
 	for after := (*positions.Key)(nil); ctx.Err() == nil; {
-		answer, err := k.Tell(ctx, region, k.Positions.Ask(after))
+		attempt, cancel := context.WithTimeout(ctx, askedPatience)
+		answer, err := k.Tell(attempt, region, k.Positions.Ask(after))
+		cancel()
 		var known positions.News
 		if err == nil {
 			known, err = k.Positions.Take(answer)

@@ -1,8 +1,10 @@
 package groups
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -14,22 +16,45 @@ import (
 	"geomq/node/logs"
 )
 
-// Still are groups that wait in this region for members, while they have some in one that
-// is returning and has not got its work back.
-func (k *Keeper) Still() (all []admin.Trouble) {
+// Troubles returns the groups that are stuck on this node, have lost messages to retention in this
+// region, or wait here while their members are in a region that has not failed back yet.
+func (k *Keeper) Troubles() (all []admin.Trouble) {
+	add := func(log, text string) {
+		all = append(all, admin.Trouble{Kind: admin.TroubleGroup, Grave: true, Region: k.Config.Region, Log: log, Text: text})
+	}
+	for _, d := range k.Logs() {
+		for _, text := range k.of(d).stuckGroups() {
+			add(d.ID.Stream(), text)
+		}
+	}
 	table, _ := k.Regions.Standings()
 	definitions, _ := k.Positions.Definitions()
 	for _, g := range definitions {
-		if g.Deleted || g.Scope != group.Once {
+		if g.Deleted {
 			continue
 		}
-		for _, s := range k.Positions.Shares(g.Name) {
-			if text := standsStill(k.Config.Region, s, table); text != "" {
+		for _, s := range k.shares(g.Name) {
+			if lost := unacceptedLoss(g, s); lost > 0 && s.Turn.Region == k.Config.Region {
+				log, _, _ := strings.Cut(string(s.Part), "/")
+				add(log, lossText(g.Name, s.Part, lost))
+			}
+			if text := standsStill(k.Config.Region, s, table); text != "" && g.Scope == group.Once {
 				all = append(all, admin.Trouble{Kind: admin.TroubleRegion, Region: k.Config.Region, Log: string(s.Part), Text: text})
 			}
 		}
 	}
 	return all
+}
+
+// shares returns the parts of a group's work, except those of removed regions. Their positions are kept in case the
+// region is added again, but no region updates them.
+func (k *Keeper) shares(name string) []positions.Share {
+	removed := func(r geo.Region) bool { return r != "" && !slices.Contains(k.Config.Regions, r) }
+	return slices.DeleteFunc(k.Positions.Shares(name), func(s positions.Share) bool {
+		stream, region, _ := strings.Cut(string(s.Part), "/")
+		id, err := geo.ParseCommitLog(stream)
+		return err == nil && removed(id.Origin) || removed(geo.Region(region))
+	})
 }
 
 // standsStill says why nobody works on a part whose turn is self's; nothing where somebody may.
@@ -68,14 +93,26 @@ func (k *Keeper) describe(g *group.Definition) admin.Group {
 	for _, d := range k.Logs() {
 		on[d.ID.Stream()] = d
 	}
-	for _, s := range k.Positions.Shares(g.Name) {
+	table, _ := k.Regions.Standings()
+	silent := k.Regions.Silent()
+	absent := func(r geo.Region) bool { return slices.Contains(silent, r) || !slices.Contains(k.Config.Regions, r) }
+	for _, s := range k.shares(g.Name) {
 		log, own, _ := strings.Cut(string(s.Part), "/")
 		part := admin.GroupPart{
 			Log: log, Region: s.Turn.Region, Turn: s.Turn.Number, Floor: s.Done.Floor(), Above: s.Done.Above(), Left: s.Left, Repeats: s.Repeats, Twice: s.Twice,
-			Members: append([]geo.Region{}, s.Members...),
+			Members: slices.DeleteFunc(append([]geo.Region{}, s.Members...), absent), Expired: unacceptedLoss(g, s), LeftUnknown: s.Unknown, Stuck: s.Stuck,
+		}
+		switch worker := s.Turn.Region; {
+		case slices.Contains(silent, worker) || table.Of(worker).State == states.Down || table.Of(worker).Impairment != "":
+			part.LeftUnknown = fmt.Sprintf("%s is unavailable", worker)
+		case !s.Current || s.Life < g.Start(s.Part).Life:
+			part.LeftUnknown = fmt.Sprintf("%s has not reported it yet", worker)
 		}
 		if d := on[log]; d != nil && (own == "" || own == string(k.Config.Region)) {
 			k.of(d).tell(g.Name, &part)
+		}
+		if d := on[log]; d != nil && k.Dead.Made.Retries(&d.Config, g) != nil && part.Left+part.Expired == 0 && part.Stuck == "" {
+			continue // no retries are waiting
 		}
 		shown.Parts = append(shown.Parts, part)
 	}
@@ -90,6 +127,37 @@ func (d *served) showProblem(group, text string) {
 	if d.problems[group] = text; text == "" {
 		delete(d.problems, group)
 	}
+}
+
+// showStuck stores why a group is blocked and which of its dead letters were refused. It reports
+// whether either was set before.
+func (d *served) showStuck(group, stuck, refused string) (was bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	was = d.stuck[group] != "" || d.unburied[group] != ""
+	if d.stuck[group] = stuck; stuck == "" {
+		delete(d.stuck, group)
+	}
+	if d.unburied[group] = refused; refused == "" {
+		delete(d.unburied, group)
+	}
+	return was
+}
+
+func (d *served) stuckGroups() []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.Sorted(maps.Values(d.stuck))
+}
+
+// clearReports drops the reports of a node that no longer leads the log and cannot update them.
+func (d *served) clearReports() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	clear(d.problems)
+	clear(d.stuck)
+	clear(d.unburied)
+	clear(d.waits)
 }
 
 // showMade keeps whether a group has a consumer for who waits for it.
@@ -122,6 +190,7 @@ func (d *served) tell(group string, part *admin.GroupPart) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	part.Problem, part.Again, part.WaitsFor = d.problems[group], d.again[group], d.waits[group]
+	part.Stuck = cmp.Or(part.Stuck, d.stuck[group], d.unburied[group])
 }
 
 // addAgain counts offsets that are given out again although they were done.

@@ -4,10 +4,12 @@ import (
 	"strings"
 	"testing"
 
+	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/geo/states"
 	"geomq/node/groups/positions"
+	"geomq/node/logs"
 )
 
 // TestAGroupWaitsForItsMembersRegion: us-east is back and has members; eu-west still does its work.
@@ -28,7 +30,7 @@ func TestAGroupWaitsForItsMembersRegion(t *testing.T) {
 		{"another region tells of it", "us-east", "ap-south", 5, states.Returning, false},
 		{"us-east was lost with its members", "us-east", "eu-west", 5, states.Down, false},
 	} {
-		s := positions.Share{Key: positions.Key{Group: "BILLING", Part: "ORDERS@us-east"}, Left: c.left}
+		s := positions.Share{Key: positions.Key{Group: "BILLING", Part: "ORDERS@us-east"}, Backlog: positions.Backlog{Left: c.left}}
 		s.Progress = group.Progress{Turn: group.Turn{Region: c.turn}}
 		for _, m := range strings.Fields(c.members) {
 			s.Members = append(s.Members, geo.Region(m))
@@ -37,5 +39,44 @@ func TestAGroupWaitsForItsMembersRegion(t *testing.T) {
 		if got := standsStill("eu-west", s, table); got != map[bool]string{true: want}[c.still] {
 			t.Errorf("%s: %q", c.name, got)
 		}
+	}
+}
+
+type healthyRegions struct{}
+
+func (healthyRegions) Standings() (states.Table, <-chan struct{}) { return nil, nil }
+func (healthyRegions) Silent() []geo.Region                       { return nil }
+
+func TestPartsOfRemovedRegionsAreNotShown(t *testing.T) {
+	for scope, parts := range map[group.Scope][]group.Part{
+		group.Once:       {"ORDERS@us-east", "ORDERS@tokyo"},
+		group.Everywhere: {"ORDERS@us-east/us-east", "ORDERS@tokyo/us-east", "ORDERS@us-east/tokyo"},
+	} {
+		k := New(Deps{
+			Config: &configs.Config{Region: "us-east", Regions: []geo.Region{"us-east"}}, Positions: positions.New("us-east"),
+			Regions: healthyRegions{}, Logs: func() []*logs.Log { return nil },
+		})
+		for _, part := range parts {
+			backlog := positions.Backlog{}
+			if strings.Contains(string(part), "tokyo") {
+				backlog.Stuck = "blocked"
+			}
+			k.Positions.Note(positions.Key{Group: "BILLING", Part: part}, group.Progress{Turn: group.Turn{Region: "us-east"}}, false, backlog)
+		}
+		if got := k.describe(&group.Definition{Name: "BILLING", Scope: scope}).Parts; len(got) != 1 || got[0].Stuck != "" {
+			t.Errorf("scope %s: got %+v, want only %s", scope, got, parts[0])
+		}
+	}
+}
+
+func TestMembersOfRemovedRegionsAreNotShown(t *testing.T) {
+	table := positions.New("tokyo") // makes the noted members those of a removed region
+	table.Note(positions.Key{Group: "BILLING", Part: "ORDERS@us-east"}, group.Progress{}, true, positions.Backlog{})
+	k := New(Deps{
+		Config: &configs.Config{Region: "us-east", Regions: []geo.Region{"us-east"}}, Positions: table,
+		Regions: healthyRegions{}, Logs: func() []*logs.Log { return nil },
+	})
+	if got := k.describe(&group.Definition{Name: "BILLING"}).Parts; len(got) != 1 || len(got[0].Members) > 0 {
+		t.Errorf("got %+v, want one part without members", got)
 	}
 }

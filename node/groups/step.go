@@ -50,7 +50,7 @@ func (w *work) view(g *group.Definition, state *consumer, c broker.Consumer, exi
 	}
 	view := group.View{
 		Self: k.Config.Region, Worker: k.Config.Region, Progress: progress, Here: here, End: w.end,
-		Settled: time.Since(state.paused) > finishPatience,
+		Settled: time.Since(state.paused) > finishPatience && (!state.leaves || time.Since(state.rests) > finishPatience),
 	}
 	if state.turn != progress.Turn || state.since.IsZero() {
 		state.turn, state.since = progress.Turn, time.Now()
@@ -97,7 +97,7 @@ func (w *work) step(ctx context.Context, g *group.Definition, state *consumer, v
 		state.moved = true
 		return p, w.resume(ctx, w.held, g.Name)
 	case group.Serve:
-		if !state.informed || !w.hasArrived() || w.occupied(g, state, v) || time.Since(state.paused) < stillPause {
+		if !state.informed || !w.hasArrived() || w.occupied(g, state) || time.Since(state.paused) < stillPause {
 			return p, nil
 		}
 		if p.Owes(v.Self) {
@@ -108,7 +108,8 @@ func (w *work) step(ctx context.Context, g *group.Definition, state *consumer, v
 		}
 		p, state.moved = p.Give(v.Own()), true
 		err := w.serve(ctx, g, p, &v.Here)
-		state.stamp, state.acked = broker.Stamp{}, broker.Acked{} // they are of before
+		state.stamp, state.acked = broker.Stamp{}, broker.Acked{}     // they are of before
+		p.Expiry.Deliveries, p.Expiry.Version = 0, p.Expiry.Version+1 // the consumer counts from 0 again
 		state.passed, state.leaves = state.passed && err != nil, state.leaves && err != nil
 		return p, err
 	case group.HandOver:
@@ -144,15 +145,14 @@ func (w *work) compare(g *group.Definition, p group.Progress, here group.Positio
 	return next
 }
 
-// occupied tells whether members still have what they were given before the consumer was
-// paused, or their requests are with it: it can't be given a position exactly meanwhile.
-func (w *work) occupied(g *group.Definition, state *consumer, v group.View) bool {
+// occupied reports whether pull requests are still waiting in the paused consumer, which prevents
+// positioning it exactly. group.Next waits for the messages in flight.
+func (w *work) occupied(g *group.Definition, state *consumer) bool {
 	if !state.leaves || w.keeper.Config.Broker.Clustered() {
 		return false
 	}
 	state.moved = true // members come and go
-	waited := time.Since(state.rests)
-	return v.Here.Open > 0 && waited < finishPatience || w.consumers[g.Name].Inside > 0 && waited < stayPatience
+	return w.consumers[g.Name].Inside > 0 && time.Since(state.rests) < stayPatience
 }
 
 // knows tells whether this node has asked the others whose turn it is.

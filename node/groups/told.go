@@ -63,7 +63,7 @@ func (w *work) buryTold(ctx context.Context, name string, request []byte) error 
 	if at < 0 {
 		return fmt.Errorf("no group %s works on %s in %s", name, w.ID, w.keeper.Config.Region)
 	}
-	g, dead := w.on[at], w.keeper.Dead.Log(w.ID.Log)
+	g, dead := w.on[at], w.deadLog(w.on[at])
 	if g.MaxDeliver == 0 || dead == nil {
 		return fmt.Errorf("group %s has no log for dead letters in %s: give it one with geomq group create --max-deliver", name, w.keeper.Config.Region)
 	}

@@ -1,13 +1,16 @@
 package groups
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
 	"geomq/broker"
 	"geomq/geo"
+	"geomq/geo/control"
 	"geomq/geo/group"
 	"geomq/geo/sleep"
 	"geomq/node/groups/positions"
@@ -48,8 +51,9 @@ func (k *Keeper) Work(ctx context.Context, log *logs.Log) {
 	if d.ID.Control() {
 		return
 	}
-	w := &work{served: d, known: map[string]*consumer{}}
+	w := &work{served: d, known: map[string]*consumer{}, consumers: map[string]broker.Consumer{}}
 	defer w.leave()
+	defer d.clearReports()
 	brokenOff, givenUp := w.hear(ctx, group.BrokenOff), w.hear(ctx, group.GiveUp)
 	ticker := time.NewTicker(groupPause)
 	defer ticker.Stop()
@@ -67,7 +71,7 @@ func (k *Keeper) Work(ctx context.Context, log *logs.Log) {
 		case <-decided:
 			w.listed, all = time.Time{}, true
 		case m := <-brokenOff:
-			w.allow(ctx, definitions, m)
+			w.allow(ctx, w.on, m)
 		case m := <-givenUp:
 			w.giveUp(ctx, m)
 		case <-tick:
@@ -102,13 +106,17 @@ func (w *work) leave() {
 // to look at again.
 func (w *work) round(ctx context.Context, definitions []*group.Definition, all bool) (any bool) {
 	if !slices.Equal(definitions, w.all) {
-		others := func(g *group.Definition) bool { return !serves(w.Log, g) }
-		w.all, w.on = definitions, slices.DeleteFunc(slices.Clone(definitions), others)
+		w.all, w.on = definitions, nil
+		for _, g := range definitions {
+			if settings := w.keeper.consumes(w.Log, g); settings != nil {
+				w.on = append(w.on, settings)
+			}
+		}
 	}
 	for _, g := range w.on {
 		state := w.known[g.Name]
 		if state == nil {
-			state = &consumer{}
+			state = &consumer{moved: w.keeper.Config.Broker.Clustered()}
 			w.known[g.Name] = state
 		}
 		if g.Deleted && state.revision == g.Revision {
@@ -140,11 +148,47 @@ func (w *work) problem(ctx context.Context, g *group.Definition, state *consumer
 	}
 	w.listed, w.held = time.Time{}, logs.Stored{}
 	state.retry = time.Now().Add(time.Second)
+	missing := errors.Is(err, broker.ErrNoLog) // the log's own status explains that
+	if missing && g.IsRetry() {
+		return
+	}
+	if share := w.share(g); !g.Deleted && !missing {
+		backlog := positions.Backlog{Left: share.Left, Unknown: "its consumer is unavailable", Stuck: w.reportStuck(g, state, err.Error())}
+		w.keeper.Positions.Note(share.Key, share.Progress, time.Since(state.members) < memberPatience, backlog)
+	}
 	if text := err.Error(); text != state.refused {
 		state.refused = text
 		w.showProblem(g.Name, text)
 		w.Logger.Warn("could not look after a consumer group, trying again", "group", g.Name, "error", err)
 	}
+}
+
+// reportStuck returns why the group is stuck, given the reason for which it is blocked right now.
+// It records an event when the group becomes stuck and when it recovers.
+func (w *work) reportStuck(g *group.Definition, state *consumer, blocked string) string {
+	if w.share(g).Turn.Region == w.Region { // otherwise, as after a drain, another region redelivers these messages
+		blocked = cmp.Or(state.unfit.failure(), blocked)
+	}
+	stuck := state.stall.persistent(blocked, time.Now())
+	if stuck != "" {
+		stuck = fmt.Sprintf("group %s is stuck on %s in %s: %s", g.Name, w.ID, w.Region, stuck)
+	}
+	refused := state.unfit.text(g.Name, w.ID)
+	was := w.showStuck(g.Name, stuck, refused)
+	stuck = cmp.Or(stuck, refused)
+	switch {
+	case stuck != "" && !was:
+		w.warn(control.GroupStuck, g.Name, stuck)
+	case stuck == "" && was:
+		w.warn(control.GroupStuck, g.Name, fmt.Sprintf("group %s is no longer stuck on %s in %s", g.Name, w.ID, w.Region))
+	}
+	return stuck
+}
+
+// warn logs text and records it as an event about a group.
+func (w *work) warn(kind control.Kind, name, text string) {
+	w.Logger.Warn(text)
+	w.Record(control.Record{Kind: kind, Key: w.Key(kind) + "/" + name, Log: w.ID.Stream(), Text: text})
 }
 
 // list asks the broker about the log and its consumers, unless that was done lately.
@@ -167,8 +211,14 @@ func (w *work) list(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	consumers, err := held.Consumers(ctx)
-	if err != nil {
+	consumers := w.consumers
+	if w.keeper.Config.Broker.Clustered() {
+		// A cluster's list waits for every consumer, including a reader's that exists only on a failed broker. So asked
+		// looks up each group's consumer by name.
+		for _, state := range w.known {
+			state.moved = true
+		}
+	} else if consumers, err = held.Consumers(ctx); err != nil {
 		return err
 	}
 	w.held, w.end, w.consumers, w.listed = held, extent.Last, consumers, time.Now()
@@ -201,6 +251,7 @@ func (w *work) one(ctx context.Context, g *group.Definition, state *consumer) er
 		return err
 	}
 	if g.Deleted {
+		w.showStuck(g.Name, "", "")
 		if exists {
 			state.moved = true
 			return w.held.RemoveConsumer(ctx, g.Name)
@@ -221,8 +272,10 @@ func (w *work) one(ctx context.Context, g *group.Definition, state *consumer) er
 		return err
 	}
 	state.forgetBrokenOff()
-	buried := w.bury(ctx, g, state)
-	if c.Waiting > 0 || state.held(g, c.Active) || time.Since(c.Active) < memberPatience {
+	w.bury(ctx, g, state)
+	if g.Scope == group.Once && w.keeper.Paused(w.Log) && w.hasMembersElsewhere(g) {
+		state.members = time.Time{} // they receive nothing new, and must not keep the work from members in other regions
+	} else if c.Waiting > 0 || state.held(g, c.Active) || time.Since(c.Active) < memberPatience {
 		state.members = time.Now()
 	}
 	if !c.Paused {
@@ -238,12 +291,27 @@ func (w *work) one(ctx context.Context, g *group.Definition, state *consumer) er
 	if view.Waits, err = (strict{w, g}).waits(ctx); err != nil {
 		return err
 	}
+	if share.Turn.Region == view.Self {
+		view.Progress.Expiry, err = state.expiry.check(ctx, w, g, state, share, view.Here)
+		if err != nil && view.Worker == view.Self { // a handover must not depend on this check
+			return fmt.Errorf("check for expired messages: %w", err)
+		}
+	}
 	next, err := w.step(ctx, g, state, view)
 	if err != nil {
 		return err
 	}
-	w.keeper.Positions.Note(share.Key, next, time.Since(state.members) < memberPatience, c.Pending+uint64(c.Open))
-	return buried
+	view.Progress = next
+	backlog, blocked := countBacklog(w, g, state, c, view)
+	backlog.Stuck = w.reportStuck(g, state, blocked)
+	w.keeper.Positions.Note(share.Key, next, time.Since(state.members) < memberPatience, backlog)
+	return nil
+}
+
+// hasMembersElsewhere reports whether another region has members of g and could take over the work.
+func (w *work) hasMembersElsewhere(g *group.Definition) bool {
+	table, _ := w.keeper.Regions.Standings()
+	return slices.ContainsFunc(w.share(g).Members, func(r geo.Region) bool { return r != w.Region && table.Of(r).StandIn == r })
 }
 
 // reach asks anew where the log ends if the turn is here and others have done more.
@@ -259,6 +327,9 @@ func (w *work) reach(ctx context.Context, g *group.Definition) error {
 
 // make creates the group's consumer, or gives it the settings of the group.
 func (w *work) make(ctx context.Context, g *group.Definition, state *consumer) error {
+	if err := w.Store.Broker.ProtectGroup(g.Name); err != nil {
+		return err
+	}
 	if g.Scope == group.Once {
 		if err := w.Store.Broker.TakeTurns(g.Name); err != nil {
 			return err

@@ -1,20 +1,23 @@
-// Package later has messages wait for their time, or for the word of their producer, before they come into their log.
+// Package later delivers delayed messages and transactions.
 //
 //	keeper := later.New(later.Deps{…})
-//	go keeper.Work(ctx, log) // for this region's own log of waiting messages, while this node leads it
+//	go keeper.Work(ctx, log) // for this region's log of pending messages, while this node leads it
 //
-// What becomes of a message is decided by package geo/later, which is pure. A Keeper reads the logs of all regions into
-// its machine, publishes what is due where this region does an origin's work, and writes down that it has. It hears
-// clients at "later." and a topic: their messages are looked at before they are stored, so that who can't be helped
-// is told so at once.
+// It drives the state machine of package geo/later, whose documentation states the protocol:
+//
+//   - work.go reads the logs of all regions into the machine.
+//   - serve.go validates and stores clients' messages, and decide.go handles their commits and drops.
+//   - act.go and send.go publish due messages, after takeover.go has caught up with the other regions.
+//   - peers.go has the requests between regions, which do not depend on links.
+//   - retention.go trims the log.
 //
 // # Failure
 //
-// What was published and not written down is found in the logs before anything is given out: after a start, and when
-// another region did the work before. Nothing is given out either before others were asked what they know. Who does a
-// region's work goes by its own clock.
+// All state is derived from the logs. It is rebuilt after a restart, a change of leader, or the replacement of a log's stream.
+// A request whose outcome is unknown is answered with 503 or 504, and may be repeated.
 //
 // # Concurrency
 //
-// One goroutine publishes; a word of clients waits for it, and finds what came of it in the logs, wherever it was said.
+// One goroutine publishes. It is ordered against concurrent drops by the region's log, not by a lock, which also covers a
+// former leader that is still running.
 package later

@@ -5,11 +5,12 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/nats-io/nats.go"
+
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geo/later"
 	"geomq/geo/states"
 	"geomq/node/logs"
 )
@@ -22,6 +23,11 @@ type Deps struct {
 	Region  geo.Region
 	Broker  *broker.Broker
 	Regions Regions
+	Peers   Peers
+	// ManualFailover is set if no region takes over without an operator.
+	ManualFailover bool
+	// Removed returns the regions that were removed from the deployment.
+	Removed func() []geo.Region
 	// Named is what the configuration says of a log.
 	Named func(geo.LogName) (log configs.Log, named bool)
 	// Logs are all that the node has.
@@ -29,6 +35,11 @@ type Deps struct {
 	// Bury makes a dead letter of a message of a log whose producer never said what is to become of it; from is where it
 	// waited.
 	Bury func(ctx context.Context, log geo.LogName, producer, from string, e *entry.Entry) error
+}
+
+// Peers sends a request to any node of another region, which passes it to Keeper.Relay.
+type Peers interface {
+	Put(ctx context.Context, to geo.Region, m *nats.Msg) ([]byte, error)
 }
 
 // Regions is what a node knows of regions.
@@ -55,18 +66,14 @@ func New(deps Deps) *Keeper { return &Keeper{Deps: deps} }
 // Work has messages wait in a log until ctx ends. A log that isn't for that is left alone.
 func (k *Keeper) Work(ctx context.Context, log *logs.Log) {
 	name, is := log.Config.Awaited()
-	if !is {
-		return
+	for is && ctx.Err() == nil {
+		w := &work{Log: log, keeper: k, name: name, loaded: make(chan struct{}), progress: make(chan struct{})}
+		k.change(func(works []*work) []*work { return append(works, w) })
+		w.run(ctx)
+		k.change(func(works []*work) []*work {
+			return slices.DeleteFunc(slices.Clone(works), func(o *work) bool { return o == w })
+		})
 	}
-	w := &work{
-		Log: log, keeper: k, name: name,
-		stirred: make(chan struct{}, 1), words: make(chan struct{}, mostWords), awaited: map[later.Place][]chan later.Word{}, ended: map[later.Place]later.Word{},
-	}
-	k.change(func(works []*work) []*work { return append(works, w) })
-	defer k.change(func(works []*work) []*work {
-		return slices.DeleteFunc(slices.Clone(works), func(o *work) bool { return o == w })
-	})
-	w.run(ctx)
 }
 
 func (k *Keeper) change(to func([]*work) []*work) {

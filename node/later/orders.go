@@ -28,14 +28,21 @@ func (k *Keeper) Show(log *logs.Log) *admin.Waiting {
 	if w == nil {
 		return nil
 	}
-	table, _ := k.Regions.Standings()
+	return w.status(log.ID.Origin)
+}
+
+func (w *work) status(origin geo.Region) *admin.Waiting {
+	table, _ := w.keeper.Regions.Standings()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	shown := &admin.Waiting{Messages: w.machine.Count(log.ID.Origin)}
-	if w.worker(table, log.ID.Origin) != k.Region {
+	shown := &admin.Waiting{Messages: w.machine.Count(origin)}
+	if origin == w.Region {
+		shown.UnconfirmedDrops = w.unconfirmed
+	}
+	if w.worker(table, origin) != w.Region {
 		return shown
 	}
-	if at, any := w.machine.Next(log.ID.Origin); any {
+	if at, any := w.machine.Next(origin); any && at.UnixMilli() > 0 { // commits and drops have no due time
 		shown.LateSeconds = max(0, time.Since(at).Seconds())
 	}
 	why, lasts := w.trouble.now(time.Now())
@@ -43,10 +50,26 @@ func (k *Keeper) Show(log *logs.Log) *admin.Waiting {
 	return shown
 }
 
-// Undone says to a person what should have come from a log and has not, or nothing.
+// Undone describes why the messages of a log are late or cannot be dropped, or returns "".
 func (k *Keeper) Undone(log *logs.Log) string {
-	if now := k.Show(log); now != nil && now.LateSeconds > lateAfter.Seconds() {
-		return fmt.Sprintf("messages that waited are up to %s late: %s", time.Duration(now.LateSeconds*float64(time.Second)).Round(time.Second), cmp.Or(now.Problem, "it is not known yet what other regions have sent"))
+	w := k.of(log.ID.Log)
+	if w == nil || !log.IsOwn() { // in a cluster, status shows each log as its leader sees it
+		return ""
+	}
+	return w.problem()
+}
+
+func (w *work) problem() string {
+	for _, origin := range w.Config.Regions {
+		if now := w.status(origin); now.LateSeconds > lateAfter.Seconds() {
+			return fmt.Sprintf("delayed messages are up to %s late: %s", time.Duration(now.LateSeconds)*time.Second, cmp.Or(now.Problem, "the region is catching up"))
+		}
+	}
+	settled := append(w.reachable(), w.quorum().Abandoned...)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.missing = slices.DeleteFunc(w.missing, func(r geo.Region) bool { return slices.Contains(settled, r) }); len(w.missing) > 0 {
+		return fmt.Sprintf("a drop was answered with 504, because %s: start the region, or give it up with geomq failover --force --from %s", explainMissing(w.missing), w.missing[0])
 	}
 	return ""
 }
@@ -101,7 +124,7 @@ func (k *Keeper) one(ctx context.Context, stream, name string) (list admin.Later
 	}
 	w.mu.Lock()
 	m, waits := w.machine.Find(place)
-	list.Outcome = string(w.ended[place])
+	list.Outcome = string(w.machine.Outcome(place))
 	w.mu.Unlock()
 	if !waits {
 		return list, nil
@@ -185,6 +208,9 @@ func (o Orders) DropLater(ctx context.Context, order admin.DropLaterOrder, repor
 	if err != nil {
 		return admin.Outcome{}, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
 	}
+	if log, _ := o.Named(id.Log); log.Later > 0 {
+		return admin.Outcome{}, fmt.Errorf("%w: delayed messages of %s are in %[2]s-LATER: use the name that geomq later ls prints", admin.ErrBadRequest, id.Log)
+	}
 	w := o.of(id.Log)
 	if w == nil {
 		return admin.Outcome{}, o.nowhere(order.Log)
@@ -200,6 +226,8 @@ func (o Orders) DropLater(ctx context.Context, order admin.DropLaterOrder, repor
 	switch {
 	case answer.Error != nil && answer.Error.ErrCode == later.CodeUnknown:
 		return admin.Outcome{}, fmt.Errorf("%w: %s: %s", admin.ErrNotFound, w.called(place), answer.Error.Description)
+	case answer.Error != nil && answer.Error.Code >= 500: // not a refusal: the drop may take effect
+		return admin.Outcome{}, fmt.Errorf("%s: %s", w.called(place), answer.Error.Description)
 	case answer.Error != nil:
 		return admin.Outcome{}, fmt.Errorf("%w: %s", admin.ErrRefused, answer.Error.Description)
 	case answer.Outcome == later.Sent:

@@ -3,6 +3,7 @@ package later
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -11,11 +12,11 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/later"
 	"geomq/geo/refusals"
 	"geomq/geo/sleep"
+	"geomq/node/logs"
 )
 
 const (
@@ -25,75 +26,121 @@ const (
 	againPause = time.Second
 	// readers is how many messages are read at once.
 	readers = 8
-	// markEvery is how old the last record may be when something is published.
-	markEvery = time.Second
+	// orderTimeout is how long a message that fails although its log is open holds back the messages after it.
+	orderTimeout = 10 * time.Second
 )
 
-// do carries tasks out, and writes down what came of them. What has been published is written down in any case,
-// unless the node dies.
-func (w *work) do(ctx context.Context, tasks []later.Task) {
-	if time.Since(w.wrote) > markEvery {
-		if _, err := w.write(ctx, later.About(later.Sent)); err != nil {
-			w.back(tasks, err)
-			return
+// errNotPublished wraps failures that occurred before a message was published.
+var errNotPublished = errors.New("not published")
+
+// execute runs tasks and records their outcomes.
+func (s *sender) execute(ctx context.Context, tasks []later.Task) {
+	done := byWord(tasks)
+	sent, rejected := s.publishInOrder(ctx, done[later.Sent])
+	s.insist(ctx, later.About(later.Sent, sent...))
+	s.insist(ctx, later.About(later.Dropped, done[later.Dropped]...))
+	s.insist(ctx, later.About(later.Ask, done[later.Ask]...))
+	lapsed := slices.DeleteFunc(append(rejected, done[later.Lapsed]...), func(p later.Place) bool {
+		err := s.bury(ctx, p)
+		if err != nil {
+			s.tell(err)
+			s.putBack(false, p)
+		}
+		return err != nil
+	})
+	s.insist(ctx, later.About(later.Lapsed, lapsed...))
+	if time.Now().Before(s.retryAt) {
+		sleep.For(ctx, pause) // the blocked messages are still due
+	}
+}
+
+// publishInOrder returns the messages that were published and those that the log will never accept. It puts the others back.
+// After a failure it tries only the oldest message, because a log that reopens during a batch accepts only the newer ones.
+func (s *sender) publishInOrder(ctx context.Context, places []later.Place) (sent, rejected []later.Place) {
+	failing := !s.failingSince.IsZero()
+	ordered := !failing || time.Since(s.failingSince) < orderTimeout || s.targetClosed()
+	if len(places) == 0 || time.Now().Before(s.retryAt) {
+		s.putBack(true, places...)
+		return nil, nil
+	}
+	if failing && ordered {
+		s.putBack(true, places[1:]...)
+		places = places[:1]
+	}
+	failed := false
+	for i, err := range s.publish(ctx, places, ordered) {
+		switch {
+		case err == nil:
+			sent = append(sent, places[i])
+		case !s.waits(places[i]): // dropped meanwhile
+		case final(err):
+			s.Logger.Warn("a delayed message cannot be published", "message", s.called(places[i]), "error", err)
+			rejected = append(rejected, places[i])
+		default:
+			if !failed {
+				s.tell(fmt.Errorf("deliver %s: %w", s.called(places[i]), err))
+			}
+			failed = true
+			s.putBack(ordered, places[i])
 		}
 	}
-	done := map[later.Word][]later.Place{}
-	var sending []later.Place
-	for _, t := range tasks {
-		if t.Word == later.Sent {
-			sending = append(sending, t.Place)
+	switch now := time.Now(); {
+	case !failed && (ordered || now.Sub(s.retryAt) > 3*againPause): // postponed messages had their retry
+		s.failingSince = time.Time{}
+	case failed && !ordered:
+		s.retryAt = now
+	case failed:
+		if s.retryAt = now.Add(againPause); !failing || s.targetClosed() {
+			s.failingSince = now
+		}
+	}
+	return sent, rejected
+}
+
+// targetClosed reports whether all of the region's queues of the target log refuse producers.
+func (s *sender) targetClosed() bool {
+	return !slices.ContainsFunc(s.keeper.Logs(), func(log *logs.Log) bool { return log.IsOwn() && log.ID.Log == s.name && whyClosed(log) == "" })
+}
+
+// putBack returns failed tasks to the machine: in their order, or after the tasks that are due now.
+func (s *sender) putBack(ordered bool, places ...later.Place) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range places {
+		if ordered {
+			s.machine.Retry(p)
 		} else {
-			done[t.Word] = append(done[t.Word], t.Place)
+			s.machine.Again(p, time.Now().Add(againPause))
 		}
 	}
-	lapsed := done[later.Lapsed]
-	done[later.Lapsed] = nil
-	if len(sending) > 0 {
-		for i, err := range w.send(ctx, sending) {
-			switch {
-			case err == nil:
-				done[later.Sent] = append(done[later.Sent], sending[i])
-			case final(err): // it will never come into the log
-				w.Logger.Warn("a message that waited can't be published", "message", w.called(sending[i]), "error", err)
-				lapsed = append(lapsed, sending[i])
-			default:
-				w.back([]later.Task{{Place: sending[i]}}, err)
+}
+
+// publish sends messages under an intent, and returns the error of each.
+func (s *sender) publish(ctx context.Context, places []later.Place, ordered bool) []error {
+	intent, err := s.apply(ctx, later.Intent(places...))
+	results := slices.Repeat([]error{errNotPublished}, len(places))
+	if err != nil {
+		results = slices.Repeat([]error{fmt.Errorf("%w: %v", errNotPublished, err)}, len(places))
+	} else {
+		// A drop that was confirmed before the intent has been read now. A later one finds the intent.
+		allowed := slices.DeleteFunc(slices.Clone(places), func(p later.Place) bool { return !s.waits(p) || !s.mayPublish(p.Origin) })
+		errs := s.send(ctx, allowed, ordered)
+		for i, p := range places {
+			if len(allowed) > 0 && allowed[0] == p {
+				results[i], allowed, errs = errs[0], allowed[1:], errs[1:]
 			}
 		}
 	}
-	for _, p := range lapsed {
-		if err := w.bury(ctx, p); err != nil {
-			w.back([]later.Task{{Place: p}}, err)
-			continue
-		}
-		done[later.Lapsed] = append(done[later.Lapsed], p)
-	}
-	for _, word := range []later.Word{later.Sent, later.Dropped, later.Lapsed, later.Ask} {
-		if len(done[word]) > 0 {
-			w.insist(ctx, later.About(word, done[word]...))
+	var unsent []later.Place
+	for i, err := range results {
+		if final(err) || errors.Is(err, errNotPublished) || errors.Is(err, jetstream.ErrNoStreamResponse) {
+			unsent = append(unsent, places[i])
 		}
 	}
-}
-
-// back has tasks come again that could not be done.
-func (w *work) back(tasks []later.Task, err error) {
-	w.tell(err)
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for _, t := range tasks {
-		w.machine.Again(t.Place, time.Now().Add(againPause))
+	if intent > 0 && len(unsent) > 0 {
+		_, _ = s.apply(ctx, later.Withdrawal(intent, unsent...)) // otherwise they stay in flight, and can no longer be dropped
 	}
-}
-
-// tell keeps why something that is due can't be done.
-func (w *work) tell(err error) {
-	w.mu.Lock()
-	news := w.trouble.meet(err, time.Now())
-	w.mu.Unlock()
-	if news {
-		w.Logger.Warn("messages that waited are late, trying again", "error", err)
-	}
+	return results
 }
 
 // final tells whether a refusal would be the same again.
@@ -103,8 +150,9 @@ func final(err error) bool {
 		errors.Is(err, nats.ErrMaxPayload) || errors.Is(err, errGone)
 }
 
-// send publishes messages into the log, and returns what became of each.
-func (w *work) send(ctx context.Context, places []later.Place) []error {
+// send publishes messages into the log, and returns the error of each. If ordered is set, it stops at the first message that
+// it cannot read.
+func (s *sender) send(ctx context.Context, places []later.Place, ordered bool) []error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sendPatience)
 	defer cancel()
 	messages, failed := make([]*nats.Msg, len(places)), make([]error, len(places))
@@ -112,12 +160,12 @@ func (w *work) send(ctx context.Context, places []later.Place) []error {
 	for first := range min(readers, len(places)) {
 		reading.Go(func() {
 			for i := first; i < len(places); i += readers {
-				messages[i], failed[i] = w.message(ctx, places[i])
+				messages[i], failed[i] = s.message(ctx, places[i])
 			}
 		})
 	}
 	reading.Wait()
-	js, err := jetstream.New(w.keeper.Broker.Conn(), jetstream.WithPublishAsyncTimeout(sendPatience))
+	js, err := jetstream.New(s.keeper.Broker.Conn(), jetstream.WithPublishAsyncTimeout(sendPatience))
 	if err != nil {
 		return slices.Repeat([]error{err}, len(places))
 	}
@@ -125,9 +173,16 @@ func (w *work) send(ctx context.Context, places []later.Place) []error {
 	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), sendPatience) // reading may have used it up
 	defer cancel()
 	acks := make([]jetstream.PubAckFuture, len(places))
+	stopped := false
 	for i, m := range messages {
-		if failed[i] == nil {
-			acks[i], failed[i] = js.PublishMsgAsync(m)
+		switch {
+		case stopped:
+			failed[i] = errNotPublished
+		case failed[i] != nil:
+			stopped = ordered && !final(failed[i])
+			failed[i] = fmt.Errorf("%w: %w", errNotPublished, failed[i])
+		default:
+			acks[i], failed[i] = js.PublishMsgAsync(m, jetstream.WithRetryAttempts(0)) // its retries would reorder messages
 		}
 	}
 	for i, ack := range acks {
@@ -146,8 +201,8 @@ func (w *work) send(ctx context.Context, places []later.Place) []error {
 
 // message is one that waited, as it comes into the log: under its producer's id, or under one that is the same wherever
 // it is sent.
-func (w *work) message(ctx context.Context, p later.Place) (*nats.Msg, error) {
-	e, err := w.published(ctx, p)
+func (s *sender) message(ctx context.Context, p later.Place) (*nats.Msg, error) {
+	e, err := s.published(ctx, p)
 	if err != nil {
 		return nil, err
 	}
@@ -164,38 +219,21 @@ func (w *work) message(ctx context.Context, p later.Place) (*nats.Msg, error) {
 		}
 	}
 	if m.Header.Get(entry.MessageID) == "" {
-		m.Header.Set(entry.MessageID, w.called(p))
+		m.Header.Set(entry.MessageID, s.called(p))
 	}
+	m.Header.Del(later.Retried)
 	m.Header.Set(later.Origin, p.String())
 	return m, nil
 }
 
-// write brings a record into the region's own log, and returns where it stands.
-func (w *work) write(ctx context.Context, r later.Record) (geo.Offset, error) {
-	js, err := jetstream.New(w.keeper.Broker.Conn())
-	if err != nil {
-		return 0, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, sendPatience)
-	defer cancel()
-	ack, err := js.Publish(ctx, later.Records(w.name), r.Encode())
-	if err != nil {
-		return 0, err
-	}
-	if r.Word.Ends() {
-		w.wrote = time.Now()
-	}
-	return geo.Offset(ack.Sequence), nil
-}
-
 // insist writes a record of what has happened, however long that takes. A node that stops tries once more.
-func (w *work) insist(ctx context.Context, r later.Record) {
-	for {
-		_, err := w.write(context.WithoutCancel(ctx), r)
+func (s *sender) insist(ctx context.Context, r later.Record) {
+	for len(r.Messages) > 0 {
+		_, err := s.write(context.WithoutCancel(ctx), r)
 		if err == nil {
 			return
 		}
-		w.tell(err)
+		s.tell(err)
 		if !sleep.For(ctx, pause) {
 			return
 		}
@@ -203,13 +241,13 @@ func (w *work) insist(ctx context.Context, r later.Record) {
 }
 
 // bury makes a dead letter of a message.
-func (w *work) bury(ctx context.Context, p later.Place) error {
-	e, err := w.published(ctx, p)
+func (s *sender) bury(ctx context.Context, p later.Place) error {
+	e, err := s.published(ctx, p)
 	if errors.Is(err, errGone) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	return w.keeper.Bury(ctx, w.name, string(entry.Value(e.Header, later.Producer)), w.called(p), &e)
+	return s.keeper.Bury(ctx, s.name, string(entry.Value(e.Header, later.Producer)), s.called(p), &e)
 }

@@ -56,7 +56,7 @@ func TestSlowBatchIsAcknowledgedAfterReadTimeout(t *testing.T) {
 	}}
 	w := &work{Log: &logs.Log{ID: delayed.ID(), Store: store}, keeper: New(Deps{Broker: b}), name: "ORDERS"}
 
-	results := w.send(t.Context(), batch)
+	results := (&sender{work: w}).send(t.Context(), batch, true)
 	if !stalled || results[stored] == nil {
 		t.Fatalf("the read of the missing message: stalled %t, error %v; want a stall and an error", stalled, results[stored])
 	}

@@ -1,13 +1,17 @@
 package later
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"geomq/broker"
 	"geomq/geo"
+	"geomq/geo/control"
 	"geomq/geo/entry"
 	"geomq/geo/later"
 	"geomq/geo/sleep"
@@ -18,8 +22,8 @@ import (
 const (
 	// pause is before something that failed is tried again.
 	pause = 200 * time.Millisecond
-	// mostEnded is of how many messages it is remembered what has become of them, for who asks again.
-	mostEnded = 100_000
+	// upkeepInterval is the time between two runs of retention.
+	upkeepInterval = 10 * time.Second
 )
 
 // work is one log's, on the node that leads it.
@@ -27,28 +31,71 @@ type work struct {
 	*logs.Log // this region's, in which messages wait
 	keeper    *Keeper
 	name      geo.LogName // of the log into which they come
-	stirred   chan struct{}
-	wrote     time.Time // when this node wrote last what has become of messages; of act's goroutine
 	beside    sync.WaitGroup
-	acks      string        // in front of clients' reply subjects, where the log answers
-	words     chan struct{} // has one for each that waits for a producer's word, or gives one
+	loaded    chan struct{} // closed once the machine has read what this region stored at the start
 
-	mu      sync.Mutex // guards what follows
-	machine later.Machine
-	awaited map[later.Place][]chan later.Word
-	ended   map[later.Place]later.Word // lately
-	order   []later.Place              // of ended, the oldest first
-	trouble trouble
-	deaf    bool // clients are heard no more: who waits for beside would miss what they begin
+	mu          sync.Mutex // guards what follows
+	machine     later.Machine
+	progress    chan struct{} // closed and replaced whenever the machine has read entries
+	trouble     trouble
+	unconfirmed int          // drops that were answered with 504 for lack of a quorum
+	missing     []geo.Region // the regions that the last of them lacked
+	requests    int          // in flight
+	stopping    bool         // no goroutine may be added to beside
 }
 
+// errReplaced reports that a log's stream was created again, for example by a repair.
+var errReplaced = errors.New("the stream was replaced")
+
+// run returns when ctx is cancelled, or when the machine must be rebuilt.
 func (w *work) run(ctx context.Context) {
 	defer w.beside.Wait()
-	for _, region := range w.Config.Regions {
-		w.beside.Go(func() { w.follow(ctx, w.of(region)) })
+	ctx, rebuild := context.WithCancel(ctx)
+	defer rebuild()
+	for _, region := range w.sources() {
+		w.beside.Go(func() {
+			w.follow(ctx, w.of(region))
+			rebuild()
+		})
 	}
-	w.beside.Go(func() { w.serve(ctx) })
-	w.act(ctx)
+	w.beside.Go(func() { (&server{work: w}).serve(ctx) })
+	w.beside.Go(func() { w.upkeep(ctx) })
+	for {
+		attempt, cancel := context.WithTimeout(ctx, sendPatience)
+		err := w.readLocal(attempt)
+		cancel()
+		if err == nil {
+			break
+		}
+		if !sleep.For(ctx, pause) {
+			return
+		}
+		w.tell(err)
+	}
+	close(w.loaded)
+	(&sender{work: w}).run(ctx)
+}
+
+// sources returns the regions whose logs are read. A removed region's log has the outcomes that it recorded as a stand-in.
+func (w *work) sources() []geo.Region {
+	return slices.Compact(slices.Sorted(slices.Values(append(w.keeper.Removed(), w.Config.Regions...))))
+}
+
+// upkeep applies retention, and records an event whenever a problem begins or ends.
+func (w *work) upkeep(ctx context.Context) {
+	for reported := false; sleep.For(ctx, upkeepInterval); {
+		if problem := w.problem(); reported != (problem != "") {
+			reported = !reported
+			w.Event(control.LaterStalled, fmt.Sprintf("%s: %s", w.ID, cmp.Or(problem, "delayed messages and drops are processed again")))
+		}
+		attempt, cancel := context.WithTimeout(ctx, upkeepInterval)
+		if w.awaitLoaded(attempt) {
+			if err := (&retention{w}).trim(attempt); err != nil && ctx.Err() == nil {
+				w.Logger.Warn("could not remove expired entries, retrying", "error", err)
+			}
+		}
+		cancel()
+	}
 }
 
 // of is the log in which messages of a region wait.
@@ -56,17 +103,25 @@ func (w *work) of(region geo.Region) geo.CommitLog {
 	return geo.CommitLog{Log: w.ID.Log, Queue: geo.SoleQueue, Origin: region}
 }
 
-// follow reads one region's log into the machine until ctx ends.
+// follow reads one region's log into the machine, until ctx is cancelled or the stream is replaced.
 func (w *work) follow(ctx context.Context, id geo.CommitLog) {
+	var created time.Time
 	for ctx.Err() == nil {
-		if err := w.read(ctx, id); ctx.Err() == nil && !errors.Is(err, mirror.ErrNoLog) {
-			w.Logger.Debug("reading on what waits", "in", id.Stream(), "error", err)
+		switch err := w.read(ctx, id, &created); {
+		case errors.Is(err, errReplaced):
+			w.Logger.Info("rebuilding the state of delayed messages", "replaced", id.Stream())
+			return
+		case errors.Is(err, mirror.ErrNoLog) && !slices.Contains(w.Config.Regions, id.Origin):
+			<-ctx.Done()
+		case ctx.Err() == nil && !errors.Is(err, mirror.ErrNoLog):
+			w.Logger.Debug("could not read delayed messages, retrying", "in", id.Stream(), "error", err)
 		}
 		sleep.For(ctx, pause)
 	}
 }
 
-func (w *work) read(ctx context.Context, id geo.CommitLog) error {
+// read follows a stream until it fails. created identifies the stream that was read so far.
+func (w *work) read(ctx context.Context, id geo.CommitLog, created *time.Time) error {
 	held, err := w.Store.Lookup(ctx, id)
 	if err != nil {
 		return err
@@ -75,6 +130,17 @@ func (w *work) read(ctx context.Context, id geo.CommitLog) error {
 	if err != nil {
 		return err
 	}
+	now, err := held.Created(ctx)
+	if err != nil {
+		return err
+	}
+	if w.known(id.Origin) > 0 && !now.Equal(*created) {
+		return errReplaced
+	}
+	*created = now
+	w.mu.Lock()
+	w.machine.Trim(id.Origin, extent.First)
+	w.mu.Unlock()
 	reader, err := held.Read(ctx, w.known(id.Origin)+1)
 	if err != nil {
 		return err
@@ -89,13 +155,6 @@ func (w *work) read(ctx context.Context, id geo.CommitLog) error {
 	}
 }
 
-// known is up to where a region's log was read.
-func (w *work) known(region geo.Region) geo.Offset {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.machine.Read(region)
-}
-
 // take reads entries; what is behind old is news.
 func (w *work) take(ctx context.Context, region geo.Region, some []entry.Entry, old geo.Offset) {
 	var asks []later.Place
@@ -107,38 +166,35 @@ func (w *work) take(ctx context.Context, region geo.Region, some []entry.Entry, 
 			w.Logger.Warn("passed over what says nothing of waiting messages", "region", region, "offset", e.Offset)
 		}
 		w.machine.Take(region, e.Offset, r)
-		for origin, offsets := range r.Messages {
-			for _, o := range offsets {
-				if place := (later.Place{Origin: origin, Offset: o}); r.Word.Ends() {
-					w.end(place, r.Word)
-				} else if r.Word == later.Ask && e.Offset > old {
-					asks = append(asks, place)
-				}
-			}
+		if r.Word == later.Ask && e.Offset > old {
+			asks = slices.AppendSeq(asks, r.Places())
 		}
 	}
+	close(w.progress)
+	w.progress = make(chan struct{})
 	w.mu.Unlock()
-	w.stir()
 	for _, p := range asks {
-		w.ask(ctx, p)
+		w.spawn(func() { w.ask(ctx, p) }) // under overload the next question follows
 	}
 }
 
-func (w *work) stir() {
-	select {
-	case w.stirred <- struct{}{}:
-	default:
+// hold returns the record of a stored message.
+func (w *work) hold(e *entry.Entry, subject string) later.Record {
+	terms, err := later.ParseTerms(func(name string) string { return string(entry.Value(e.Header, name)) })
+	if err != nil { // terms of a newer version must not hold the message back
+		terms = later.Terms{At: e.When()}
 	}
+	r := terms.Hold(e.When())
+	if len(w.Config.Regions) > 1 {
+		r.Fingerprint = terms.Fingerprint(string(entry.Value(e.Header, entry.MessageID)), subject, e.Body)
+	}
+	return r
 }
 
 // record is what an entry says.
 func (w *work) record(e *entry.Entry) (later.Record, bool) {
-	if _, is := later.Subject(string(e.Subject)); is {
-		terms, err := later.ParseTerms(func(name string) string { return string(entry.Value(e.Header, name)) })
-		if err != nil { // of a later version: what can't be understood is not held back
-			terms = later.Terms{At: e.When()}
-		}
-		return terms.Hold(e.When()), true
+	if subject, is := later.Subject(string(e.Subject)); is {
+		return w.hold(e, subject), true
 	}
 	r, err := later.Decode(e.Body)
 	if err != nil || string(e.Subject) != later.Records(w.name) {
@@ -148,24 +204,10 @@ func (w *work) record(e *entry.Entry) (later.Record, bool) {
 	return r, true
 }
 
-// end tells who waits what has become of a message. Needs the lock.
-func (w *work) end(p later.Place, outcome later.Word) {
-	for _, told := range w.awaited[p] {
-		told <- outcome
-	}
-	delete(w.awaited, p)
-	if _, again := w.ended[p]; again {
-		return
-	}
-	w.ended[p], w.order = outcome, append(w.order, p)
-	if len(w.order) > mostEnded {
-		delete(w.ended, w.order[0])
-		w.order = w.order[1:]
-	}
-}
-
-// errGone says of a message that waited that it was deleted, or too old.
-var errGone = errors.New("it was deleted, or was kept for too short a time")
+var (
+	errGone      = errors.New("the message was deleted")
+	errNoMessage = errors.New("the entry is not a message")
+)
 
 // published is what waits at a place, as its producer sent it. One that this region has yet to get again, since its copy
 // is being mended, is no errGone.
@@ -186,7 +228,7 @@ func (w *work) published(ctx context.Context, p later.Place) (e entry.Entry, err
 	}
 	subject, is := later.Subject(string(e.Subject))
 	if !is {
-		return e, errors.New("it is no message")
+		return e, errNoMessage
 	}
 	e.Subject = []byte(subject)
 	return e, nil
@@ -194,3 +236,20 @@ func (w *work) published(ctx context.Context, p later.Place) (e entry.Entry, err
 
 // called is how people and clients name a message.
 func (w *work) called(p later.Place) string { return string(w.ID.Log) + "@" + p.String() }
+
+// spawn runs a request in a goroutine. It returns false if there are too many, or the work is stopping.
+func (w *work) spawn(request func()) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.stopping || w.requests >= maxRequests {
+		return false
+	}
+	w.requests++
+	w.beside.Go(func() {
+		request()
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.requests--
+	})
+	return true
+}

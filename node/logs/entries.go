@@ -76,13 +76,10 @@ func (s *entryScan) read(ctx context.Context) error {
 // someEntries waits for entries, but not for those that have yet to be written:
 // it returns none where a log ends in holes, or nothing is left of it.
 func someEntries(ctx context.Context, reader *broker.Reader) ([]entry.Entry, error) {
-	if reader.Pending() == 0 {
-		return reader.TryNext()
-	}
 	// What the broker promised may have been removed since.
 	ctx, cancel := context.WithTimeoutCause(ctx, readPatience, ErrStill)
 	defer cancel()
-	return reader.Next(ctx)
+	return reader.NextStored(ctx)
 }
 
 // Present are the offsets of r that hold an entry.

@@ -42,16 +42,7 @@ func (l Stored) Explained(ctx context.Context, epochs geo.Epochs) (geo.Ranges, e
 	if err != nil {
 		return nil, err
 	}
-	explained := epochs.Skipped()
-	for _, r := range gaps {
-		explained = explained.Add(r)
-	}
-	for _, d := range deleted {
-		for _, r := range geo.RangesOf(d.Offsets) {
-			explained = explained.Add(r)
-		}
-	}
-	return explained, nil
+	return geo.Union(epochs.Skipped(), gaps, geo.Deleted(deleted)), nil
 }
 
 // Lacking is what lacking tells, but for blocks that are patched: they are served as

@@ -2,6 +2,7 @@ package logs
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"geomq/broker"
@@ -76,7 +77,25 @@ func (l Stored) Retire(ctx context.Context, r geo.Range, reason string) error {
 	if err != nil || len(there) == 0 {
 		return err
 	}
+	if _, _, bucket := l.ID().Log.Bucket(); bucket && l.ID().Origin != l.Store.Records.region {
+		return l.discard(ctx, r, reason)
+	}
 	return l.Store.Records.retire(ctx, l, r, reason)
+}
+
+// errRefetch ends the session of a link whose replica was discarded. The next session creates it again.
+var errRefetch = errors.New("the replica of the bucket's log was truncated, and is fetched again")
+
+// discard keeps the entries in r in the ledger, and removes the replica of a bucket's log. Deleting only those
+// entries is not enough: they have displaced older revisions of their keys, which are current again.
+func (l Stored) discard(ctx context.Context, r geo.Range, reason string) error {
+	if _, err := l.Store.Records.keep(ctx, l, r, reason); err != nil {
+		return err
+	}
+	if err := l.Store.Broker.Remove(ctx, l.ID()); err != nil {
+		return err
+	}
+	return errRefetch
 }
 
 // SetEpochs implements mirror.Replica. What the table speaks of is on the disk

@@ -74,7 +74,7 @@ func (d *Dialer) request(ctx context.Context, to geo.Region, question *nats.Msg)
 			return nil, fmt.Errorf("ask %s: %w", to, mirror.ErrNoSource)
 		}
 		if !waited { // else the question had less time than the path may need
-			a.giveUp(nc)
+			d.avoid(a.leave(nc))
 		}
 		return nil, fmt.Errorf("ask %s: %w", to, err)
 	}
@@ -84,7 +84,8 @@ func (d *Dialer) request(ctx context.Context, to geo.Region, question *nats.Msg)
 // the region's others.
 const muteFor = 5 * time.Second
 
-// avoid takes note that nobody answers for a region at one of its brokers.
+// avoid records that a broker did not answer for its region. Dialling a frozen broker again would use up the timeout of the
+// next request.
 func (d *Dialer) avoid(address string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -184,6 +185,7 @@ func (a *asking) dial(d *Dialer, to geo.Region) {
 		if nc, err = d.connect(context.Background(), to, address); err == nil {
 			break
 		}
+		d.avoid(address)
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -201,10 +203,12 @@ func (d *Dialer) isClosed() bool {
 	return d.closed
 }
 
-// leave gives nc up and returns the address that it led to.
+// leave closes nc and returns its address, or "" if another connection has replaced it.
 func (a *asking) leave(nc *nats.Conn) (address string) {
 	a.mu.Lock()
-	address = a.address
+	if a.nc == nc {
+		address = a.address
+	}
 	a.mu.Unlock()
 	a.giveUp(nc)
 	return address

@@ -67,6 +67,7 @@ func (d *Dialer) Dial(ctx context.Context, to geo.Region, hello []byte) (mirror.
 	for _, address := range d.order(addresses) {
 		nc, err := d.connect(ctx, to, address)
 		if err != nil {
+			d.avoid(address)
 			lost = fmt.Errorf("connect to %s in %s: %w", address, to, err)
 			continue
 		}

@@ -65,11 +65,11 @@ func (o *opener) writtenOff(ctx context.Context) (lost geo.Ranges, err error) {
 	for i := range known {
 		for at, offset := range known[i].Offsets {
 			if known[i].Digests[at] == (entry.Digest{}) {
-				lost = lost.Add(geo.Range{First: offset, Last: offset})
+				lost = append(lost, geo.Range{First: offset, Last: offset})
 			}
 		}
 	}
-	return lost, err
+	return geo.Union(lost), err
 }
 
 // keptAside are the entries of the ledger that belong behind the log's end.
@@ -172,8 +172,9 @@ func (o *opener) anew(ctx context.Context, step opening.Anew) (opening.Event, er
 		}
 		kept += uint64(len(entries))
 	}
-	if !o.confirmed(ctx, step) {
-		return opening.Tick{Elapsed: time.Since(o.start)}, nil
+	if began := time.Now(); !o.confirmed(ctx, step) {
+		o.waited += time.Since(began)
+		return opening.Tick{Elapsed: o.waited}, nil
 	}
 	l := o.origin
 	l.Event(control.LogRepaired, fmt.Sprintf("%s lacks offsets %s in its middle at its origin %s, and is made anew from %s; %d entries that are nowhere else are kept in the ledger until they are back",

@@ -31,6 +31,9 @@ type opener struct {
 	held    logs.Stored
 	machine *opening.Machine
 	start   time.Time
+	// waited is how much of open_wait is used up. Only time in which other regions could have answered counts:
+	// not the origin's own work, however slow, and not a pull that makes progress.
+	waited  time.Duration
 	answers chan answer
 	asked   map[geo.Region]question // the last one to each region
 	said    string
@@ -130,9 +133,7 @@ func (o *opener) run(ctx context.Context) error {
 
 // hearRegions leaves the other regions, which are asked last, time to answer, however long the brokers took.
 func (o *opener) hearRegions() {
-	if start := time.Now().Add(-max(o.origin.openWait()-logs.AskPatience, 0)); o.start.Before(start) {
-		o.start = start
-	}
+	o.waited = min(time.Since(o.start), max(o.origin.openWait()-logs.AskPatience, 0))
 }
 
 // persist carries out again what the broker did not: decided anew, it would be
@@ -176,11 +177,13 @@ func (o *opener) wait(ctx context.Context, step opening.Wait) opening.Event {
 	}
 	timer := time.NewTimer(askPause / 10)
 	defer timer.Stop()
+	// A timer that fires much too late means that this process was stalled, and its questions with it.
+	defer func(began time.Time) { o.waited += min(time.Since(began), askPause) }(time.Now())
 	select {
 	case a := <-o.answers:
 		q := o.asked[a.region]
 		q.open = false
-		if _, silent := a.event.(opening.Silent); silent && time.Since(q.began) >= q.limit() {
+		if a.failed && time.Since(q.began) >= q.limit() {
 			q.silent++
 		}
 		o.asked[a.region] = q
@@ -188,7 +191,7 @@ func (o *opener) wait(ctx context.Context, step opening.Wait) opening.Event {
 	case <-timer.C:
 	case <-ctx.Done():
 	}
-	return opening.Tick{Elapsed: time.Since(o.start)}
+	return opening.Tick{Elapsed: o.waited}
 }
 
 // ask puts the question to a region in the background. There is one at a time
@@ -198,21 +201,32 @@ func (o *opener) ask(ctx context.Context, region geo.Region) {
 	q.began, q.open, q.put = time.Now(), true, q.put+1
 	o.asked[region] = q
 	// Only where the tail may be lost is it worth the look.
-	put := mirror.AskHolder
-	if o.machine.Doubt() != "" {
-		put = mirror.AskWhole
-	}
+	whole := o.machine.Doubt() != ""
 	answers, l := o.answers, o.origin
 	l.keeper.Go(func() {
-		ctx, cancel := context.WithTimeout(ctx, q.limit())
-		defer cancel()
-		standing, _, err := put(ctx, l.Asker, region, l.ID, l.Region)
-		a := answer{region: region, event: told(region, standing)}
-		if err != nil {
-			a.event = opening.Silent{Region: region, Reason: err.Error()}
+		a := askRegion(ctx, l.Log, region, whole, q.limit())
+		if whole && a.failed {
+			// Looking for holes in a large log can take longer than any question may. The region
+			// must still be able to say where its copy ends.
+			a.event = askRegion(ctx, l.Log, region, false, q.limit()).event
 		}
 		answers <- a
 	})
+}
+
+// askRegion asks where a region's copy ends and, if whole is set, which offsets it lacks.
+func askRegion(ctx context.Context, l *logs.Log, region geo.Region, whole bool, timeout time.Duration) answer {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	ask := mirror.AskHolder
+	if whole {
+		ask = mirror.AskWhole
+	}
+	standing, _, err := ask(ctx, l.Asker, region, l.ID, l.Region)
+	if err != nil {
+		return answer{region: region, event: opening.Silent{Region: region, Reason: err.Error()}, failed: true}
+	}
+	return answer{region: region, event: told(region, standing), failed: standing.Problem != ""}
 }
 
 func told(region geo.Region, s mirror.Standing) opening.Told {
@@ -246,4 +260,5 @@ func (q question) limit() time.Duration {
 type answer struct {
 	region geo.Region
 	event  opening.Event
+	failed bool // the question was not answered in full
 }

@@ -2,8 +2,10 @@ package opening
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"log/slog"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +13,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/opening"
+	"geomq/mirror"
 	"geomq/node/logs"
 	"geomq/node/marks"
 )
@@ -54,12 +57,10 @@ func TestOtherRegionsAreHeardAfterSlowBrokers(t *testing.T) {
 		}
 		time.Sleep(cfg.Broker.OpenWait)
 		o.hearRegions()
-		time.Sleep(time.Second)
-		if next := o.machine.Step(opening.Tick{Elapsed: time.Since(o.start)}); !isWait(next) {
+		if next := o.machine.Step(opening.Tick{Elapsed: o.waited + time.Second}); !isWait(next) {
 			t.Errorf("eu-west isn't heard: %s", next)
 		}
-		time.Sleep(logs.AskPatience)
-		if next := o.machine.Step(opening.Tick{Elapsed: time.Since(o.start)}); isWait(next) {
+		if next := o.machine.Step(opening.Tick{Elapsed: o.waited + logs.AskPatience}); isWait(next) {
 			t.Errorf("it is waited for longer than it has: %s", next)
 		}
 	})
@@ -100,4 +101,63 @@ func TestWhatWasToldIsWrittenDownFirst(t *testing.T) {
 	if second.Lost.Known {
 		t.Errorf("it claims to know what is lost: %s", second)
 	}
+}
+
+// slowSurveyor is a region that answers at once unless it is asked to look for holes in its copy.
+type slowSurveyor struct{}
+
+func (slowSurveyor) Ask(ctx context.Context, to geo.Region, request []byte) ([]byte, error) {
+	var ask mirror.Ask
+	if err := json.Unmarshal(request, &ask); err != nil {
+		return nil, err
+	}
+	if ask.Lacking {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	return json.Marshal(mirror.Standing{Region: to, Exists: true, Ready: true, Extent: geo.Extent{First: 1, Last: 110, Entries: 110, Epochs: geo.FirstEpochs()}})
+}
+
+// doubtfulOpener opens a log that ends at 100 and may have lost its tail.
+func doubtfulOpener(group *sync.WaitGroup) *opener {
+	id := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
+	cfg := &configs.Config{Broker: configs.Broker{OpenWait: 30 * time.Second}}
+	return &opener{
+		origin: &Origin{
+			Log:    &logs.Log{ID: id, Region: id.Origin, Asker: slowSurveyor{}},
+			keeper: New(Deps{Now: func() *configs.Config { return cfg }, Go: group.Go}),
+		},
+		machine: opening.New(opening.Facts{
+			Log: id, Own: geo.Extent{First: 1, Last: 100, Entries: 100, Epochs: geo.FirstEpochs()}, Others: []geo.Region{"eu-west"},
+			Doubt: "its machine lost power", OpenWait: cfg.Broker.OpenWait, AskWait: logs.AskWait,
+		}),
+		start: time.Now(), answers: make(chan answer, 1), asked: map[geo.Region]question{},
+	}
+}
+
+func TestLocalWorkDoesNotUseUpOpenWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := doubtfulOpener(new(sync.WaitGroup))
+		time.Sleep(time.Minute) // the origin scans its own log
+		for range 2 {
+			if next := o.machine.Step(o.wait(t.Context(), opening.Wait{})); !isWait(next) {
+				t.Fatalf("eu-west was never asked, and the decision is: %s", next)
+			}
+		}
+	})
+}
+
+func TestRegionWithSlowHoleScanIsNotSilent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var group sync.WaitGroup
+		defer group.Wait()
+		o := doubtfulOpener(&group)
+		decision := o.machine.Decision()
+		for isWait(decision) {
+			decision = o.machine.Step(o.wait(t.Context(), decision.(opening.Wait)))
+		}
+		if pull, ok := decision.(opening.PullBack); !ok || pull.Through != 110 {
+			t.Errorf("eu-west has the log up to 110, and the decision is: %s", decision)
+		}
+	})
 }

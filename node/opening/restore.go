@@ -68,6 +68,7 @@ func (o *opener) pullBack(ctx context.Context, step opening.PullBack) (opening.E
 			return nil, err
 		}
 	}
+	began := time.Now()
 	failed, err := o.pullPast(ctx, step)
 	if err != nil {
 		return nil, err
@@ -81,6 +82,7 @@ func (o *opener) pullBack(ctx context.Context, step opening.PullBack) (opening.E
 	}
 	if failed != nil && own.Last < step.Through {
 		failed.Own = own
+		o.waited += min(time.Since(began), pullPatience)
 		return *failed, nil
 	}
 	return opening.PulledBack{Own: own}, nil

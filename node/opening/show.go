@@ -20,7 +20,7 @@ func (o *opener) show(decision opening.Decision) {
 		case opening.Wait:
 			shown.State, shown.Silent = "asking", step.For
 			if step.Until > logs.AskWait {
-				shown.State, shown.Until = "waiting", o.start.Add(step.Until)
+				shown.State, shown.Until = "waiting", time.Now().Add(step.Until-o.waited)
 			}
 		case opening.PullBack:
 			shown.State, shown.From, shown.Through = "pulling", step.From[0], step.Through

@@ -13,6 +13,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/sleep"
+	"geomq/node/lifecycle"
 	"geomq/node/logs"
 	"geomq/node/steps"
 )
@@ -41,7 +42,9 @@ func (o Orders) Queues(ctx context.Context, order admin.QueuesOrder, report admi
 		}
 		now = now.Next(next)
 		const decide = "decide"
-		err = s.Do(ctx, decide, 0, fmt.Sprintf("%s is spread as %q in %s, for good", log.Name, next, order.Region), func(ctx context.Context, _ func(uint64)) error {
+		note := fmt.Sprintf("%s is spread as %q in %s, for good", log.Name, next, order.Region)
+		o.Features.Describe(ctx, s, lifecycle.Operation{Kind: lifecycle.LogQueues, Region: order.Region, Log: log.Name})
+		err = s.Do(ctx, decide, 0, note, func(ctx context.Context, _ func(uint64)) error {
 			return s.Patiently(ctx, decide, func(ctx context.Context) error { return o.Decisions.Decide(ctx, now) })
 		})
 		if errors.Is(err, broker.ErrTaken) {

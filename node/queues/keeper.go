@@ -15,6 +15,7 @@ import (
 	"geomq/geo/control"
 	"geomq/node/gate"
 	"geomq/node/lead"
+	"geomq/node/lifecycle"
 	"geomq/node/logs"
 )
 
@@ -30,6 +31,8 @@ type Deps struct {
 	Control ControlLog
 	Node    Node
 	Log     *slog.Logger
+	// Features are consulted by operations.
+	Features *lifecycle.Registry
 	// Decisions are the region's voters, where a master is elected; nil: the journal.
 	Decisions Decisions
 	// Logs are all that the region has, but for control logs, and LogNamed finds one.

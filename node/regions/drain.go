@@ -153,7 +153,7 @@ func (d *drain) run(ctx context.Context) (err error) {
 			return states.Standing{Region: region, State: states.Drained, StandIn: d.to, Reason: steps.Reasoned("it was drained", d.order.Reason)}, nil
 		})
 		if err == nil {
-			d.late = k.Groups.HandOver(ctx)
+			d.late = k.Work.HandOver(ctx)
 		}
 		return cmp.Or(err, context.Cause(ctx))
 	})
@@ -248,6 +248,8 @@ func (d *drain) lacking(ctx context.Context, own *logs.Log) (most uint64, who st
 	return most, waitsFor(behind, d.keeper.Silent())
 }
 
+const resumeHint = "; if a link is paused (geomq link ls), run geomq link resume"
+
 // waitsFor tells a person for whom a drain waits, and what to do about those who may
 // never come.
 func waitsFor(behind, silent []geo.Region) string {
@@ -256,6 +258,9 @@ func waitsFor(behind, silent []geo.Region) string {
 	}
 	text := "waits for " + geo.Names(behind)
 	away := slices.DeleteFunc(slices.Clone(behind), func(r geo.Region) bool { return !slices.Contains(silent, r) })
+	if lagging := slices.DeleteFunc(slices.Clone(behind), func(r geo.Region) bool { return slices.Contains(silent, r) }); len(lagging) > 0 {
+		text += resumeHint + ", or repeat the command with --without " + strings.ReplaceAll(geo.Names(lagging), " ", "")
+	}
 	if len(away) > 0 {
 		text += fmt.Sprintf("; no answer from %s: break off, and drain --without %s", geo.Names(away), strings.ReplaceAll(geo.Names(away), " ", ""))
 	}

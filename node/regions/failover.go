@@ -40,13 +40,16 @@ func (o *Orders) Failover(ctx context.Context, order admin.FailoverOrder, report
 			if now.Term != before.Term {
 				return now, fmt.Errorf("%w: %s", errOvertaken, now)
 			}
-			return states.Standing{Region: order.From, State: states.Down, StandIn: order.To, Reason: steps.Reasoned("it was given up by order", order.Reason)}, nil
+			return states.Standing{Region: order.From, State: states.Down, StandIn: order.To, Forced: order.Force || now.Forced, Stopped: order.Stopped && override != nil, Reason: steps.Reasoned("it was given up by order", order.Reason)}, nil
 		})
 		return err
 	})
 	text := fmt.Sprintf("%s stands in for %s since %s", order.To, order.From, decided.Since.Format(time.TimeOnly))
 	if order.DryRun {
 		text = fmt.Sprintf("%s would stand in for %s", order.To, order.From)
+	}
+	if order.Force {
+		text += fmt.Sprintf("; messages in flight may be processed twice, %[1]s may still deliver delayed messages that are dropped while it is unreachable, and the work stays there until geomq failback %[1]s", order.From)
 	}
 	return admin.Outcome{Text: text}, err
 }
@@ -59,14 +62,20 @@ func (o *Orders) mayTakeOver(now states.Standing, order admin.FailoverOrder) (*v
 	var serves bool
 	k.judge.ask(func(m *states.Machine) { silent, serves = m.Silent(), m.Serves(order.To) })
 	switch {
-	case now.StandIn == order.To:
+	case now.StandIn == order.To && (now.Forced || !order.Force):
 		return nil, fmt.Errorf("%w: %s", admin.ErrRefused, now)
-	case now.StandIn == order.From && !slices.Contains(silent, order.From):
-		return nil, fmt.Errorf("%w: %s answers, so nothing has to be given up: geomq region drain %s hands its work over without loss", admin.ErrRefused, order.From, order.From)
+	case now.StandIn == order.From && !slices.Contains(silent, order.From) && !order.Force:
+		return nil, fmt.Errorf("%w: %s answers, so nothing has to be given up: geomq region drain %s hands its work over without loss; if it cannot, add --force", admin.ErrRefused, order.From, order.From)
 	case !serves:
 		return nil, fmt.Errorf("%w: %s does not serve itself: %s", admin.ErrRefused, order.To, k.Decisions.Of(order.To))
 	}
-	return overrule(len(k.Config.Parties()), silent, order.Stopped, cmp.Or(order.Reason, "failover"))
+	answers := !slices.Contains(silent, order.From)
+	if order.Force && answers {
+		silent = append(silent, order.From) // it may be unable to vote
+	}
+	// The operator need not declare a region stopped that is known to be running: it learns of the decision.
+	running := len(silent) == 1 && silent[0] == order.From && (answers || now.Impairment != "")
+	return overrule(len(k.Config.Parties()), silent, order.Stopped || running, cmp.Or(order.Reason, "failover"))
 }
 
 // overrule is a person's word for silent voters where the others are no majority, or nil.

@@ -20,6 +20,7 @@ type judge struct {
 	mu      sync.Mutex // guards what follows
 	machine *states.Machine
 	own     states.Own
+	fault   string // the last result of Health.Fault
 	// ordered says that a drain is under way here, or was completed: the region does not
 	// claim its work until it is ordered home.
 	ordered bool
@@ -73,7 +74,7 @@ func (j *judge) tick() {
 	away := j.keeper.Drained() || j.keeper.Places.Of(j.keeper.Config.Region).Gone
 	j.mu.Lock()
 	own := j.own
-	own.Ordered = away || j.ordered
+	own.Ordered, own.Fault = away || j.ordered, j.fault
 	j.mu.Unlock()
 	j.step(states.Tick{Own: own})
 }
@@ -83,6 +84,13 @@ func (j *judge) see(own states.Own) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.own = own
+}
+
+// setFault records the node's fault for the next tick.
+func (j *judge) setFault(fault string) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.fault = fault
 }
 
 // ask asks the machine, which question must not keep.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -54,7 +55,8 @@ type Deps struct {
 	Lead      lead.Lead
 	Records   Records
 	Network   Network
-	Groups    Groups
+	Work      Work
+	Health    Health
 	Log       *slog.Logger
 
 	// Logs are all that the node has, control logs too. Former tells of one that producers don't
@@ -84,6 +86,12 @@ type Deps struct {
 	Ending    func() bool
 }
 
+// Health checks whether the region can work.
+type Health interface {
+	// Fault returns why this node cannot confirm that its region is able to work, or "". It is called from one goroutine.
+	Fault() string
+}
+
 // Records is the region's control log, for what must not be lost.
 type Records interface {
 	// Insist writes a record behind all that came before it, unless permit says no to what stands
@@ -101,10 +109,9 @@ type Network interface {
 	Tell(ctx context.Context, to geo.Region, text []byte) (answer []byte, err error)
 }
 
-// Groups are consumer groups, which go along with their region's work.
-type Groups interface {
+// Work is what a drained region hands over to other regions.
+type Work interface {
 	HandOver(context.Context) error
-	Groups(context.Context) ([]admin.Group, error)
 }
 
 // Keeper is a node's part in what is decided about regions.
@@ -142,6 +149,8 @@ func (k *Keeper) Orders() *Orders { return &Orders{k} }
 
 // Run judges regions, votes, and follows orders about them until ctx ends.
 func (k *Keeper) Run(ctx context.Context) {
+	k.judge.setFault(k.Health.Fault())
+	k.judge.tick() // the first message must not report a node with a fault as working
 	defer k.records.sending.Wait()
 	var group sync.WaitGroup
 	defer group.Wait()
@@ -155,6 +164,11 @@ func (k *Keeper) Run(ctx context.Context) {
 	group.Go(func() {
 		for ; ctx.Err() == nil; sleep.For(ctx, lookEvery) {
 			k.look()
+		}
+	})
+	group.Go(func() { // not part of look, which waits for brokers that may be down
+		for sleep.For(ctx, judgeEvery) {
+			k.judge.setFault(k.Health.Fault())
 		}
 	})
 	for sleep.For(ctx, judgeEvery) {
@@ -175,7 +189,7 @@ func (k *Keeper) vote(ctx context.Context) {
 		for _, d := range k.deciders {
 			group.Go(func() { d.run(voting) })
 		}
-		for sleep.For(voting, time.Second) && (!k.Config.Broker.Clustered() || k.leads(ctx)) {
+		for sleep.For(voting, time.Second) && (!k.Config.Broker.Clustered() && !k.Config.Broker.Elects() || k.leads(ctx)) {
 			for _, d := range k.deciders {
 				d.changeVoters()
 			}
@@ -273,7 +287,7 @@ func (k *Keeper) Witnesses() (all []admin.Witness) {
 	return all
 }
 
-// Silent are the voters that don't answer.
+// Silent returns the other voters that do not answer or are impaired. Jobs do not wait for them, but they may be running.
 func (k *Keeper) Silent() (silent []geo.Region) {
 	k.judge.ask(func(m *states.Machine) { silent = m.Silent() })
 	return silent
@@ -306,4 +320,21 @@ func (k *Keeper) tellGate() {
 	}
 	k.Gate.Close(gate.Drained, why)
 	k.Gate.Close(gate.Removed, k.removed())
+}
+
+// Standings is Decisions.Now for jobs that take work from a region without a handover. A region whose absence is unconfirmed (see
+// states.Machine.Unconfirmed) is reported as returning. The channel does not signal a confirmation, so callers also poll.
+func (k *Keeper) Standings() (table states.Table, changed <-chan struct{}) {
+	k.judge.ask(func(m *states.Machine) {
+		m.Advance(k.judge.clock.Now()) // after a stall, the caller may run before the next tick
+		table, changed = k.Decisions.Now()
+		for region, s := range table {
+			if m.Unconfirmed(region) {
+				s.State = states.Returning
+				table = maps.Clone(table)
+				table[region] = s
+			}
+		}
+	})
+	return table, changed
 }

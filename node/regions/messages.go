@@ -3,6 +3,7 @@ package regions
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"time"
 
 	"geomq/geo"
@@ -23,6 +24,8 @@ type Message struct {
 	Letter json.RawMessage `json:"letter,omitempty"`
 	Groups json.RawMessage `json:"groups,omitempty"` // news of consumer groups
 	Sight  *states.Sight   `json:"sight,omitempty"`
+	// Decisions are those that the sender knows. The control logs carry them too, but their replicas may lag.
+	Decisions states.Table `json:"decisions,omitempty"`
 	// Gone tells a region that it was taken out of the deployment.
 	Gone *states.Place `json:"gone,omitempty"`
 	// Places tells one that has yet to go by them of all orders about regions: it may read no
@@ -52,7 +55,7 @@ func (k *Keeper) sight() *states.Sight {
 
 // tell brings a message to another region; nothing comes of one that can't be reached.
 func (k *Keeper) tell(ctx context.Context, to geo.Region, m Message) {
-	m.Region, m.Node, m.Gone = k.Config.Region, k.Config.Node, k.gone(to)
+	m.Region, m.Node, m.Gone, m.Decisions = k.Config.Region, k.Config.Node, k.gone(to), k.NewMessage().Decisions
 	if !k.Places.GoesBy(to) {
 		m.Places, _ = k.Places.Now()
 	}
@@ -72,7 +75,8 @@ func (k *Keeper) tell(ctx context.Context, to geo.Region, m Message) {
 
 // Hear takes a message of another region's node and answers it, with news of consumer groups.
 func (k *Keeper) Hear(text []byte, groups json.RawMessage) (answer []byte) {
-	m := Message{Region: k.Config.Region, Node: k.Config.Node, Sight: k.sight(), Groups: groups}
+	m := k.NewMessage()
+	m.Sight, m.Groups = k.sight(), groups
 	m.Gone = k.gone(k.heed(text))
 	answer, _ = json.Marshal(m) // as it was written: can't fail
 	return answer
@@ -93,6 +97,7 @@ func (k *Keeper) heed(text []byte) (from geo.Region) {
 		return ""
 	}
 	k.Places.Hear(m.Gone, m.Places)
+	k.Adopt(m)
 	k.voter.Heard(vote.Party(m.Region))
 	if m.Sight != nil {
 		k.judge.step(states.Told{From: m.Region, Sight: *m.Sight})
@@ -103,4 +108,31 @@ func (k *Keeper) heed(text []byte) (from geo.Region) {
 		}
 	}
 	return m.Region
+}
+
+// NewMessage returns a message from this node with the decisions that it knows. Call it after computing any payload that depends
+// on them, so that the receiver's region states are at least as recent as the payload.
+func (k *Keeper) NewMessage() Message {
+	m := Message{Region: k.Config.Region, Node: k.Config.Node}
+	k.judge.ask(func(machine *states.Machine) { m.Decisions = machine.Decided() })
+	for region, s := range m.Decisions {
+		if s.Term == 0 { // joining is not voted on: a region that has lost this record must join again
+			delete(m.Decisions, region)
+		}
+	}
+	return m
+}
+
+// Adopt applies the decisions in a message. Call it before acting on the payload.
+func (k *Keeper) Adopt(m Message) {
+	if len(m.Decisions) == 0 || !slices.Contains(k.Config.Parties(), m.Region) || k.gone(m.Region) != nil {
+		return
+	}
+	var known states.Table
+	k.judge.ask(func(machine *states.Machine) { known = machine.Decided() })
+	for _, s := range m.Decisions {
+		if k.deciders[s.Region] != nil && s.After(known.Of(s.Region)) {
+			k.judge.step(states.Decided{Standing: s})
+		}
+	}
 }

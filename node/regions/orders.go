@@ -46,6 +46,13 @@ func (o *Orders) may(ctx context.Context) error {
 	if why := o.keeper.removed(); why != "" {
 		return fmt.Errorf("%w: %s", admin.ErrRefused, why)
 	}
+	if own := o.keeper.Decisions.Of(o.keeper.Config.Region); own.Impairment != "" {
+		next := "move its work to another region with geomq failover --from " + string(own.Region)
+		if own.State.Away() {
+			next = fmt.Sprintf("its work has already moved to %s", own.StandIn)
+		}
+		return fmt.Errorf("%w: %s cannot carry out this operation until it is repaired (%s); %s", admin.ErrRefused, own.Region, own.Impairment, next)
+	}
 	return o.keeper.speaks(ctx)
 }
 

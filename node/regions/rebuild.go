@@ -10,7 +10,7 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/sleep"
-	"geomq/geo/states"
+	"geomq/node/lifecycle"
 	"geomq/node/logs"
 	"geomq/node/marks"
 	"geomq/node/steps"
@@ -26,9 +26,6 @@ type rebuild struct {
 func (r *rebuild) run(ctx context.Context) (admin.Outcome, error) {
 	if k := r.keeper; k.Ending() {
 		return admin.Outcome{}, fmt.Errorf("%w: node %s is about to begin anew", admin.ErrNotReady, k.Config.Node)
-	}
-	if r.SetAside {
-		return r.setAside(ctx)
 	}
 	isNew, _ := r.keeper.Mark.New()
 	if !isNew {
@@ -109,21 +106,19 @@ func (r *rebuild) refilled(ctx context.Context, log *logs.Log) (now refilled) {
 }
 
 // setAside hands the region's work over and has its node begin with an empty folder.
-func (r *rebuild) setAside(ctx context.Context) (admin.Outcome, error) {
+func (r *rebuild) setAside(ctx context.Context, o Operations) (admin.Outcome, error) {
 	k, region := r.keeper, r.Region
 	if err := r.mayBeginEmpty(ctx); err != nil {
 		return admin.Outcome{}, err
 	}
-	var out admin.Outcome
-	if now := k.Decisions.Of(region); now.State != states.Drained || !k.Drained() {
-		var err error
-		out, err = r.DrainRegion(ctx, admin.DrainRegionOrder{Region: region, Without: r.Without, Reason: steps.Reasoned("its disks are set aside", r.Reason), DryRun: r.DryRun}, r.steps.Report)
-		if err != nil {
-			return admin.Outcome{}, err
-		}
+	op := lifecycle.Operation{Kind: lifecycle.RegionRebuild, Region: region, AcceptLoss: r.AcceptLoss, Without: r.Without}
+	entries, err := o.vacate(ctx, r.steps, op, steps.Reasoned("its disks are set aside", r.Reason))
+	if err != nil {
+		return admin.Outcome{}, err
 	}
+	out := admin.Outcome{Entries: entries}
 	name := "aside-" + time.Now().UTC().Format("20060102-150405")
-	err := r.steps.Do(ctx, "set aside what is on its disks", 0, "kept in the data folder, as "+name, func(context.Context, func(uint64)) error {
+	err = r.steps.Do(ctx, "set aside what is on its disks", 0, "kept in the data folder, as "+name, func(context.Context, func(uint64)) error {
 		return marks.PlanAside(k.Config.Data, name)
 	})
 	switch {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"geomq/geo"
@@ -180,16 +181,32 @@ func (k *Keeper) readAll(ctx context.Context, region geo.Region) bool {
 	}
 }
 
-// Learn returns when what the other regions have decided is known here, as far as they answer.
+// Learn reads the decisions of the voters that answer. A read that fails proves nothing, so Learn then blocks until this node's
+// region states are current (see states.Machine.Current) or ctx is cancelled.
 func (k *Keeper) Learn(ctx context.Context) {
 	silent := k.Silent()
 	var asking sync.WaitGroup
-	defer asking.Wait()
+	var read atomic.Int64
 	for _, other := range k.Config.Parties() {
 		if other != k.Config.Region && !slices.Contains(silent, other) {
-			asking.Go(func() { k.readAll(ctx, other) })
+			asking.Go(func() {
+				if k.readAll(ctx, other) {
+					read.Add(1)
+				}
+			})
 		}
 	}
+	asking.Wait()
+	if int(read.Load()) == len(k.Config.Parties())-1 {
+		return
+	}
+	_ = steps.Until(ctx, func() (current bool) { // the caller checks ctx
+		k.judge.ask(func(m *states.Machine) {
+			m.Advance(k.judge.clock.Now())
+			current = m.Current()
+		})
+		return current
+	})
 }
 
 // join writes down that the own region takes part from now on. It needs no vote, and

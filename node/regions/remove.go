@@ -2,21 +2,22 @@ package regions
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
 	"geomq/admin"
 	"geomq/geo"
-	"geomq/geo/group"
 	"geomq/geo/sleep"
 	"geomq/geo/states"
+	"geomq/node/lifecycle"
 	"geomq/node/logs"
 	"geomq/node/steps"
 )
 
 // RemoveRegion implements admin.Operator.
-func (o *Orders) RemoveRegion(ctx context.Context, order admin.RemoveRegionOrder, report admin.Report) (admin.Outcome, error) {
+func (o Operations) RemoveRegion(ctx context.Context, order admin.RemoveRegionOrder, report admin.Report) (admin.Outcome, error) {
 	k := o.keeper
 	may := o.may
 	if order.Region == k.Config.Region {
@@ -27,7 +28,7 @@ func (o *Orders) RemoveRegion(ctx context.Context, order admin.RemoveRegionOrder
 	}
 	defer k.Places.Hold()()
 	now := k.Places.Of(order.Region)
-	c := &change{Orders: o, steps: steps.New(report, order.DryRun), without: order.Without, place: states.Place{
+	c := &change{Orders: o.Orders, steps: steps.New(report, order.DryRun), without: order.Without, place: states.Place{
 		Region: order.Region, Number: now.Number + 1, Gone: true, Reason: order.Reason,
 	}}
 	var entries uint64
@@ -44,13 +45,8 @@ func (o *Orders) RemoveRegion(ctx context.Context, order admin.RemoveRegionOrder
 		if err == nil {
 			err = c.keepsMajority()
 		}
-		if err == nil && order.Region == k.Config.Region {
-			entries, err = c.handOver(ctx, order)
-		} else if err == nil {
-			err = c.giveUp(ctx, order)
-		}
 		if err == nil {
-			err = c.finishGroups(ctx)
+			entries, err = o.prepareRemoval(ctx, c, order)
 		}
 	}
 	if err == nil {
@@ -66,22 +62,66 @@ func (o *Orders) RemoveRegion(ctx context.Context, order admin.RemoveRegionOrder
 	return admin.Outcome{Entries: entries, Text: text}, nil
 }
 
-// handOver drains the own region, unless that is done.
-func (c *change) handOver(ctx context.Context, order admin.RemoveRegionOrder) (entries uint64, err error) {
-	k := c.keeper
-	if err := c.check(order.Without...); err != nil {
+// prepareRemoval returns once the deployment no longer depends on the region, except for accepted losses.
+func (o Operations) prepareRemoval(ctx context.Context, c *change, order admin.RemoveRegionOrder) (entries uint64, err error) {
+	local := o.keeper.Config.Region
+	op := lifecycle.Operation{Kind: lifecycle.RegionRemove, Region: order.Region, AcceptLoss: order.AcceptLoss, Without: order.Without}
+	if order.Region == local {
+		if err := o.check(order.Without...); err != nil {
+			return 0, err
+		}
+		if err := o.othersHave(ctx, order.Without); err != nil {
+			return 0, err
+		}
+		return o.vacate(ctx, c.steps, op, steps.Reasoned("it is taken out", order.Reason))
+	}
+	op.DisksLost = order.Lost
+	for _, log := range o.keeper.Now().Logs {
+		if len(log.Regions) > 1 && slices.Contains(log.Regions, order.Region) && !slices.Contains(log.Regions, local) {
+			log.Regions = slices.DeleteFunc(slices.Clone(log.Regions), func(r geo.Region) bool { return r == order.Region })
+			op.Remote = append(op.Remote, log)
+		}
+	}
+	if err := c.giveUp(ctx, order); err != nil {
 		return 0, err
 	}
-	if err := c.othersHave(ctx, order.Without); err != nil {
+	if err := o.Features.Approve(ctx, c.steps, op); err != nil {
 		return 0, err
 	}
-	if k.Drained() && k.Decisions.Of(order.Region).State == states.Drained {
-		return 0, nil
+	if !slices.Contains(o.keeper.Silent(), order.Region) {
+		return 0, fmt.Errorf("%w: %s answers again: repeat the command, so that it is drained first", admin.ErrRefused, order.Region)
 	}
-	out, err := c.DrainRegion(ctx, admin.DrainRegionOrder{
-		Region: order.Region, Without: order.Without, Reason: steps.Reasoned("it is taken out", order.Reason), DryRun: order.DryRun,
-	}, c.steps.Report)
-	return out.Entries, err
+	return 0, nil
+}
+
+// vacate drains the local region before op discards its disks. Features are consulted before the drain, so that a
+// refusal changes nothing, and again after it, when producers can no longer add anything.
+func (o Operations) vacate(ctx context.Context, s steps.Steps, op lifecycle.Operation, reason string) (entries uint64, err error) {
+	k := o.keeper
+	if err := o.Features.Check(ctx, op); err != nil {
+		return 0, err
+	}
+	if !k.Drained() || k.Decisions.Of(op.Region).State != states.Drained {
+		out, err := o.Orders.DrainRegion(ctx, admin.DrainRegionOrder{Region: op.Region, Without: op.Without, Reason: reason, DryRun: s.Dry}, s.Report)
+		if err != nil {
+			return 0, err
+		}
+		entries = out.Entries
+	}
+	drained := k.Decisions.Of(op.Region)
+	err = o.Features.Confirm(ctx, s, op)
+	if errors.Is(err, admin.ErrRefused) { // not wrapped: a refusal promises that nothing has changed
+		return 0, fmt.Errorf("%v. %s stays drained: repeat the command, or run geomq failback %[2]s", err, op.Region)
+	}
+	for _, log := range k.Logs() {
+		if err == nil && log.ID == geo.ControlLog(op.Region) { // it has definitions, and a drain does not wait for it
+			err = even(ctx, s, log, slices.Concat(op.Without, k.Config.Witnesses))
+		}
+	}
+	if now := k.Decisions.Of(op.Region); err == nil && !s.Dry && (now.State != states.Drained || now.Term != drained.Term) {
+		err = fmt.Errorf("%w: %s; repeat the command", errOvertaken, now) // producers may have written again
+	}
+	return entries, err
 }
 
 // giveUp makes sure that a region that is lost can be done without, and that all others
@@ -101,25 +141,30 @@ func (c *change) giveUp(ctx context.Context, order admin.RemoveRegionOrder) erro
 		if d.ID.Origin != region {
 			continue
 		}
-		if err := c.even(ctx, d); err != nil {
+		if err := even(ctx, c.steps, d, c.without); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// even waits until all regions have what any of them has of a log whose origin is lost.
-func (c *change) even(ctx context.Context, d *logs.Log) error {
+// even waits until all regions, except those in without, have the longest copy of a log.
+func even(ctx context.Context, s steps.Steps, d *logs.Log, without []geo.Region) error {
 	look := func() (least, most geo.Offset, note string) {
-		others := slices.DeleteFunc(d.OtherRegions(), func(r geo.Region) bool { return r == d.ID.Origin || slices.Contains(c.without, r) })
+		others := slices.DeleteFunc(d.OtherRegions(), func(r geo.Region) bool { return r == d.ID.Origin || slices.Contains(without, r) })
 		told, silent := d.AskAll(ctx, others)
 		if held, err := d.Lookup(ctx); err == nil {
 			if own, err := held.Extent(ctx); err == nil {
 				least, most = own.Last, own.Last
 			}
 		}
+		local := least
 		for _, s := range told {
 			least, most = min(least, s.Extent.Last), max(most, s.Extent.Last)
+		}
+		note = waitsFor(slices.DeleteFunc(slices.Sorted(maps.Keys(told)), func(r geo.Region) bool { return told[r].Extent.Last == most }), nil)
+		if local < most { // --without cannot exclude the local region
+			note = "waits for " + string(d.Region) + resumeHint
 		}
 		if len(silent) > 0 {
 			least, note = 0, fmt.Sprintf("no answer from %s: wait for it, or go on --without it", geo.Names(slices.Sorted(maps.Keys(silent))))
@@ -129,45 +174,13 @@ func (c *change) even(ctx context.Context, d *logs.Log) error {
 	}
 	least, most, note := look()
 	name := "bring " + d.ID.Stream() + " everywhere"
-	return c.steps.Do(ctx, name, uint64(most-least), note, func(ctx context.Context, _ func(uint64)) error {
+	return s.Do(ctx, name, uint64(most-least), note, func(ctx context.Context, _ func(uint64)) error {
 		for total := most - least; least < most; least, most, note = look() {
-			c.steps.Report(admin.Step{Name: name, State: admin.StepRunning, Done: uint64(total - min(total, most-least)), Total: uint64(total), Note: note})
+			s.Report(admin.Step{Name: name, State: admin.StepRunning, Done: uint64(total - min(total, most-least)), Total: uint64(total), Note: note})
 			if !sleep.For(ctx, steps.Pause) {
 				return context.Cause(ctx)
 			}
 		}
 		return nil
 	})
-}
-
-// finishGroups waits until consumer groups have done what there is of the region's logs:
-// nobody looks after their positions there any more.
-func (c *change) finishGroups(ctx context.Context) error {
-	left, note := c.unfinished(ctx)
-	if left == 0 {
-		return nil
-	}
-	const name = "let consumer groups finish its logs"
-	return c.steps.Do(ctx, name, left, note, func(ctx context.Context, _ func(uint64)) error {
-		for total := left; left > 0; left, note = c.unfinished(ctx) {
-			c.steps.Report(admin.Step{Name: name, State: admin.StepRunning, Done: total - min(total, left), Total: total, Note: note})
-			if !sleep.For(ctx, steps.Pause) {
-				return context.Cause(ctx)
-			}
-		}
-		return nil
-	})
-}
-
-func (c *change) unfinished(ctx context.Context) (left uint64, note string) {
-	groups, _ := c.keeper.Groups.Groups(ctx) // there is no error
-	for _, g := range groups {
-		for _, part := range g.Parts {
-			if id, err := geo.ParseCommitLog(part.Log); err == nil && id.Origin == c.place.Region && (g.Scope == group.Once || part.Region != c.place.Region) && part.Left > 0 {
-				left += part.Left
-				note = fmt.Sprintf("%s has %s of %s left; if nobody is to do them: geomq group reset %s --log %s --to now", g.Name, geo.Entries(part.Left), part.Log, g.Name, part.Log)
-			}
-		}
-	}
-	return left, note
 }

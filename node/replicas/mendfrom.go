@@ -109,19 +109,16 @@ func (m *mend) knownTo(ctx context.Context, held logs.Stored, region geo.Region,
 		known = known.Add(geo.Range{First: 1, Last: first - 1}) // they have trimmed it
 	}
 	after, err := held.Store.Records.Deletions.Last(ctx, m.copy.ID)
+	var deletions []geo.Deletion
 	for err == nil && after < standing.Deletions {
 		var some []geo.Deletion
 		if some, err = m.copy.DeletionsBehind(ctx, region, after); err != nil {
 			break
 		}
-		for _, d := range some {
-			for _, r := range geo.RangesOf(d.Offsets) {
-				known = known.Add(r)
-			}
-		}
+		deletions = append(deletions, some...)
 		after = some[len(some)-1].Number
 	}
-	return known, err
+	return geo.Union(known, geo.Deleted(deletions)), err
 }
 
 // fits is asked when the link is at rest and both sides have been compared. What only

@@ -227,10 +227,9 @@ func (r *repair) compareShared(ctx context.Context, holder verify.Holder, shared
 		if err != nil {
 			return err
 		}
-		for _, offset := range single {
-			r.only = r.only.Add(offset)
-		}
+		r.only = append(r.only, single...)
 	}
+	r.only = geo.Union(r.only)
 	return nil
 }
 

@@ -17,6 +17,7 @@ import (
 	"geomq/geo/sleep"
 	"geomq/mirror"
 	"geomq/node/lead"
+	"geomq/node/lifecycle"
 	"geomq/node/logs"
 )
 
@@ -39,6 +40,8 @@ type Deps struct {
 	Lead    lead.Lead
 	Node    Node
 	Log     *slog.Logger
+	// Features are consulted by operations.
+	Features *lifecycle.Registry
 	// Shut are topics that are kept from producers until the streams that take them are fenced.
 	Shut []geo.Topic
 

@@ -11,6 +11,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/sleep"
 	"geomq/node/lead"
+	"geomq/node/lifecycle"
 	"geomq/node/logs"
 	"geomq/node/steps"
 )
@@ -53,6 +54,7 @@ func (o Orders) RetireLog(ctx context.Context, order admin.RetireOrder, report a
 			return admin.Outcome{}, err
 		}
 	}
+	o.Features.Describe(ctx, s, lifecycle.Operation{Kind: lifecycle.LogRetire, Region: order.Region, Log: order.Log})
 	if order.DryRun {
 		return admin.Outcome{Text: fmt.Sprintf("%s would be retired in %s, and could be read on", order.Log, order.Region)}, nil
 	}

@@ -10,6 +10,7 @@ import (
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/node/lifecycle"
 	"geomq/node/logs"
 	"geomq/node/steps"
 )
@@ -30,6 +31,9 @@ func (o Orders) RemoveLog(ctx context.Context, order admin.RemoveLogOrder, repor
 	}
 	if alone > 0 && !order.LastCopy {
 		return admin.Outcome{}, fmt.Errorf("%w: %d entries of %s are in no other region that answers, and would be lost; read them first (geomq sub), or remove them all the same: --last-copy", admin.ErrRefused, alone, order.Log)
+	}
+	if err := o.describeRemoval(ctx, s, order); err != nil {
+		return admin.Outcome{}, err
 	}
 	var out admin.Outcome
 	var names []string
@@ -54,6 +58,21 @@ func (o Orders) RemoveLog(ctx context.Context, order admin.RemoveLogOrder, repor
 		err = o.passOn(ctx, s, func(node string) admin.Order { order.Node = node; return order })
 	}
 	return out, err
+}
+
+func (o Orders) describeRemoval(ctx context.Context, s steps.Steps, order admin.RemoveLogOrder) error {
+	held, err := o.Broker.CommitLogs(ctx)
+	if err != nil {
+		return err
+	}
+	op := lifecycle.Operation{Kind: lifecycle.LogRemove, Region: order.Region, Log: geo.LogName(order.Log)}
+	for _, h := range held {
+		if h.Extent.Entries > 0 {
+			op.Stored = append(op.Stored, h.ID.Log)
+		}
+	}
+	o.Features.Describe(ctx, s, op)
+	return nil
 }
 
 // removable are the streams of a log, or the one named, that this region is not to have.

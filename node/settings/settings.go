@@ -30,15 +30,17 @@ type Deps struct {
 type File struct {
 	Deps
 
-	mu      sync.Mutex      // guards what follows
-	file    *configs.Config // by which the node runs
-	now     *configs.Config // the same, with the regions that there are by order
-	since   time.Time       // since when
-	changed chan struct{}   // closed when now is another one
-	refused string          // why the newest one is not taken
-	pending []string        // fields of it that wait for the next start
-	undone  string          // what of now the node could not do yet
-	agreed  []admin.Setting // of now; nil until somebody asks
+	mu       sync.Mutex      // guards what follows
+	file     *configs.Config // by which the node runs
+	now      *configs.Config // the same, with the regions that there are by order
+	since    time.Time       // since when
+	changed  chan struct{}   // closed when now is another one
+	refused  string          // why the newest one is not taken
+	pending  []string        // fields of it that wait for the next start
+	next     *configs.Config // the newest usable file; nil before the first reload
+	warnings []string        // what a restart with next would abandon
+	undone   string          // what of now the node could not do yet
+	agreed   []admin.Setting // of now; nil until somebody asks
 }
 
 // New is the file by which a node begins.
@@ -52,7 +54,7 @@ func (f *File) GoOn(before *File) {
 	defer before.mu.Unlock()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.refused, f.pending = before.refused, before.pending
+	f.refused, f.pending, f.next = before.refused, before.pending, before.next
 }
 
 // Running is the file by which the node runs.
@@ -88,6 +90,7 @@ func (f *File) Reload(cfg *configs.Config, err error) {
 	}
 	changes := strings.Join(f.file.Changes(next), ", ")
 	f.file, f.refused, f.pending = next, "", next.Changes(cfg)
+	f.next, f.warnings = cfg, nil
 	f.now, f.since, f.agreed = f.Regions(next), time.Now(), nil
 	close(f.changed)
 	f.changed = make(chan struct{})
@@ -107,6 +110,23 @@ func (f *File) Reload(cfg *configs.Config, err error) {
 func (f *File) tell(text string) {
 	node := f.file.Node
 	f.Record(control.Record{Kind: control.NodeConfiguration, Key: string(control.NodeConfiguration) + "/" + node, Text: "node " + node + " " + text})
+}
+
+// Next returns the configuration that a restart would use, or nil if a restart would change nothing.
+func (f *File) Next() *configs.Config {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.pending) == 0 {
+		return nil
+	}
+	return f.Regions(f.next)
+}
+
+// SetRestartWarnings sets what a restart would abandon. Problems reports it.
+func (f *File) SetRestartWarnings(warnings []string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.warnings = warnings
 }
 
 // Applied takes note of what the node could not do yet of what Now says; nil: it goes by all of it.
@@ -150,6 +170,9 @@ func (f *File) Problems(node string) (all []string) {
 			node, oneLine(f.refused)))
 	case len(f.pending) > 0:
 		all = append(all, fmt.Sprintf("%s has to be restarted for what its file says now of %s", node, strings.Join(f.pending, ", ")))
+		for _, warning := range f.warnings {
+			all = append(all, fmt.Sprintf("restarting %s with its new configuration would abandon %s", node, warning))
+		}
 	}
 	if f.undone != "" {
 		all = append(all, fmt.Sprintf("%s can't go by all of its configuration yet, and goes on trying: %s", node, f.undone))

@@ -67,6 +67,9 @@ func (k *Keeper) logs(shown []*Log, listed []broker.Held, unknown bool) (all []a
 		log := k.describe(l)
 		if sum, ok := lost[l.ID]; ok {
 			log.Ledger = &admin.LedgerCount{Entries: sum.Entries, Open: sum.Entries - sum.Republished}
+			if k.Logs.Broker.Elects() {
+				log.Ledger.Nodes = []string{k.Logs.Node}
+			}
 		}
 		log.Unknown = unknown
 		if now, ok := held[l.ID]; ok {

@@ -103,20 +103,17 @@ func (f *forgetting) miss(ctx context.Context, s *search, log geo.CommitLog, mer
 // deleted is what was deleted of a log behind deletion number after, as far as all
 // of it was merged: what wasn't may be under way.
 func deleted(ctx context.Context, held mirror.HeldLog, after uint64, merged geo.Offset) (geo.Ranges, uint64, error) {
-	var gone geo.Ranges
+	var gone []geo.Deletion
 	for {
 		some, err := held.Deletions(ctx, after)
 		if err != nil || len(some) == 0 {
-			return gone, after, err
+			return geo.Deleted(gone), after, err
 		}
 		for _, d := range some {
 			if d.Offsets[len(d.Offsets)-1] > merged {
-				return gone, after, nil
+				return geo.Deleted(gone), after, nil
 			}
-			for _, o := range d.Offsets {
-				gone = gone.Add(geo.Range{First: o, Last: o})
-			}
-			after = d.Number
+			gone, after = append(gone, d), d.Number
 		}
 	}
 }

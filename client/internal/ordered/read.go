@@ -8,7 +8,9 @@
 package ordered
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -47,6 +49,8 @@ type Config struct {
 const (
 	// retryWait is how long a Read waits before it asks again after a failure.
 	retryWait = 200 * time.Millisecond
+	// requestTimeout bounds a request to the stream's leader.
+	requestTimeout = 5 * time.Second
 	// forgetAfter is when the broker removes the consumer of a reader that
 	// went away.
 	forgetAfter = 30 * time.Second
@@ -125,45 +129,72 @@ func attempt(ctx context.Context, js jetstream.JetStream, cfg *Config, each func
 	if err != nil {
 		return err
 	}
+	info := consumer.CachedInfo()
 	if cfg.Began != nil {
-		cfg.Began(geo.Offset(consumer.CachedInfo().Delivered.Stream))
-	}
-	if cfg.Until != 0 && consumer.CachedInfo().NumPending == 0 {
-		return errDone
+		cfg.Began(geo.Offset(info.Delivered.Stream))
 	}
 	messages, err := consumer.Messages(jetstream.PullMaxMessages(cfg.Batch))
 	if err != nil {
 		return err
 	}
 	defer messages.Stop()
-	for {
+	for pending := info.NumPending; ; {
+		if cfg.Until != 0 && pending == 0 {
+			if info.Cluster == nil {
+				return errDone
+			}
+			if err := checkEnd(ctx, js.Conn(), cfg, max(cfg.Start, geo.Offset(info.Delivered.Stream)+1)); err != nil {
+				return err
+			}
+		}
 		msg, err := messages.Next(jetstream.NextContext(ctx))
 		if err != nil {
 			return err
 		}
-		if err := deliver(msg, cfg, each); err != nil {
+		if pending, err = deliver(msg, cfg, each); err != nil {
 			return err
 		}
 	}
 }
 
-func deliver(msg jetstream.Msg, cfg *Config, each func(Message) error) error {
-	meta, err := msg.Metadata()
+// checkEnd returns errDone if the stream's leader has no entry from next on. A consumer's pending count does not prove
+// that, because a cluster may place the consumer on a follower that lags.
+func checkEnd(ctx context.Context, nc *nats.Conn, cfg *Config, next geo.Offset) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	request, _ := json.Marshal(map[string]any{"seq": uint64(next), "next_by_subj": cmp.Or(cfg.Filter, ">")}) // a number and a string
+	reply, err := nc.RequestWithContext(ctx, jetstream.DefaultAPIPrefix+"STREAM.MSG.GET."+cfg.Stream, request)
 	if err != nil {
 		return err
 	}
+	var response struct{ Error *jetstream.APIError }
+	switch err := json.Unmarshal(reply.Data, &response); {
+	case err != nil || response.Error == nil:
+		return err
+	case response.Error.ErrorCode == jetstream.JSErrCodeMessageNotFound:
+		return errDone
+	}
+	return response.Error
+}
+
+// deliver passes a message to each, and returns the consumer's pending count.
+func deliver(msg jetstream.Msg, cfg *Config, each func(Message) error) (pending uint64, err error) {
+	meta, err := msg.Metadata()
+	if err != nil {
+		return 0, err
+	}
 	offset := geo.Offset(meta.Sequence.Stream)
 	if cfg.Until != 0 && offset > cfg.Until {
-		return errDone
+		return 0, errDone
 	}
 	if err := each(Message{Content: msg, Offset: offset, Stored: meta.Timestamp}); err != nil {
-		return &callbackError{err}
+		return 0, &callbackError{err}
 	}
 	cfg.Start = offset + 1
-	if cfg.Until != 0 && (offset == cfg.Until || meta.NumPending == 0) {
-		return errDone
+	if offset == cfg.Until {
+		return 0, errDone
 	}
-	return nil
+	return meta.NumPending, nil
 }
 
 // consumerConfig allows one attempt per outage: nats.go's own retries can't be

@@ -127,3 +127,24 @@ func TestWhatEndsARead(t *testing.T) {
 		}
 	}
 }
+
+// laggingFollower reports consumers as a cluster does for one on a broker that has not applied any entry yet.
+type laggingFollower struct{ jetstream.JetStream }
+
+func (l laggingFollower) OrderedConsumer(ctx context.Context, stream string, cfg jetstream.OrderedConsumerConfig) (jetstream.Consumer, error) {
+	c, err := l.JetStream.OrderedConsumer(ctx, stream, cfg)
+	if err == nil {
+		c.CachedInfo().NumPending, c.CachedInfo().Cluster = 0, &jetstream.ClusterInfo{Leader: "follower"}
+	}
+	return c, err
+}
+
+func TestBoundedReadAtALaggingFollowerMissesNothing(t *testing.T) {
+	js := broker(t, 5)
+	remove(t, js, 4, 5)
+	read := 0
+	err := Read(t.Context(), laggingFollower{js}, Config{Stream: stream, Start: 1, Until: 5}, func(Message) error { read++; return nil })
+	if err != nil || read != 3 {
+		t.Errorf("read %d entries, %v; want 3", read, err)
+	}
+}

@@ -5,13 +5,15 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strings"
+	"slices"
+	"strconv"
 
 	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/geo/group"
 	"geomq/node/logs"
 )
 
@@ -19,10 +21,18 @@ import (
 const (
 	headerGroup      = "Dead-Letter-Group"
 	headerFrom       = "Dead-Letter-From"       // e.g. ORDERS@us-east/17
-	headerSubject    = "Dead-Letter-Subject"    // of the entry
+	headerSubject    = group.SubjectHeader      // of the entry
 	HeaderDeliveries = "Dead-Letter-Deliveries" // at most so many
 	headerRegion     = "Dead-Letter-Region"     // whose members gave it up
 	HeaderReason     = "Dead-Letter-Reason"     // if one of them has said so
+	// headerOverflow is the length of the letter's complete header block, which precedes the body
+	// when it is too large to be stored as headers.
+	headerOverflow = "Dead-Letter-Header-Bytes"
+)
+
+const (
+	maxHeaderBytes  = 1<<16 - 1 // JetStream's limit
+	maxSubjectBytes = 1024      // of the original subject within a letter's subject
 )
 
 // producersID is the line with the id that an entry had from its producer, none where it had none.
@@ -55,19 +65,51 @@ func (k *Keeper) Lapse(ctx context.Context, log geo.LogName, producer, from stri
 
 // Bury publishes into dead the letter of an entry that stands at from and that who gave up. more are further headers.
 func (k *Keeper) Bury(ctx context.Context, dead *logs.Log, who, from string, e *entry.Entry, more ...[2]string) error {
+	key, original := who+"/"+from, string(e.Subject)
+	if group.IsRetrySubject(who, original) { // keep the new key, or the letter would be dropped as a duplicate
+		from, original = string(entry.Value(e.Header, headerFrom)), originalSubject(e.Header)
+	}
 	lines := append([][2]string{
-		{entry.MessageID, who + "/" + from}, {headerGroup, who}, {headerFrom, from}, {headerSubject, string(e.Subject)}, {headerRegion, string(k.Config.Region)},
+		{entry.MessageID, key}, {headerGroup, who}, {headerFrom, from}, {headerSubject, original}, {headerRegion, string(k.Config.Region)},
 	}, more...)
-	subject := fmt.Sprintf("%s%s.%s.%s", subjectStart, strings.TrimSuffix(string(dead.ID.Log), Suffix), who, e.Subject)
+	subject := letterSubject(fmt.Sprintf("%s%s.%s.", subjectStart, Source(dead.ID.Log), who), original)
 	most := Largest(k.Config)
 	header := headerWith(e.Header, append(lines, producersID(e.Header)...))
 	if int64(len(header)+len(e.Body)) > most {
 		header = headerWith(e.Header, lines)
 	}
-	if size := int64(len(header) + len(e.Body)); size > most {
+	body := e.Body
+	if len(header) > maxHeaderBytes {
+		short := slices.DeleteFunc(lines, func(l [2]string) bool { return l[0] == headerSubject })
+		header, body = headerWith(nil, append(short, [2]string{headerOverflow, strconv.Itoa(len(header))})), slices.Concat(header, body)
+	}
+	if size := int64(len(header) + len(body)); size > most {
 		return fmt.Errorf("%w: it would have %d bytes with its headers, %d more than broker.max_payload has room for", admin.ErrRefused, size, size-most)
 	}
-	return k.Writer.Publish(ctx, dead, subject, header, e.Body)
+	return k.Writer.Publish(ctx, dead, subject, header, body)
+}
+
+// letterSubject appends a publishable form of original to prefix. The exact subject is in a header.
+func letterSubject(prefix, original string) string {
+	tail := entry.SafeSubject(original)
+	return entry.SafeSubject(prefix + tail[:min(len(tail), maxSubjectBytes)])
+}
+
+// unpack returns the complete header block of a dead letter and the original body.
+func unpack(letter *entry.Entry) (header, body []byte) {
+	n, err := strconv.Atoi(string(entry.Value(letter.Header, headerOverflow)))
+	if err != nil || n < 0 || n > len(letter.Body) {
+		return letter.Header, letter.Body
+	}
+	return letter.Body[:n], letter.Body[n:]
+}
+
+// originalSubject returns the subject recorded in a dead letter's header block. Unlike entry.Value
+// it keeps Unicode white space, which a subject may begin or end with.
+func originalSubject(header []byte) string {
+	_, rest, _ := bytes.Cut(header, []byte("\r\n"+headerSubject+": "))
+	subject, _, _ := bytes.Cut(rest, []byte("\r\n"))
+	return string(subject)
 }
 
 // headerWith is an entry's header block with lines in front, and without what was said to

@@ -45,11 +45,13 @@ func (l *Logs) All() []configs.Log {
 	return l.logs
 }
 
-// add tells whether the log is new.
+// add reports whether the log is new. A known log takes over the settings that a reload can change.
 func (l *Logs) add(log configs.Log) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if slices.ContainsFunc(l.logs, func(k configs.Log) bool { return k.Name == log.Name }) {
+	if at := slices.IndexFunc(l.logs, func(k configs.Log) bool { return k.Name == log.Name }); at >= 0 {
+		l.logs = slices.Clone(l.logs)
+		l.logs[at].Retention, l.logs[at].DedupeWindow = log.Retention, log.DedupeWindow
 		return false
 	}
 	l.logs = append(slices.Clip(l.logs), log)

@@ -1,6 +1,7 @@
 package deadletters
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/geo/group"
 	"geomq/node/logs"
 	"geomq/node/steps"
 )
@@ -24,8 +26,11 @@ func (k *Keeper) List(ctx context.Context, name string, limit int) ([]admin.Dead
 			continue
 		}
 		held, err := d.Lookup(ctx)
-		if err != nil {
+		if errors.Is(err, broker.ErrNoLog) {
 			continue // it is not there yet
+		}
+		if err != nil {
+			return nil, err
 		}
 		extent, err := held.Extent(ctx)
 		if err != nil {
@@ -50,9 +55,10 @@ func read(ctx context.Context, held logs.Stored, r geo.Range, name string) (foun
 		if value(headerGroup) != name {
 			continue
 		}
+		header, _ := unpack(e)
 		deliveries, _ := strconv.Atoi(value(HeaderDeliveries)) // ours, or nobody's
 		found = append(found, admin.DeadLetter{
-			Log: held.ID().Stream(), Offset: e.Offset, From: value(headerFrom), Subject: value(headerSubject), Time: e.When(),
+			Log: held.ID().Stream(), Offset: e.Offset, From: value(headerFrom), Subject: originalSubject(header), Time: e.When(),
 			Region: geo.Region(value(headerRegion)), Deliveries: deliveries, Reason: value(HeaderReason), Size: uint64(len(e.Header) + len(e.Body)),
 		})
 	}
@@ -60,22 +66,18 @@ func read(ctx context.Context, held logs.Stored, r geo.Range, name string) (foun
 }
 
 // Republish publishes the letters that this region holds as their origin again, under the subject
-// that they had, and deletes them.
-func (k *Keeper) Republish(ctx context.Context, order admin.RepublishDeadOrder, report admin.Report) (admin.Outcome, error) {
-	outcome := admin.Outcome{}
-	s := steps.New(report, order.DryRun)
-	for _, d := range k.Logs() {
-		if !d.IsOwn() || !strings.HasSuffix(string(d.ID.Log), Suffix) {
-			continue
-		}
-		if err := k.Writer.Open(d); err != nil {
-			return outcome, err
-		}
-		n, err := k.republish(ctx, s, d, order.Name)
-		outcome.Entries += n
-		if err != nil {
-			return outcome, err
-		}
+// that they had, and deletes them. The plan names those of groups that will receive them.
+func (k *Keeper) Republish(ctx context.Context, order admin.RepublishDeadOrder, groups []*group.Definition, report admin.Report) (admin.Outcome, error) {
+	n, err := k.resendAll(ctx, steps.New(report, order.DryRun), order.Name, resender{
+		step: "publish again what %s has", reason: "published again",
+		plan: func(_ *logs.Log, letters []admin.DeadLetter) (string, error) {
+			return receivers(order.Name, letters, groups), nil
+		},
+		send: func(ctx context.Context, d *logs.Log, l admin.DeadLetter) error { return k.revive(ctx, d.Stored(), l) },
+	})
+	outcome := admin.Outcome{Entries: n}
+	if err != nil {
+		return outcome, err
 	}
 	verb := "are"
 	if order.DryRun {
@@ -85,8 +87,31 @@ func (k *Keeper) Republish(ctx context.Context, order admin.RepublishDeadOrder, 
 	return outcome, nil
 }
 
-func (k *Keeper) republish(ctx context.Context, s steps.Steps, d *logs.Log, name string) (uint64, error) {
-	held := d.Stored()
+// resender is a way to deliver dead letters again.
+type resender struct {
+	step   string // the step's name, with %s for the log
+	reason string // recorded with the deletion of the letters
+	plan   func(*logs.Log, []admin.DeadLetter) (note string, err error)
+	send   func(context.Context, *logs.Log, admin.DeadLetter) error
+}
+
+// resendAll sends and deletes a group's dead letters in this region's own logs, and returns their
+// number. A failure in one log does not stop the others.
+func (k *Keeper) resendAll(ctx context.Context, s steps.Steps, name string, r resender) (total uint64, failed error) {
+	for _, d := range k.Logs() {
+		if d.IsOwn() && strings.HasSuffix(string(d.ID.Log), Suffix) {
+			n, err := k.resend(ctx, s, d, name, r)
+			total, failed = total+n, errors.Join(failed, err)
+		}
+	}
+	return total, failed
+}
+
+func (k *Keeper) resend(ctx context.Context, s steps.Steps, d *logs.Log, name string, r resender) (uint64, error) {
+	held, err := d.Lookup(ctx)
+	if err != nil {
+		return 0, cmp.Or(k.Writer.Open(d), err)
+	}
 	extent, err := held.Extent(ctx)
 	if err != nil {
 		return 0, err
@@ -95,11 +120,26 @@ func (k *Keeper) republish(ctx context.Context, s steps.Steps, d *logs.Log, name
 	if err != nil || len(letters) == 0 {
 		return 0, err
 	}
+	// Checked only for logs with letters, because different brokers may lead the region's logs.
+	if err := k.Writer.Open(d); errors.Is(err, admin.ErrElsewhere) {
+		if !s.Dry {
+			return 0, fmt.Errorf("run the command again for the dead letters in %s: %w", d.ID, err)
+		}
+	} else if err != nil {
+		return 0, err
+	}
+	if why := d.Gate.Why(); why != "" {
+		return 0, fmt.Errorf("%w: %s is closed to producers: %s", admin.ErrRefused, d.ID, why)
+	}
+	note, err := r.plan(d, letters)
+	if err != nil {
+		return 0, err
+	}
 	var gone geo.Ranges
-	err = s.Do(ctx, "publish again what "+d.ID.Stream()+" has", uint64(len(letters)), "", func(ctx context.Context, done func(uint64)) error {
+	err = s.Do(ctx, fmt.Sprintf(r.step, d.ID), uint64(len(letters)), note, func(ctx context.Context, done func(uint64)) error {
 		var refused []error
 		for i, l := range letters {
-			err := k.revive(ctx, held, l)
+			err := r.send(ctx, d, l)
 			if err != nil {
 				err = fmt.Errorf("%s/%d: %w", l.Log, l.Offset, err)
 			}
@@ -117,13 +157,32 @@ func (k *Keeper) republish(ctx context.Context, s steps.Steps, d *logs.Log, name
 	})
 	// What was published again must not be so a second time, whatever became of the rest.
 	if len(gone) > 0 {
-		deleted := k.Writer.Erase(ctx, s, d, "published again", gone)
+		// Retries are in the same log, and must be on disk before the deletion is.
+		deleted := held.Flush(ctx)
+		if deleted == nil {
+			deleted = k.Writer.Erase(ctx, s, d, r.reason, gone)
+		}
 		err = errors.Join(err, deleted)
 	}
 	if s.Dry {
 		return uint64(len(letters)), err
 	}
 	return gone.Len(), err
+}
+
+// receivers describes who receives the letters when they are republished.
+func receivers(name string, letters []admin.DeadLetter, groups []*group.Definition) string {
+	var names []string
+	hint := ""
+	for _, g := range groups {
+		if !g.Deleted && slices.ContainsFunc(letters, func(l admin.DeadLetter) bool { return g.Topic.Matches(l.Subject) }) {
+			names = append(names, "group "+g.Name)
+			if g.Name == name {
+				hint = "; to reach one group only: geomq group dead-letters retry " + name
+			}
+		}
+	}
+	return "received as new messages by " + strings.Join(append(names, "every other reader of their subjects"), ", ") + hint
 }
 
 // revive publishes one dead letter again; its place is its key.
@@ -137,11 +196,12 @@ func (k *Keeper) revive(ctx context.Context, held logs.Stored, l admin.DeadLette
 			return err
 		}
 		key := fmt.Sprintf("%s/%d", l.Log, l.Offset)
-		header := headerWith(e.Header, append([][2]string{{entry.MessageID, key}}, producersID(e.Header)...))
-		if int64(len(header)+len(e.Body)) > int64(k.Config.Broker.MaxPayload)-broker.Reserve { // without a key it is as large as it was
-			header = headerWith(e.Header, nil)
+		block, body := unpack(e)
+		header := headerWith(block, append([][2]string{{entry.MessageID, key}}, producersID(block)...))
+		if len(header) > maxHeaderBytes || int64(len(header)+len(body)) > int64(k.Config.Broker.MaxPayload)-broker.Reserve { // without a key it is as large as it was
+			header = headerWith(block, nil)
 		}
-		return k.Writer.Publish(ctx, target, l.Subject, header, e.Body)
+		return k.Writer.Publish(ctx, target, l.Subject, header, body)
 	}
 	return nil
 }

@@ -66,7 +66,7 @@ func (b *Table) some(shares []Share) News {
 		if size > atOnce {
 			return News{From: b.self, Shares: shares[:i], More: true}
 		}
-		size += 250 + 10*len(s.Done)
+		size += 450 + len(s.Unknown) + len(s.Stuck) + 10*len(s.Done)
 		if s.Interim != nil {
 			size += 10 * (len(s.Interim.Given) + len(s.Interim.Worked))
 		}
@@ -108,14 +108,15 @@ func (b *Table) Take(news []byte) (News, error) {
 // hear takes a Share of region from. Who has members is that region's own word, and so
 // is how much is left where it has the turn. Needs the lock.
 func (b *Table) hear(from geo.Region, s Share) {
-	has, left := slices.Contains(s.Members, from), s.Left
-	s.Members, s.Left = nil, 0
+	has, backlog := slices.Contains(s.Members, from), s.Backlog
+	s.Members, s.Backlog = nil, Backlog{}
 	if known := b.shares[s.Group][s.Part]; known != nil {
-		s.Members, s.Left = known.Members, known.Left
+		s.Members, s.Backlog = known.Members, known.backlogFor(s.Progress)
 	}
 	s.Members = with(s.Members, from, has)
 	if s.Turn.Region == from {
-		s.Left = left
+		s.Backlog = backlog
+		s.Current = true
 	}
 	b.merge(s, false)
 }

@@ -26,8 +26,27 @@ type Share struct {
 	group.Progress
 	// Members are the regions that had members at work, or waiting for some, lately.
 	Members []geo.Region `json:"members,omitempty"`
+	Backlog
+}
+
+// Backlog is the working region's report on a part.
+type Backlog struct {
 	// Left is how many entries are not done yet, as the region whose turn it is counts.
 	Left uint64 `json:"left"`
+	// Unknown is why Left may be too low, or empty.
+	Unknown string `json:"unknown,omitempty"`
+	// Stuck is why the group is blocked, or empty.
+	Stuck string `json:"stuck,omitempty"`
+	// Current is false for a report from an earlier turn or life, or from before this node started.
+	Current bool `json:"-"`
+}
+
+// backlogFor returns the part of s's report that still holds at p.
+func (s *Share) backlogFor(p group.Progress) Backlog {
+	if p.Life != s.Life || p.Turn != s.Turn {
+		return Backlog{Left: s.Left}
+	}
+	return s.Backlog
 }
 
 // kept is a Share with the numbers of its last changes.
@@ -132,14 +151,15 @@ func (b *Table) Shares(name string) []Share {
 
 // Note takes what this node has found out or done: its progress, whether this region
 // has members, and with its turn how much is left.
-func (b *Table) Note(k Key, p group.Progress, members bool, left uint64) {
+func (b *Table) Note(k Key, p group.Progress, members bool, backlog Backlog) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	s := Share{Key: k, Progress: p, Left: left}
+	backlog.Current = p.Turn.Region == b.self
+	s := Share{Key: k, Progress: p, Backlog: backlog}
 	if known := b.shares[k.Group][k.Part]; known != nil {
 		s.Members = known.Members
 		if p.Turn.Region != b.self {
-			s.Left = known.Left
+			s.Backlog = known.backlogFor(p)
 		}
 	}
 	s.Members = with(s.Members, b.self, members)
@@ -158,10 +178,10 @@ func (b *Table) merge(s Share, own bool) {
 			b.shares[s.Group] = map[group.Part]*kept{}
 		}
 		b.shares[s.Group][s.Part] = known
-	} else if known.Merge(s.Progress).Turn != s.Turn {
-		s.Left = known.Left // counted in a turn that is over
+	} else if s.Life < known.Life || known.Merge(s.Progress).Turn != s.Turn {
+		s.Backlog = known.Backlog // counted in a turn that is over
 	}
-	if known.Knows(s.Progress) && known.Left == s.Left && slices.Equal(known.Members, s.Members) {
+	if known.Knows(s.Progress) && known.Backlog == s.Backlog && slices.Equal(known.Members, s.Members) {
 		return
 	}
 	b.changes++
@@ -171,7 +191,7 @@ func (b *Table) merge(s Share, own bool) {
 	}
 	turn := known.Turn
 	known.Progress = known.Merge(s.Progress)
-	known.Members, known.Left = s.Members, s.Left
+	known.Members, known.Backlog = s.Members, s.Backlog
 	if known.Turn != turn && (turn.Region != "" || known.Turn.Number > 0) { // the first turn is whose all take it for
 		b.announce()
 	}

@@ -43,11 +43,11 @@ func tell(t *testing.T, from, to *Table, c *Cursor, all bool) (messages int) {
 func TestNewsAreToldOnce(t *testing.T) {
 	us, eu, ap := New("us-east"), New("eu-west"), New("ap-south")
 	var toEU, toAP, euToAP Cursor
-	us.Note(billing, upTo(5, 0, "us-east"), true, 7)
+	us.Note(billing, upTo(5, 0, "us-east"), true, Backlog{Left: 7})
 	if n := tell(t, us, eu, &toEU, false) + tell(t, us, ap, &toAP, false); n != 2 {
 		t.Fatalf("%d messages", n)
 	}
-	us.Note(billing, upTo(5, 0, "us-east"), true, 7)
+	us.Note(billing, upTo(5, 0, "us-east"), true, Backlog{Left: 7})
 	if n := tell(t, us, eu, &toEU, false); n != 0 {
 		t.Errorf("nothing new takes %d messages", n)
 	}
@@ -60,7 +60,7 @@ func TestNewsAreToldOnce(t *testing.T) {
 			t.Errorf("%s knows %+v", b.self, s)
 		}
 	}
-	us.Note(billing, upTo(9, 0, "us-east"), false, 3)
+	us.Note(billing, upTo(9, 0, "us-east"), false, Backlog{Left: 3})
 	tell(t, us, eu, &toEU, false)
 	if n := tell(t, eu, ap, &euToAP, true); n != 1 { // as where us-east can't reach ap-south
 		t.Errorf("a relay takes %d messages", n)
@@ -80,7 +80,7 @@ func TestANodeThatStartsAsksForAll(t *testing.T) {
 	for i := range 50 {
 		p := upTo(0, 0, "us-east")
 		p.Done = group.Except(8000, open)
-		us.Note(Key{Group: fmt.Sprint("G", i), Part: "ORDERS@us-east"}, p, true, 1)
+		us.Note(Key{Group: fmt.Sprint("G", i), Part: "ORDERS@us-east"}, p, true, Backlog{Left: 1})
 	}
 	pieces := 0
 	for after, more := (*Key)(nil), true; more; pieces++ {
@@ -105,7 +105,7 @@ func TestATableIsKept(t *testing.T) {
 		t.Errorf("no file: %v", err)
 	}
 	b.Define(definition("BILLING", 1))
-	b.Note(billing, upTo(5, 3, "eu-west"), true, 7)
+	b.Note(billing, upTo(5, 3, "eu-west"), true, Backlog{Left: 7})
 	if err := b.Save(file); err != nil {
 		t.Fatal(err)
 	}
@@ -124,12 +124,12 @@ func TestADeletedGroupIsForgotten(t *testing.T) {
 	_, changed := b.Definitions()
 	b.Define(definition("BILLING", 2))
 	<-changed
-	b.Note(billing, upTo(5, 0, "us-east"), true, 7)
+	b.Note(billing, upTo(5, 0, "us-east"), true, Backlog{Left: 7})
 	gone := definition("BILLING", 3)
 	gone.Deleted = true
 	b.Define(gone)
 	b.Define(definition("BILLING", 1)) // late
-	b.Note(billing, upTo(6, 0, "us-east"), true, 6)
+	b.Note(billing, upTo(6, 0, "us-east"), true, Backlog{Left: 6})
 	if left := b.Shares("BILLING"); len(left) > 0 || !b.Definition("BILLING").Deleted {
 		t.Errorf("there is still %+v", left)
 	}
@@ -154,7 +154,7 @@ func TestAllTablesAgreeInTheEnd(t *testing.T) {
 		if random.IntN(10) == 0 {
 			known.Turn = known.Turn.Next(regions[from])
 		}
-		tables[from].Note(billing, known, random.IntN(2) == 0, random.Uint64N(3))
+		tables[from].Note(billing, known, random.IntN(2) == 0, Backlog{Left: random.Uint64N(3)})
 	}
 	for range 2 {
 		for i := range 9 {

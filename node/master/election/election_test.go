@@ -29,6 +29,7 @@ type parties struct {
 	start  time.Time
 	folder string
 	terms  Terms
+	delay  atomic.Int64 // added to the way back of each answer
 
 	mu  sync.Mutex // guards what follows, and the members
 	all map[vote.Party]*member
@@ -114,8 +115,12 @@ func (p *parties) carry(ctx context.Context, from, to vote.Party, question []byt
 		return nil, ctx.Err()
 	}
 	answer := other.Answer(question)
-	time.Sleep(10 * time.Millisecond)
-	return answer, nil
+	select {
+	case <-time.After(10*time.Millisecond + time.Duration(p.delay.Load())):
+		return answer, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 }
 
 func (m *member) do(a vote.Action) {
@@ -392,4 +397,23 @@ func TestOlderVersionsAreForgetful(t *testing.T) {
 			t.Errorf("after %s: %v", c.question, got)
 		}
 	}
+}
+
+// TestLateAnswersRenewTheLease: on an overloaded machine answers take most of a second, which the lease has room for.
+func TestLateAnswersRenewTheLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newParties(t, "us-east-1", "us-east-2", "eu-west-1")
+		defer p.end()
+		master := p.launch("us-east-1")
+		p.launch("us-east-2")
+		p.launch("eu-west-1")
+		master.Tell(vote.Claim{})
+		p.await(10*time.Second, "us-east-1 serves", master.serves)
+		p.delay.Store(int64(700 * time.Millisecond))
+		for began := time.Now(); time.Since(began) < time.Minute; time.Sleep(10 * time.Millisecond) {
+			if !master.serves() {
+				t.Fatalf("the lease lapsed after %v", time.Since(began))
+			}
+		}
+	})
 }

@@ -4,13 +4,14 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"sync"
 	"time"
 
 	"geomq/geo/vote"
 )
 
-// answerPatience is how long a question may take, as a part of Terms.Silence: two of
-// them fit.
+// answerPatience is how long a question may take before the next one is sent, as a part of
+// Terms.Silence: two of them fit.
 const answerPatience = 0.5
 
 // word is what one party says to another, as a question or as its answer. It travels
@@ -40,6 +41,7 @@ type peer struct {
 	ask     *vote.Ask
 	grant   *vote.Grant
 	heard   time.Time
+	asked   time.Time     // when the newest answered question was sent
 	serves  time.Time     // until when it is master
 	shut    bool          // it takes nothing then
 	notes   bool          // it can keep notes
@@ -71,6 +73,8 @@ func (e *Election) talk(ctx context.Context, to vote.Party) {
 	e.mu.Unlock()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	var inFlight sync.WaitGroup
+	defer inFlight.Wait()
 	for {
 		select {
 		case <-ctx.Done():
@@ -79,13 +83,23 @@ func (e *Election) talk(ctx context.Context, to vote.Party) {
 		case <-timer.C:
 		}
 		began := time.Now()
-		e.ask(ctx, to, began)
+		answered := make(chan struct{})
+		inFlight.Go(func() {
+			defer close(answered)
+			e.ask(ctx, to, began)
+		})
+		select {
+		case <-answered:
+		case <-time.After(time.Duration(answerPatience * float64(e.cfg.Terms.Silence))):
+		}
 		timer.Reset(max(e.cfg.Terms.pulse()-time.Since(began), 0))
 	}
 }
 
+// ask accepts an answer for as long as a grant in it could extend the lease. Discarding late answers would end
+// every term on a machine that is merely slow. It is safe because a lease counts from when it was requested.
 func (e *Election) ask(ctx context.Context, to vote.Party, began time.Time) {
-	ctx, cancel := context.WithTimeout(ctx, time.Duration(answerPatience*float64(e.cfg.Terms.Silence)))
+	ctx, cancel := context.WithTimeout(ctx, max(e.cfg.Terms.Lease.Length, e.cfg.Terms.Silence))
 	defer cancel()
 	answer, err := e.cfg.Ask(ctx, to, e.say(to))
 	if err != nil {
@@ -98,7 +112,12 @@ func (e *Election) ask(ctx context.Context, to vote.Party, began time.Time) {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if p := e.peer(to); w.Serves > 0 || !p.serves.IsZero() {
+	p := e.peer(to)
+	if began.Before(p.asked) {
+		return // the answer to a later question has overtaken this one
+	}
+	p.asked = began
+	if w.Serves > 0 || !p.serves.IsZero() {
 		// It had that much left when it answered, which was after the question.
 		p.serves = time.Time{}
 		if w.Serves > 0 {

@@ -11,6 +11,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/gossip"
+	"geomq/geo/states"
 	"geomq/mirror"
 	"geomq/node/logs"
 )
@@ -23,6 +24,8 @@ type Deps struct {
 
 	// Logs are all that the node works on.
 	Logs func() []*logs.Log
+	// Standings returns the states of all regions, and a channel that is closed when they change.
+	Standings func() (states.Table, <-chan struct{})
 	// Members are the nodes that are known, of all regions.
 	Members func() []gossip.Node
 	// Record writes into the region's control log.

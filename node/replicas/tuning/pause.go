@@ -15,12 +15,21 @@ import (
 // there is another.
 func (c Tuner) pausedNow() (order standingOrder, changed <-chan struct{}) {
 	orders, changed := c.keeper.standing.about(c.Log, control.LinkPaused)
+	// A takeover needs the most complete copy: of the failed region's logs, and of all records about delayed messages.
+	if _, delays := c.Config.Awaited(); delays || len(orders) > 0 && c.keeper.standsIn(c.ID.Origin) {
+		return order, changed
+	}
 	for _, o := range orders {
 		if o.Until.After(time.Now()) && o.Until.After(order.Until) {
 			order = o
 		}
 	}
 	return order, changed
+}
+
+func (k *Keeper) standsIn(origin geo.Region) bool {
+	table, _ := k.Standings()
+	return table.Of(origin).StandIn == k.Config.Region
 }
 
 // Paused says which order has the link rest, and since when; nothing where none does.
@@ -35,6 +44,7 @@ func (c Tuner) Paused() (why string, since time.Time) {
 // Await waits while the link is paused; it is false where something else came first.
 func (c Tuner) Await(ctx context.Context, asked <-chan struct{}) bool {
 	for {
+		_, decided := c.keeper.Standings()
 		order, changed := c.pausedNow()
 		if order.Until.IsZero() {
 			return true
@@ -42,6 +52,7 @@ func (c Tuner) Await(ctx context.Context, asked <-chan struct{}) bool {
 		select {
 		case <-time.After(time.Until(order.Until)):
 		case <-changed:
+		case <-decided:
 		case <-asked:
 			return false
 		case <-ctx.Done():
@@ -54,6 +65,7 @@ func (c Tuner) Await(ctx context.Context, asked <-chan struct{}) bool {
 // ended.
 func (c Tuner) Abide(ctx context.Context) {
 	for {
+		_, decided := c.keeper.Standings()
 		pause, changed := c.pausedNow()
 		if !pause.Until.IsZero() {
 			return
@@ -65,6 +77,7 @@ func (c Tuner) Abide(ctx context.Context) {
 		select {
 		case <-over:
 		case <-changed:
+		case <-decided:
 		case <-ctx.Done():
 			return
 		}
@@ -89,6 +102,9 @@ func (k *Keeper) PauseLinks(ctx context.Context, order admin.PauseLinksOrder, re
 	now := time.Now()
 	pause := standingOrder{At: now.UTC().Truncate(time.Second), Until: now.Add(time.Duration(order.Seconds) * time.Second).UTC().Truncate(time.Second), Reason: order.Reason}
 	what := fmt.Sprintf("%s gets nothing new of %s from %s until %s", order.To, joined(named), order.From, pause.Until.Format(time.RFC3339))
+	if k.standsIn(order.From) {
+		what = fmt.Sprintf("%s stands in for %s, so the pause of %s takes effect only after the failback; it ends at %s", order.To, order.From, joined(named), pause.Until.Format(time.RFC3339))
+	}
 	undo := again(k.standing.at(key), order.To)
 	if len(undo) == 0 {
 		undo = []string{"geomq link resume " + path(order.From, order.To, order.Log)}
@@ -133,6 +149,9 @@ func (k *Keeper) safeWith(ctx context.Context, from geo.Region, log geo.LogName,
 		return nil
 	}
 	for _, c := range k.Logs() {
+		if _, delays := c.Config.Awaited(); delays && rate == 0 {
+			continue // never paused
+		}
 		if c.ID.Origin != from || c.ID.Control() || log != "" && c.ID.Log != log || status.HasElsewhere(c.ID.Stream(), to) {
 			continue
 		}

@@ -1,0 +1,30 @@
+package admin
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestStatusCountsEveryLedgerOfARegion(t *testing.T) {
+	for name, c := range map[string]struct {
+		a, b          LedgerCount
+		entries, open uint64
+	}{
+		"master and slave": {LedgerCount{Entries: 5, Nodes: []string{"a"}}, LedgerCount{Entries: 3, Open: 3, Nodes: []string{"b"}}, 8, 3},
+		"shared ledger":    {LedgerCount{Entries: 3, Open: 3}, LedgerCount{Entries: 3, Open: 3}, 3, 3},
+	} {
+		with := func(count LedgerCount) func(*Status) { return held("eu-west", 9, func(l *Log) { l.Ledger = &count }) }
+		out := merge(three(), []Node{peer("eu-west", "a"), peer("eu-west", "b")},
+			[]answer{said("eu-west", "a", with(c.a)), said("eu-west", "b", with(c.b))})
+		if got := out.Logs[0].Ledger; got.Entries != c.entries || got.Open != c.open {
+			t.Errorf("%s: got %+v, want %d entries of which %d are open", name, got, c.entries, c.open)
+		}
+	}
+}
+
+func TestLedgerTroubleOfBucketDoesNotSuggestRepublish(t *testing.T) {
+	troubles := unclaimed(&Log{Log: "KV1=conf", Stream: "KV1=conf@us-east", Region: "eu-west", Ledger: &LedgerCount{Entries: 1, Open: 1}})
+	if text := troubles[0].Text; strings.Contains(text, "ledger republish") || !strings.Contains(text, "nats kv put conf") {
+		t.Errorf("got %q", text)
+	}
+}

@@ -1,0 +1,40 @@
+package consumers
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/datafolder"
+	"geomq/broker/private"
+	"geomq/geo"
+)
+
+// Matching returns the first limit offsets in r whose subjects match topic, and the offset through
+// which it has searched. It reads this server's copy of the log.
+func (l *Log) Matching(topic geo.Topic, r geo.Range, limit int) (found geo.Ranges, through geo.Offset, err error) {
+	s := l.api.Server()
+	if s == nil {
+		return nil, 0, server.ErrServerNotRunning
+	}
+	store, err := private.StoreOf(s, datafolder.AppAccount, l.id.Stream())
+	if err != nil {
+		return nil, 0, fmt.Errorf("search %s for %s: %w", l.id, topic, err)
+	}
+	var offsets []geo.Offset
+	var m server.StoreMsg
+	wildcard := !server.IsValidLiteralSubject(string(topic))
+	for through = r.First - 1; through < r.Last && len(offsets) < limit; {
+		_, next, err := store.LoadNextMsg(string(topic), wildcard, uint64(through)+1, &m)
+		if errors.Is(err, server.ErrStoreEOF) || err == nil && geo.Offset(next) > r.Last {
+			return geo.RangesOf(offsets), r.Last, nil
+		}
+		if err != nil {
+			return nil, 0, fmt.Errorf("search %s for %s: %w", l.id, topic, err)
+		}
+		through = geo.Offset(next)
+		offsets = append(offsets, through)
+	}
+	return geo.RangesOf(offsets), through, nil
+}

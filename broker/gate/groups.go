@@ -1,0 +1,71 @@
+package gate
+
+import (
+	"fmt"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/datafolder"
+	"geomq/broker/jsapi"
+)
+
+// waits tells whether any group takes turns.
+func (g *Gate) waits() bool { return g.cfg.Members != nil && g.cfg.Members.Used() }
+
+// TakeTurns has members of these groups wait until they are admitted, on every log, in
+// addition to those that do already. A Broker that stands alone does so from its start on
+// with Config.Groups. In a cluster it does nothing: members wait at the paused consumers.
+func (g *Gate) TakeTurns(groups ...string) error {
+	if g.cfg.Members == nil || len(groups) == 0 {
+		return nil
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.cfg.Members.Add(groups) {
+		return nil
+	}
+	return g.leadMembers(g.cfg.Server())
+}
+
+// leadMembers has requests for entries come to where members wait.
+func (g *Gate) leadMembers(s *server.Server) error {
+	app, err := s.LookupAccount(datafolder.AppAccount)
+	if err == nil {
+		err = g.cfg.Members.Lead(app)
+	}
+	if err == nil {
+		err = g.domainLast(app)
+	}
+	if err != nil {
+		return fmt.Errorf("have members of groups wait: %w", err)
+	}
+	return nil
+}
+
+// ProtectedAPI returns the prefix, in the system account, to which this broker redirects requests
+// that create or update a consumer with a protected name. It differs between brokers, so that a
+// request never depends on another broker.
+func (g *Gate) ProtectedAPI() string {
+	return "geomq.protected." + g.cfg.Token("consumers at "+g.cfg.Name) + "."
+}
+
+// Protect redirects requests that create or update a consumer of this name to ProtectedAPI.
+func (g *Gate) Protect(name string) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.protected[name] = true
+	return g.protect(g.cfg.Server(), name)
+}
+
+func (g *Gate) protect(s *server.Server, name string) error {
+	system, err := s.LookupAccount(g.cfg.SystemAccount)
+	if err != nil {
+		return fmt.Errorf("protect the consumers of group %s: %w", name, err)
+	}
+	for _, e := range [][2]string{{"CONSUMER.CREATE.", name}, {"CONSUMER.CREATE.", name + ".>"}, {"CONSUMER.DURABLE.CREATE.", name}} {
+		if err := system.AddMapping(jsapi.Prefix+e[0]+"*."+e[1], g.ProtectedAPI()+e[0]+"{{wildcard(1)}}."+e[1]); err != nil {
+			return fmt.Errorf("protect the consumers of group %s: %w", name, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,81 @@
+//go:build slow
+
+package chaos
+
+import (
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+	"unsafe"
+
+	"github.com/nats-io/nats.go"
+
+	"geomq/geo/states"
+)
+
+// awaitFailover waits until eu-west stands in for us-east, and checks the reason.
+func (r *Regions) awaitFailover(t *testing.T, reason string) {
+	t.Helper()
+	began := time.Now()
+	r.AwaitStanding(t, 45*time.Second, "us-east", "eu-west", "eu-west", "ap-south")
+	s, err := r.Standing(t.Context(), "eu-west", "us-east")
+	if err != nil || s.State != states.Down || !strings.Contains(s.Reason, reason) {
+		t.Fatalf("%s, %v; want the reason %q", s, err, reason)
+	}
+	t.Logf("failover after %v", time.Since(began))
+}
+
+func TestSlowRegionFailsOverOnlyWithoutQuorum(t *testing.T) {
+	t.Parallel()
+	r := StartRegions(t, Options{Brokers: map[string]int{"us-east": 3}, Configure: soonHome})
+	joined(t, r, "us-east", "eu-west", "ap-south")
+	nodes := r.Nodes("us-east")
+	for _, node := range nodes {
+		r.Kill(t, node)
+		r.Launch(t, node)
+		r.site(t, node).awaitReady(t)
+	}
+	r.Stop(t, nodes[0])
+	time.Sleep(15 * time.Second) // longer than a failover takes
+	if s, err := r.Standing(t.Context(), "eu-west", "us-east"); err != nil || s.Term != 0 {
+		t.Fatalf("failover although two brokers were running: %s, %v", s, err)
+	}
+	r.Stop(t, nodes[1])
+	r.awaitFailover(t, "no quorum")
+	r.Continue(t, nodes[0])
+	r.Continue(t, nodes[1])
+	r.AwaitStanding(t, time.Minute, "us-east", "us-east", "eu-west", "ap-south")
+}
+
+// limitFileSize makes a node's writes fail beyond that position of any file.
+func (r *Regions) limitFileSize(t *testing.T, node string, size uint64) {
+	t.Helper()
+	var limit syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_FSIZE, &limit); err != nil {
+		t.Fatal(err)
+	}
+	limit.Cur = min(size, limit.Max)
+	pid := r.site(t, node).process.Cmd.Process.Pid
+	if _, _, errno := syscall.RawSyscall6(syscall.SYS_PRLIMIT64, uintptr(pid), syscall.RLIMIT_FSIZE, uintptr(unsafe.Pointer(&limit)), 0, 0, 0); errno != 0 {
+		t.Fatal(errno)
+	}
+}
+
+func TestSlowRegionWithFailedDiskFailsOver(t *testing.T) {
+	t.Parallel()
+	r := StartRegions(t, Options{Configure: soonHome})
+	joined(t, r, "us-east", "eu-west", "ap-south")
+	nc, err := nats.Connect(r.site(t, "us-east").NATS)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer nc.Close()
+	r.limitFileSize(t, "us-east", 0)
+	if err := nc.Publish("orders.created", nil); err != nil {
+		t.Fatal(err)
+	}
+	r.awaitFailover(t, "has failed")
+	r.limitFileSize(t, "us-east", 1<<62)
+	r.AwaitStanding(t, time.Minute, "us-east", "us-east", "eu-west", "ap-south")
+}

@@ -1,0 +1,131 @@
+package node_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/admin"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/group"
+	"geomq/geotest"
+)
+
+// nextMessage waits for the next message of a group's consumer in us-east.
+func (w *world) nextMessage(js jetstream.JetStream, stream, name string) (m jetstream.Msg) {
+	w.t.Helper()
+	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
+		c, err := js.Consumer(ctx, stream, name)
+		if err == nil {
+			m, err = c.Next(jetstream.FetchMaxWait(2 * time.Second))
+		}
+		return err
+	})
+	return m
+}
+
+// rejectAll receives n messages of a group with one delivery per message, and rejects them.
+func (w *world) rejectAll(js jetstream.JetStream, name string, n int) {
+	w.t.Helper()
+	for range n {
+		if err := w.nextMessage(js, "ORDERS@us-east", name).Nak(); err != nil {
+			w.t.Fatal(err)
+		}
+	}
+	// JetStream notices that a message has no deliveries left only while a request is waiting.
+	c, err := js.Consumer(w.t.Context(), "ORDERS@us-east", name)
+	if err == nil {
+		_, err = c.Next(jetstream.FetchMaxWait(200 * time.Millisecond))
+	}
+	if !errors.Is(err, nats.ErrTimeout) {
+		w.t.Fatalf("after the last message: %v, want a timeout", err)
+	}
+}
+
+// awaitDeadLetters waits until us-east lists exactly n dead letters of a group.
+func (w *world) awaitDeadLetters(name string, n int) (letters []admin.DeadLetter) {
+	w.t.Helper()
+	geotest.Await(w.t, startPatience, func(ctx context.Context) (err error) {
+		if letters, err = w.nodes["us-east"].Orders().DeadLetters(ctx, name, 100); err == nil && len(letters) != n {
+			err = fmt.Errorf("%d dead letters, want %d", len(letters), n)
+		}
+		return err
+	})
+	return letters
+}
+
+func TestDeadLettersPreserveUnusualMessages(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, nil, "us-east")
+	if err := w.create("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1}); err != nil {
+		t.Fatal(err)
+	}
+	sent := []*nats.Msg{
+		{Subject: "orders.bell\a.escape\x1b"},
+		{Subject: "orders.trailing\u00a0"},
+		{Subject: "orders.invalid\xff"},
+		{Subject: "orders." + strings.Repeat("s", 3000)},
+		{Subject: "orders.headers", Header: nats.Header{"Note": {strings.Repeat("h", 65_500)}}},
+		{Subject: "orders.plain", Header: nats.Header{"Note": {"small"}}},
+	}
+	js := w.client("us-east")
+	for i, m := range sent {
+		m.Data = fmt.Append(nil, "message ", i)
+		if _, err := js.PublishMsg(t.Context(), m); err != nil {
+			t.Fatalf("message %d: %.200v", i, err)
+		}
+	}
+	w.rejectAll(js, "BILLING", len(sent))
+	for i, letter := range w.awaitDeadLetters("BILLING", len(sent)) {
+		if letter.Subject != sent[i].Subject {
+			t.Errorf("dead letter %d has the subject %.40q, want %.40q", i, letter.Subject, sent[i].Subject)
+		}
+	}
+	if _, err := w.nodes["us-east"].Orders().RepublishDead(t.Context(), admin.RepublishDeadOrder{Name: "BILLING", Region: "us-east"}, func(admin.Step) {}); err != nil {
+		t.Fatalf("%.300v", err)
+	}
+	for i, want := range sent {
+		got := w.nextMessage(js, "ORDERS@us-east", "BILLING")
+		if got.Subject() != want.Subject || string(got.Data()) != string(want.Data) || !reflect.DeepEqual(got.Headers()["Note"], want.Header["Note"]) {
+			t.Errorf("message %d was republished as %.40q with the body %.40q", i, got.Subject(), got.Data())
+		}
+	}
+}
+
+func TestDeadLetterLogFollowsReloadedRetention(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, func(c *configs.Config) { c.Logs[0].Retention.MaxAge = time.Hour }, "us-east")
+	if err := w.create("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1}); err != nil {
+		t.Fatal(err)
+	}
+	js := w.client("us-east")
+	await := func(maxAge, window time.Duration) {
+		t.Helper()
+		geotest.Await(t, startPatience, func(ctx context.Context) error {
+			s, err := js.Stream(ctx, "ORDERS-DLQ@us-east")
+			if err != nil {
+				return err
+			}
+			if cfg := s.CachedInfo().Config; cfg.MaxAge != maxAge || cfg.Duplicates != window {
+				return fmt.Errorf("max age %s and dedupe window %s, want %s and %s", cfg.MaxAge, cfg.Duplicates, maxAge, window)
+			}
+			return nil
+		})
+	}
+	w.reloads(func(c *configs.Config) { c.Logs[0].Retention.MaxAge, c.Logs[0].DedupeWindow = 2*time.Hour, time.Minute }, "us-east")
+	await(2*time.Hour, time.Minute)
+	w.reloads(func(c *configs.Config) {
+		c.Logs = append(c.Logs, configs.Log{
+			Name: "ORDERS-DLQ", Topics: []geo.Topic{"dead-letters.ORDERS.>"}, Retention: configs.Retention{MaxAge: 3 * time.Hour}, DedupeWindow: time.Minute,
+		})
+	}, "us-east")
+	await(3*time.Hour, time.Minute)
+}

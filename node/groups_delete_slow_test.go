@@ -1,0 +1,58 @@
+//go:build slow
+
+package node_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"geomq/admin"
+	"geomq/geo/group"
+)
+
+func TestSlowGroupDeletionIsRefusedWhileRetriesAreUnfinished(t *testing.T) {
+	w := newWorld(t, nil, "us-east", "eu-west")
+	js := w.client("us-east")
+	for i, scope := range []group.Scope{group.Once, group.Everywhere} {
+		name := strings.ToUpper(string(scope))
+		if err := w.create("us-east", admin.CreateGroupOrder{Name: name, Topic: "orders.>", Scope: scope, MaxDeliver: 1}); err != nil {
+			t.Fatal(err)
+		}
+		if i == 0 {
+			w.sell("us-east", 1)
+		}
+		w.rejectAll(js, name, 1)
+		w.awaitDeadLetters(name, 1)
+		w.mustExecute("us-east", admin.RetryDeadOrder{Name: name, Region: "us-east"})
+		w.holds("eu-west", "ORDERS-DLQ@us-east", uint64(2*(i+1)))
+
+		remove := admin.DeleteGroupOrder{Name: name}
+		_, err := w.execute("eu-west", remove)
+		if !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "geomq group reset "+name+" --log ORDERS-DLQ@us-east --to now") {
+			t.Fatalf("scope %s: got %v, want a refusal with a remedy", scope, err)
+		}
+		w.mustExecute("eu-west", admin.ResetGroupOrder{Name: name, Log: "ORDERS-DLQ@us-east", Now: true})
+		w.mustExecute("eu-west", remove)
+	}
+}
+
+func TestSlowGroupCommandsDoNotTrustALaggingReplica(t *testing.T) {
+	w := newWorld(t, nil, "us-east", "eu-west")
+	w.startGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", MaxDeliver: 1})
+	w.holds("eu-west", "ORDERS-DLQ@us-east", 0)
+	ordered(t, 0)(w.nodes["eu-west"].Orders().PauseLinks(t.Context(), admin.PauseLinksOrder{From: "us-east", To: "eu-west", Seconds: 3600, Anyway: true}, silent))
+	w.sell("us-east", 1)
+	w.rejectAll(w.client("us-east"), "BILLING", 1)
+	w.holds("us-east", "ORDERS-DLQ@us-east", 1)
+
+	orders := w.nodes["eu-west"].Orders()
+	_, list := orders.DeadLetters(t.Context(), "BILLING", 10)
+	_, reset := orders.ResetGroup(t.Context(), admin.ResetGroupOrder{Name: "BILLING", Now: true, DryRun: true}, silent)
+	_, remove := orders.DeleteGroup(t.Context(), admin.DeleteGroupOrder{Name: "BILLING", DryRun: true}, silent)
+	for command, err := range map[string]error{"dead-letters ls": list, "reset": reset, "delete": remove} {
+		if !errors.Is(err, admin.ErrNotReady) || !strings.Contains(err.Error(), "geomq link ls") {
+			t.Errorf("%s: %v, want an error about the replica", command, err)
+		}
+	}
+}

@@ -1,0 +1,87 @@
+//go:build slow
+
+package node_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"geomq/admin"
+	"geomq/geo"
+	geostates "geomq/geo/states"
+	"geomq/geotest"
+)
+
+// awaitReason waits until a node reports the state of us-east with a reason that contains the text.
+func (w *world) awaitReason(node geo.Region, state geostates.State, text string) {
+	w.t.Helper()
+	geotest.Await(w.t, startPatience, func(context.Context) error {
+		if s := w.nodes[node].States().Of("us-east"); s.State != state || !strings.Contains(s.Reason, text) {
+			return fmt.Errorf("%s reports: %s", node, s)
+		}
+		return nil
+	})
+}
+
+func TestSlowRegionWithFullDiskFailsOver(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, quickFailover, "us-east", "eu-west", "ap-south")
+	for region := range w.nodes {
+		w.standing(region, geostates.Up, region)
+	}
+	w.free("us-east", 1)
+	w.standing("us-east", geostates.Down, "eu-west")
+	w.awaitReason("ap-south", geostates.Down, "is full")
+	w.free("us-east", 50)
+	w.standing("us-east", geostates.Up, "us-east")
+}
+
+// Two regions have no majority without the impaired one, so the operator decides.
+func TestSlowOperatorFailsOverRegionWithoutMaster(t *testing.T) {
+	t.Parallel()
+	w := newPairedWorld(t, quickFailover)
+	w.standing("us-east", geostates.Up, "us-east")
+	master, slave := w.master()
+	w.stops[slave]()
+	w.cfgs[slave].Link.Via = map[geo.Region]string{"eu-west-1": geotest.FreePort(t)} // cuts it off from the election's witness
+	w.start(slave)
+	w.await(slave)
+	w.stops[master]()
+	w.awaitReason("eu-west-1", geostates.Suspect, "no master")
+	w.awaitReason(slave, geostates.Suspect, "no master")
+
+	_, err := w.nodes[slave].Orders().DrainRegion(t.Context(), admin.DrainRegionOrder{Region: "us-east"}, func(admin.Step) {})
+	if !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "geomq failover --from us-east") {
+		t.Errorf("drain does not name the next command: %v", err)
+	}
+	if _, err := w.nodes["eu-west-1"].Orders().Failover(t.Context(), admin.FailoverOrder{From: "us-east", To: "eu-west"}, func(admin.Step) {}); err != nil {
+		t.Fatal(err)
+	}
+	w.awaitReason(slave, geostates.Down, "by order")
+	if w.nodes[slave].States().Of("us-east").Stopped {
+		t.Error("I11: us-east counts as stopped without --stopped, so drops would not wait for it")
+	}
+	w.start(master)
+	w.standing("us-east", geostates.Up, "us-east")
+}
+
+func TestSlowForcedFailoverOfHealthyRegion(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, nil, "us-east", "eu-west")
+	for region := range w.nodes {
+		w.standing(region, geostates.Up, region)
+	}
+	order := admin.FailoverOrder{From: "us-east", To: "eu-west", Force: true}
+	if _, err := w.nodes["eu-west"].Orders().Failover(t.Context(), order, func(admin.Step) {}); err != nil {
+		t.Fatal(err)
+	}
+	w.standing("us-east", geostates.Down, "eu-west")
+	geotest.Await(t, startPatience, func(ctx context.Context) error {
+		_, err := w.nodes["us-east"].Orders().Failback(ctx, admin.FailbackOrder{Region: "us-east"}, func(admin.Step) {})
+		return err
+	})
+	w.standing("us-east", geostates.Up, "us-east")
+}

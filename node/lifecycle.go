@@ -1,0 +1,92 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"geomq/admin"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/node/buckets"
+	"geomq/node/groups"
+	"geomq/node/groups/deadletters"
+	"geomq/node/later"
+	"geomq/node/lead"
+	"geomq/node/lifecycle"
+	"geomq/node/own"
+	"geomq/node/settings"
+	"geomq/node/steps"
+	"geomq/node/view"
+)
+
+// registerFeatures lists everything that operations must consult. TestEveryFeatureIsRegistered fails if a job is missing.
+func registerFeatures(n *Node) {
+	n.features = lifecycle.Registry{Events: n.events, Features: []lifecycle.Feature{
+		groups.Lifecycle{Keeper: n.groups},
+		deadletters.Lifecycle{Keeper: n.groups.Dead},
+		later.Lifecycle{Keeper: n.later, Peers: &n.peers},
+		later.Lifecycle{Keeper: n.later, Peers: &n.peers, Transactions: true},
+		buckets.Lifecycle{Keeper: n.buckets},
+		view.Lifecycle{Keeper: n.views},
+		own.Lifecycle{Keeper: n.own},
+		settings.Lifecycle{Users: n.users},
+	}}
+	n.definitions = &lifecycle.DefinitionCopier{Region: n.cfg.Region, Node: n.cfg.Node, Log: n.control, Members: n.places, Features: n.features.Features}
+}
+
+// definingLead is the lead.Lead of features that write definitions. It refuses their operations in a removed region,
+// whose control log no other region reads.
+type definingLead struct {
+	lead.Lead
+	node *Node
+}
+
+func (l definingLead) Elsewhere() error {
+	if region := l.node.cfg.Region; l.node.places.Of(region).Gone {
+		return fmt.Errorf("%w: %s was removed from the deployment: send the command to another region, with --admin", admin.ErrRefused, region)
+	}
+	return l.Lead.Elsewhere()
+}
+
+// replicaOperations adds the consequences for features to the operations on replicas.
+type replicaOperations struct {
+	admin.ReplicaOperator
+	node *Node
+}
+
+func (o replicaOperations) Repair(ctx context.Context, order admin.RepairOrder, report admin.Report) (admin.Outcome, error) {
+	out, err := o.ReplicaOperator.Repair(ctx, order, report)
+	id, _ := geo.ParseCommitLog(order.Log) // Repair has rejected an invalid name
+	if log := o.node.duties.logOf(id); err == nil && log != nil {
+		o.node.features.DescribeRecovery(steps.New(report, order.DryRun), log)
+	}
+	return out, err
+}
+
+func (o replicaOperations) PauseLinks(ctx context.Context, order admin.PauseLinksOrder, report admin.Report) (admin.Outcome, error) {
+	out, err := o.ReplicaOperator.PauseLinks(ctx, order, report)
+	if err == nil && order.Seconds > 0 {
+		o.node.features.Describe(ctx, steps.New(report, order.DryRun), lifecycle.Operation{Kind: lifecycle.LinkPause, Region: order.From, Log: order.Log})
+	}
+	return out, err
+}
+
+// restartWarnings describes what the local region would abandon if it were restarted with next.
+func (n changes) restartWarnings(ctx context.Context, next *configs.Config) (all []string) {
+	now, region := n.now(), n.cfg.Region
+	kept := func(name geo.LogName) bool {
+		return slices.ContainsFunc(append(next.LaterLogs(), next.Logs...), func(l configs.Log) bool {
+			return l.Name == name && slices.Contains(l.Regions, region)
+		})
+	}
+	for _, log := range append(now.LaterLogs(), now.Logs...) {
+		if target, is := log.Awaited(); kept(log.Name) || is && !kept(target) { // the target's warning covers it
+			continue
+		}
+		if text := n.features.Warning(ctx, lifecycle.Operation{Kind: lifecycle.Unconfigure, Region: region, Log: log.Name}); text != "" {
+			all = append(all, text)
+		}
+	}
+	return all
+}

@@ -1,0 +1,77 @@
+package node_test
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"geomq/admin"
+	"geomq/geo"
+	"geomq/geo/group"
+)
+
+// execute sends an order to a node's admin API.
+func (w *world) execute(at geo.Region, order admin.Order) (admin.Outcome, error) {
+	api, err := admin.NewClient(w.nodes[at].Admin())
+	if err != nil {
+		return admin.Outcome{}, err
+	}
+	defer api.Close()
+	return api.Do(w.t.Context(), order, silent)
+}
+
+func (w *world) mustExecute(at geo.Region, order admin.Order) admin.Outcome {
+	w.t.Helper()
+	out, err := w.execute(at, order)
+	if err != nil {
+		w.t.Fatalf("%s: %v", order.Verb(), err)
+	}
+	return out
+}
+
+// needsAcceptance checks that an order is refused for the losses of exactly these features.
+func (w *world) needsAcceptance(at geo.Region, order admin.Order, features string) {
+	w.t.Helper()
+	if _, err := w.execute(at, order); !errors.Is(err, admin.ErrRefused) || !strings.HasSuffix(err.Error(), "--accept-loss "+features) {
+		w.t.Fatalf("%s: got %v, want a refusal for %s", order.Verb(), err, features)
+	}
+}
+
+func (w *world) createBilling(at geo.Region) {
+	w.t.Helper()
+	if err := w.create(at, admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1}); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func TestDeletingEntriesConsultsFeatures(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, postpones, "us-east")
+	const delayed = "ORDERS-LATER@us-east"
+	w.say("us-east", "Drop", w.postpone(w.client("us-east"), "recalled", "Deliver-After", "30m"))
+	if out := w.mustExecute("us-east", admin.PurgeOrder{Log: delayed, Subject: "orders.>", DryRun: true}); out.Entries != 1 {
+		t.Errorf("a purge by subject removes %d entries, want the message without its outcome records", out.Entries)
+	}
+	w.needsAcceptance("us-east", admin.DeleteOrder{Log: delayed, Offsets: geo.Ranges{{First: 2, Last: 2}}}, "delayed-messages,transactions")
+	w.needsAcceptance("us-east", admin.PurgeOrder{Log: delayed, Before: 2}, "delayed-messages,transactions")
+	w.mustExecute("us-east", admin.PurgeOrder{Log: delayed, Before: 2, AcceptLoss: "delayed-messages,transactions"})
+	w.awaitEvent("us-east", "us-east", "with --accept-loss delayed-messages")
+	metrics, err := http.Get(w.nodes["us-east"].Admin() + "/metrics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer metrics.Body.Close()
+	if text, err := io.ReadAll(metrics.Body); !strings.Contains(string(text), "\ngeomq_loss_accepted_timestamp_seconds 1.") {
+		t.Errorf("no metric shows the accepted loss: %v", err)
+	}
+
+	w.createBilling("us-east")
+	w.sell("us-east", 1)
+	plan := w.mustExecute("us-east", admin.PurgeOrder{Log: "ORDERS@us-east", Before: 2, DryRun: true})
+	if !strings.Contains(fmt.Sprint(plan.Steps), "group BILLING has not processed") {
+		t.Errorf("the plan does not name the group: %+v", plan.Steps)
+	}
+}

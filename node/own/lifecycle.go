@@ -1,0 +1,59 @@
+package own
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"geomq/geo"
+	"geomq/node/lifecycle"
+	"geomq/node/logs"
+)
+
+// Lifecycle implements lifecycle.Feature for clients' streams.
+type Lifecycle struct{ *Keeper }
+
+// Name implements lifecycle.Feature.
+func (Lifecycle) Name() string { return "client-streams" }
+
+// HandOver implements lifecycle.Feature. Clients' streams never leave their region.
+func (Lifecycle) HandOver(context.Context) error { return nil }
+
+// Recovery implements lifecycle.Feature. geomq derives none of these streams from a log.
+func (Lifecycle) Recovery(*logs.Log) string { return "" }
+
+// Assess implements lifecycle.Feature.
+func (l Lifecycle) Assess(ctx context.Context, op lifecycle.Operation) ([]lifecycle.Consequence, error) {
+	if !slices.Contains([]lifecycle.Kind{lifecycle.RegionRemove, lifecycle.RegionRebuild, lifecycle.RegionDrain}, op.Kind) {
+		return nil, nil
+	}
+	names, total, err := l.streamsIn(ctx, op.Region)
+	if err != nil || total == 0 {
+		return nil, err
+	}
+	const maxListed = 10
+	c := lifecycle.Noticef("only %s has %s", op.Region, strings.Join(names[:min(len(names), maxListed)], ", "))
+	if total > maxListed {
+		c.Text += fmt.Sprintf(" and %d more", total-maxListed)
+	}
+	if op.Kind != lifecycle.RegionDrain && !op.DisksLost { // --lost accepts the loss of whatever only those disks had
+		c.Severity, c.Remedy = lifecycle.Loss, "copy what is needed, then delete the streams"
+	}
+	return []lifecycle.Consequence{c}, nil
+}
+
+// streamsIn asks the broker about the local region, and returns the last report of any other.
+func (l Lifecycle) streamsIn(ctx context.Context, region geo.Region) (names []string, total int, err error) {
+	if region != l.Config.Region {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		last := l.heard[region]
+		return last.Streams, len(last.Streams) + last.More, nil
+	}
+	streams, err := l.Broker.OwnStreams(ctx)
+	for _, s := range streams {
+		names = append(names, s.String())
+	}
+	return names, len(names), err
+}
