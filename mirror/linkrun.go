@@ -78,6 +78,7 @@ func (r *linkRun) loop(ctx context.Context) {
 		case end := <-r.ended:
 			r.end(ctx, end)
 		case <-r.link.opens:
+			r.pause = firstPause // a session in progress may still fail because the log was closed
 			r.step(ctx, holders.Opened{})
 		case <-timer.C:
 			r.step(ctx, holders.Tick{})
