@@ -18,20 +18,31 @@ import (
 const replicaTimeout = 3 * time.Second
 
 // awaitReplica blocks until the local replica of log has what its origin has now, so that a command does not act on an
-// outdated end. If the origin is unreachable, the replica is all that a command can use.
+// outdated end. If the origin is silent or was removed, the replica is all that a command can use.
 func (o Orders) awaitReplica(ctx context.Context, log *logs.Log) error {
-	origin := log.ID.Origin
-	if log.IsOwn() || slices.Contains(o.Regions.Silent(), origin) {
-		return nil
+	origin, deadline := log.ID.Origin, time.Now().Add(replicaTimeout)
+	retry := func() bool { return time.Now().Before(deadline) && sleep.For(ctx, steps.Pause) }
+	var end geo.Offset
+	for {
+		if log.IsOwn() || !slices.Contains(o.Config.Regions, origin) || slices.Contains(o.Regions.Silent(), origin) {
+			return nil
+		}
+		answers, failures := log.AskAll(ctx, []geo.Region{origin})
+		if failures[origin] == nil {
+			end = answers[origin].Extent.Last
+			break
+		}
+		if !retry() && !slices.Contains(o.Regions.Silent(), origin) {
+			return fmt.Errorf("%w: %s did not report the end of %s, so its replica in %s may lag: %w; retry, or give --admin a node of %s",
+				admin.ErrNotReady, origin, log.ID, o.Config.Region, failures[origin], origin)
+		}
 	}
-	answers, _ := log.AskAll(ctx, []geo.Region{origin})
-	end := answers[origin].Extent.Last
-	for deadline := time.Now().Add(replicaTimeout); ; {
+	for {
 		_, local, err := lifecycle.Lookup(ctx, log)
 		if err != nil || local.Last >= end {
 			return err
 		}
-		if time.Now().After(deadline) || !sleep.For(ctx, steps.Pause) {
+		if !retry() {
 			return fmt.Errorf("%w: %s ends at offset %d, but its replica in %s at %d; see geomq link ls, or give --admin a node of %s",
 				admin.ErrNotReady, log.ID, end, o.Config.Region, local.Last, origin)
 		}
