@@ -23,6 +23,7 @@ type outcome struct {
 	realNodes bool              // the test started real nodes or processes
 	timedOut  bool              // one of its messages reports a timeout
 	last      map[string]string // the last message of the test and of each subtest
+	messages  []string          // the first line of each message
 }
 
 // A skip is a test or subtest that was skipped.
@@ -72,7 +73,7 @@ func decode(r io.Reader, progress io.Writer) (*transcript, error) {
 			o.realNodes = o.realNodes || e.Key == sidebyside.RealNodesAttr
 		case "output":
 			if m := message.FindStringSubmatch(e.Output); m != nil {
-				o.last[e.Test] = m[1]
+				o.last[e.Test], o.messages = m[1], append(o.messages, strings.TrimSpace(m[0]))
 				o.timedOut = o.timedOut || timeout.MatchString(m[1])
 			}
 			if !strings.HasPrefix(e.Output, "=== ") {

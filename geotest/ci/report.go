@@ -19,6 +19,9 @@ const (
 	skipped status = "skip"
 )
 
+// maxMessages bounds the messages that the summary repeats for a failed test.
+const maxMessages = 10
+
 // A result is the final status of a test in a suite. Its Name is empty for a failure outside a test.
 type result struct {
 	Suite string
@@ -26,8 +29,10 @@ type result struct {
 	Status  status
 	Seconds float64
 	Problem string `json:",omitempty"`
-	Retried bool   `json:",omitempty"`
-	Skips   []skip `json:",omitempty"`
+	// Messages are the first lines of a failed test's last messages.
+	Messages []string `json:",omitempty"`
+	Retried  bool     `json:",omitempty"`
+	Skips    []skip   `json:",omitempty"`
 
 	retryable bool
 }
@@ -82,6 +87,9 @@ func report(w io.Writer, existing int, results []result) {
 		}
 		if res.Status == failed {
 			failures = append(failures, fmt.Sprintf("%s: %s: %s", res.Suite, res.test, res.Problem))
+			for _, message := range res.Messages {
+				failures = append(failures, fmt.Sprintf("  %.300s", message))
+			}
 		}
 	}
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)

@@ -217,7 +217,7 @@ func (r *runner) evaluate(t test, o *outcome) result {
 		return r.failure(t, "did not finish", o.output.String())
 	case o.action == "fail":
 		res := r.failure(t, "failed", o.output.String())
-		res.Seconds, res.retryable = o.seconds, o.retryable()
+		res.Seconds, res.retryable, res.Messages = o.seconds, o.retryable(), o.messages[max(0, len(o.messages)-maxMessages):]
 		return res
 	}
 	for _, s := range o.skips {

@@ -57,7 +57,7 @@ func TestRetryRepeatsTheProcessWithItsFlags(t *testing.T) {
 			}
 			var summary strings.Builder
 			report(&summary, 20, stored)
-			for _, line := range append(c.want, "TestOnce: ok on the second attempt", "TestOnlyWithItsFlag: FAIL on the second attempt") {
+			for _, line := range append(c.want, "TestOnce: ok on the second attempt", "TestOnlyWithItsFlag: FAIL on the second attempt", "_test.go:24: seed 150 timed out") {
 				if !strings.Contains(summary.String(), line) {
 					t.Errorf("the report does not contain %q:\n%s\n%s", line, &summary, out)
 				}
