@@ -11,9 +11,12 @@ import (
 
 // Group is a consumer group with its work on each log.
 type Group struct {
-	Name  string      `json:"name"`
+	Name string `json:"name"`
+	// Topic is the group's topic, or its topics separated by spaces.
 	Topic geo.Topic   `json:"topic"`
 	Scope group.Scope `json:"scope"`
+	// CreatedOn is the stream on which an application created the group. It is empty if an operator manages the group.
+	CreatedOn string `json:"created_on,omitempty"`
 	// AckWaitSeconds, BackoffSeconds, MaxDeliver and MaxAckPending are the settings of
 	// its consumers; MaxDeliver 0 is without limit.
 	AckWaitSeconds float64   `json:"ack_wait_seconds"`

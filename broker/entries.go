@@ -46,16 +46,17 @@ func (l *CommitLog) Entry(ctx context.Context, offset geo.Offset) (entry.Entry, 
 	return l.reading.Entry(ctx, offset)
 }
 
-// Newest is the offset of the newest entry that a topic takes, 0 if there is none.
-func (l *CommitLog) Newest(ctx context.Context, topic geo.Topic) (geo.Offset, error) {
-	found, err := l.broker.api.NewestAt(ctx, l.id.Stream(), string(topic))
-	switch {
-	case jsapi.HasCode(err, jsapi.CodeNoMessage):
-		return 0, nil
-	case err != nil:
-		return 0, fmt.Errorf("look for the newest entry of %s in %s: %w", topic, l.id, err)
+// Newest returns the offset of the newest entry that matches any of the topics, or 0 if there is none.
+func (l *CommitLog) Newest(ctx context.Context, topics ...geo.Topic) (newest geo.Offset, err error) {
+	for _, topic := range topics {
+		found, err := l.broker.api.NewestAt(ctx, l.id.Stream(), string(topic))
+		if err == nil {
+			newest = max(newest, geo.Offset(found.Sequence))
+		} else if !jsapi.HasCode(err, jsapi.CodeNoMessage) {
+			return 0, fmt.Errorf("look for the newest entry of %s in %s: %w", topic, l.id, err)
+		}
 	}
-	return geo.Offset(found.Sequence), nil
+	return newest, nil
 }
 
 // Appender opens a writer for a replica, or for a fenced origin where

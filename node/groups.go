@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"slices"
 
 	"geomq/admin"
 	"geomq/geo"
@@ -46,7 +45,7 @@ func (n groupCatalog) isGroup(stream, name string) bool {
 		return false
 	}
 	log, _ := n.logs.Named(id.Log)
-	return slices.ContainsFunc(log.Topics, g.Topic.Overlaps) || n.dead.Retries(&log, g) != nil
+	return g.Consumes(log.Topics) || n.dead.Retries(&log, g) != nil
 }
 
 // groupWriter are the orders that consumer groups need.

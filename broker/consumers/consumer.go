@@ -52,6 +52,8 @@ type Config struct {
 	// Topic is what it delivers of the log. It must be part of the log's topics: what
 	// geomq itself puts into a stream is nothing for clients.
 	Topic geo.Topic
+	// Topics replaces Topic if it is not empty.
+	Topics geo.Topics
 	// AckWait, Backoff and MaxDeliver say when an entry that is not acknowledged is
 	// delivered again, and how often at most; 0 is without limit.
 	AckWait    time.Duration
@@ -153,6 +155,7 @@ func (l *Log) MakeConsumer(ctx context.Context, cfg Config) (Consumer, error) {
 		info, err = l.putConsumer(ctx, cfg.in(fresh), server.ActionCreate)
 	case err != nil:
 	case info.Config.Metadata[metaLife] == "":
+		l.members.Admit(l.consumer(cfg.Name)) // its clients must not wait for the group's turn
 		err = fmt.Errorf("%w: %s has a consumer %s that somebody else has made", jsapi.ErrConflict, l.id, cfg.Name)
 	default:
 		if want := cfg.in(*info.Config); !reflect.DeepEqual(want, *info.Config) {
@@ -173,7 +176,12 @@ func (cfg *Config) in(c server.ConsumerConfig) server.ConsumerConfig {
 	c.DeliverPolicy, c.ReplayPolicy = server.DeliverAll, server.ReplayInstant
 	c.AckPolicy, c.AckWait, c.BackOff = server.AckExplicit, cfg.AckWait, cfg.Backoff
 	c.MaxDeliver, c.MaxAckPending = cmp.Or(max(cfg.MaxDeliver, 0), jsapi.Unlimited), cfg.MaxAckPending
-	c.FilterSubject = string(cfg.Topic)
+	c.FilterSubject, c.FilterSubjects = string(cfg.Topic), nil
+	if len(cfg.Topics) == 1 {
+		c.FilterSubject = string(cfg.Topics[0])
+	} else if len(cfg.Topics) > 1 {
+		c.FilterSubject, c.FilterSubjects = "", cfg.Topics.Strings()
+	}
 	if len(c.BackOff) > 0 {
 		c.AckWait = c.BackOff[0] // JetStream has it so
 	}

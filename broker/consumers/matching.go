@@ -11,9 +11,20 @@ import (
 	"geomq/geo"
 )
 
-// Matching returns the first limit offsets in r whose subjects match topic, and the offset through
+// Matching returns the first offsets in r whose subjects match topics, at most limit for each topic, and the offset through
 // which it has searched. It reads this server's copy of the log.
-func (l *Log) Matching(topic geo.Topic, r geo.Range, limit int) (found geo.Ranges, through geo.Offset, err error) {
+func (l *Log) Matching(topics geo.Topics, r geo.Range, limit int) (found geo.Ranges, through geo.Offset, err error) {
+	for _, topic := range topics {
+		some, end, err := l.matching(topic, r, limit)
+		if err != nil {
+			return nil, 0, err
+		}
+		found, r.Last = geo.Union(found, some), end
+	}
+	return found.Intersect(r), r.Last, nil
+}
+
+func (l *Log) matching(topic geo.Topic, r geo.Range, limit int) (found geo.Ranges, through geo.Offset, err error) {
 	s := l.api.Server()
 	if s == nil {
 		return nil, 0, server.ErrServerNotRunning

@@ -1,6 +1,13 @@
 package jsapi
 
-import "bytes"
+import (
+	"bytes"
+	"slices"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/geo"
+)
 
 // Delivery is what a message's ack subject says about it.
 type Delivery struct {
@@ -60,4 +67,15 @@ func Decimal(token []byte) (n uint64, ok bool) {
 		n = n*10 + uint64(c-'0')
 	}
 	return n, true
+}
+
+// Filters returns the filter subjects of a consumer, sorted.
+func Filters(cfg *server.ConsumerConfig) (topics geo.Topics) {
+	for _, subject := range append([]string{cfg.FilterSubject}, cfg.FilterSubjects...) {
+		if subject != "" {
+			topics = append(topics, geo.Topic(subject))
+		}
+	}
+	slices.Sort(topics)
+	return topics
 }

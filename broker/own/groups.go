@@ -39,10 +39,10 @@ func (s *Streams) bind(m *nats.Msg, stream, name string) {
 	}
 	var request server.CreateConsumerRequest
 	err = json.Unmarshal(m.Data, &request)
-	want, topic := request.Config, have.Config.FilterSubject
-	otherFilter := slices.ContainsFunc(append(want.FilterSubjects, want.FilterSubject), func(f string) bool { return f != "" && f != topic })
+	want, topics := request.Config, jsapi.Filters(have.Config)
+	otherFilter := len(jsapi.Filters(&want)) > 0 && !slices.Equal(jsapi.Filters(&want), topics)
 	if err != nil || otherFilter || want.DeliverSubject != "" || want.HeadersOnly || want.AckPolicy != server.AckExplicit {
-		s.refuse(m, Refuse("%s is a consumer group: a pull consumer for %s with explicit acknowledgements; request that, or use another name", name, topic))
+		s.refuse(m, Refuse("%s is a consumer group: a pull consumer for %s with explicit acknowledgements; request that, or use another name", name, topics))
 		return
 	}
 	_ = m.Respond(answer) // the client may be gone

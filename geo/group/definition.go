@@ -34,9 +34,12 @@ const (
 
 // Definition is a group as its last order left it.
 type Definition struct {
-	Name  string    `json:"name"`
-	Topic geo.Topic `json:"topic"`
-	Scope Scope     `json:"scope"`
+	Name string `json:"name"`
+	// Topic is empty if the group has several Topics, so that older versions reject the definition
+	// instead of skipping the other topics' messages. Use Filter to read them.
+	Topic  geo.Topic  `json:"topic"`
+	Topics geo.Topics `json:"topics,omitempty"`
+	Scope  Scope      `json:"scope"`
 	// AckWait is after how long an entry that nobody acknowledged is delivered again.
 	AckWait time.Duration `json:"ack_wait"`
 	// Backoff are the waits before the first, second, … repetition in place of AckWait;
@@ -50,6 +53,8 @@ type Definition struct {
 	MaxAckPending int `json:"max_ack_pending"`
 	// Ordered has what has one key worked on in its order: see Lines.
 	Ordered bool `json:"ordered,omitempty"`
+	// Client is set if an application has created the group, or receives it by push.
+	Client *Client `json:"client,omitempty"`
 
 	// Life grows each time the group is created under a name that there was before.
 	Life uint64 `json:"life"`
@@ -99,11 +104,14 @@ func (d *Definition) Start(p Part) Start {
 // GivesUp tells whether the group may give entries up of a log with these topics, or may
 // have done so before it was changed or deleted.
 func (d *Definition) GivesUp(log geo.LogName, topics []geo.Topic) bool {
-	return slices.Contains(d.GaveUp, log) || d.MaxDeliver > 0 && slices.ContainsFunc(topics, d.Topic.Overlaps)
+	return slices.Contains(d.GaveUp, log) || d.MaxDeliver > 0 && d.Consumes(topics)
 }
 
-// Newer tells whether d replaces e.
+// Newer reports whether d replaces e. Of two concurrent definitions, an operator's wins over an application's.
 func (d *Definition) Newer(e *Definition) bool {
+	if d.Revision == e.Revision && d.Managed() != e.Managed() {
+		return d.Managed()
+	}
 	return cmp.Or(cmp.Compare(d.Revision, e.Revision), cmp.Compare(d.Region, e.Region)) > 0
 }
 
@@ -121,8 +129,10 @@ func (d *Definition) Validate() error {
 	if err := CheckName(d.Name); err != nil {
 		return err
 	}
-	if _, err := geo.ParseTopic(string(d.Topic)); err != nil {
-		return fmt.Errorf("%w: %w", ErrDefinition, err)
+	for _, topic := range d.Filter() {
+		if _, err := geo.ParseTopic(string(topic)); err != nil {
+			return fmt.Errorf("%w: %w", ErrDefinition, err)
+		}
 	}
 	switch {
 	case d.Scope != Once && d.Scope != Everywhere:

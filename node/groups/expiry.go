@@ -67,9 +67,9 @@ func (m *expiryMonitor) check(ctx context.Context, w *work, g *group.Definition,
 	}
 	s.Overdue = m.overdue
 	s.Pending = geo.Ranges(before.Done).Without(geo.Range{First: e.Checked + 1, Last: extent.Last})
-	if slices.ContainsFunc(w.Config.Topics, func(t geo.Topic) bool { return !g.Topic.Covers(t) }) {
+	if slices.ContainsFunc(w.Config.Topics, func(t geo.Topic) bool { return !g.Filter().Covers(t) }) {
 		ahead := geo.Range{First: max(s.Removed, s.Delivered, before.Done.Floor()) + 1, Last: extent.Last}
-		if e.Next, err = m.track(w, g.Topic, ahead, state.acked.Undone(), s.Pending); err != nil {
+		if e.Next, err = m.track(w, g.Filter(), ahead, state.acked.Undone(), s.Pending); err != nil {
 			return before.Expiry, err
 		}
 		s.Pending = m.matching
@@ -87,11 +87,11 @@ func (m *expiryMonitor) check(ctx context.Context, w *work, g *group.Definition,
 }
 
 // track updates the matching offsets among pending, and returns their first range within ahead.
-func (m *expiryMonitor) track(w *work, topic geo.Topic, ahead geo.Range, inFlight []geo.Offset, pending geo.Ranges) (next geo.Range, err error) {
+func (m *expiryMonitor) track(w *work, topics geo.Topics, ahead geo.Range, inFlight []geo.Offset, pending geo.Ranges) (next geo.Range, err error) {
 	var found geo.Ranges
 	search := geo.Range{First: max(ahead.First, m.scanned+1), Last: ahead.Last}
 	if room := lookahead - int(m.matching.Intersect(ahead).Len()); room > 0 && search.Len() > 0 {
-		if found, m.scanned, err = w.held.Matching(topic, search, room); err != nil {
+		if found, m.scanned, err = w.held.Matching(topics, search, room); err != nil {
 			return next, err
 		}
 	}

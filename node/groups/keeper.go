@@ -62,11 +62,14 @@ type Keeper struct {
 	mu     sync.Mutex            // guards the following fields
 	purged map[string]geo.Offset // by stream: the offset through which an operator purged it
 	logs   map[geo.CommitLog]*served
+	// clients holds each region's latest definition with client settings, by group.
+	clients map[string]map[geo.Region]*group.Definition
 }
 
 // New is the Keeper of a node whose logs are not open yet.
 func New(deps Deps) *Keeper {
-	return &Keeper{Deps: deps, known: make(chan struct{}), purged: map[string]geo.Offset{}, logs: map[geo.CommitLog]*served{}}
+	return &Keeper{Deps: deps, known: make(chan struct{}), purged: map[string]geo.Offset{}, logs: map[geo.CommitLog]*served{},
+		clients: map[string]map[geo.Region]*group.Definition{}}
 }
 
 // served is a log on which groups may work, and what is known of them there.
@@ -108,6 +111,7 @@ func (k *Keeper) Undone(log *logs.Log) string {
 
 // define takes in a definition, and the node begins with logs for dead letters that it needs.
 func (k *Keeper) define(g *group.Definition) {
+	k.noteClient(g)
 	k.Positions.Define(g)
 	// Every broker protects the group from its own clients, also if it leads none of the logs.
 	if on := k.logsOf(g); len(on) > 0 && !g.Deleted {

@@ -129,7 +129,7 @@ func firstUnprocessed(ctx context.Context, op lifecycle.Operation, g *group.Defi
 			if err != nil {
 				return 0, err
 			}
-			if !share.Done.Contains(e.Offset) && g.Topic.Matches(string(e.Subject)) {
+			if !share.Done.Contains(e.Offset) && g.Filter().Matches(string(e.Subject)) {
 				return e.Offset, nil
 			}
 		}

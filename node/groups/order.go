@@ -62,15 +62,15 @@ func (w strict) lines(ctx context.Context) (lines group.Lines, err error) {
 		return nil, nil
 	}
 	for i, d := range on {
-		if lines[i].Last, lines[i].End, err = newest(ctx, d, g.Topic); err != nil {
+		if lines[i].Last, lines[i].End, err = newest(ctx, d, g.Filter()); err != nil {
 			return nil, err
 		}
 	}
 	return lines, nil
 }
 
-// newest is the last entry of a topic that this region has of a log, and where its copy ends.
-func newest(ctx context.Context, d *logs.Log, topic geo.Topic) (last, end geo.Offset, err error) {
+// newest is the last entry of the topics that this region has of a log, and where its copy ends.
+func newest(ctx context.Context, d *logs.Log, topics geo.Topics) (last, end geo.Offset, err error) {
 	held, err := d.Lookup(ctx)
 	if errors.Is(err, broker.ErrNoLog) {
 		return 0, 0, nil
@@ -80,7 +80,7 @@ func newest(ctx context.Context, d *logs.Log, topic geo.Topic) (last, end geo.Of
 		extent, err = held.Extent(ctx)
 	}
 	if err == nil {
-		last, err = held.Newest(ctx, topic)
+		last, err = held.Newest(ctx, topics...)
 	}
 	return last, extent.Last, err
 }
@@ -93,12 +93,12 @@ func (w strict) ahead(ctx context.Context, state *consumer, next geo.Region) (*g
 	}
 	from, err := state.home, error(nil)
 	if from == 0 { // its consumer rested already
-		from, err = w.held.Newest(ctx, w.group.Topic)
+		from, err = w.held.Newest(ctx, w.group.Filter()...)
 	}
 	for _, d := range w.keeper.logsOf(w.group) {
 		if err == nil && d.IsOwn() && d.ID.Log == w.ID.Log && d.ID.Queue == w.ID.Queue {
 			var last geo.Offset
-			last, _, err = newest(ctx, d, w.group.Topic)
+			last, _, err = newest(ctx, d, w.group.Filter())
 			return &group.Ahead{Origin: d.ID.Origin, Through: last, From: from}, err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,6 +24,10 @@ import (
 // others come when they have read of the group.
 const madePatience = 10 * time.Second
 
+// takeoverRevisions is added to the revision when an operator takes over an application's group, so that the
+// operator's definition also replaces updates that the application has made in a region that is cut off.
+const takeoverRevisions = 1000
+
 // madePause is how often it looks.
 const madePause = 50 * time.Millisecond
 
@@ -36,7 +41,10 @@ func (o Orders) CreateGroup(ctx context.Context, order admin.CreateGroupOrder, r
 	if err := o.Lead.Elsewhere(); err != nil {
 		return admin.Outcome{}, err
 	}
-	g := order.Definition()
+	g, known := order.Definition(), o.Positions.Definition(order.Name)
+	if known != nil && !known.Deleted && slices.Contains(known.Topics, g.Topic) {
+		g.SetFilter(known.Topics)
+	}
 	on := o.logsOf(g)
 	if len(on) == 0 {
 		return admin.Outcome{}, fmt.Errorf("%w: no log in %s has a topic that overlaps %s; see geomq log ls", admin.ErrBadRequest, o.Config.Region, g.Topic)
@@ -44,15 +52,18 @@ func (o Orders) CreateGroup(ctx context.Context, order admin.CreateGroupOrder, r
 	if err := errors.Join(checkOrder(g, on, o.Spread), o.Dead.Check(g, on)); err != nil {
 		return admin.Outcome{}, err
 	}
-	known := o.Positions.Definition(g.Name)
 	g.GaveUp = o.Dead.GaveUp(known, g)
 	begins := "with the oldest entry that is there"
 	switch {
-	case known != nil && !known.Deleted && (known.Topic != g.Topic || known.Scope != g.Scope):
+	case known != nil && !known.Deleted && (!slices.Equal(known.Filter(), g.Filter()) || known.Scope != g.Scope):
 		return admin.Outcome{}, fmt.Errorf("%w: there is a group %s for %s, scope %s; its topic and scope can't be changed: delete it first, or take another name",
-			admin.ErrRefused, g.Name, known.Topic, known.Scope)
+			admin.ErrRefused, g.Name, known.Filter(), known.Scope)
 	case known != nil && !known.Deleted:
 		g.Life, g.Starts, begins = known.Life, known.Starts, "where it is"
+		if known.Client != nil {
+			client := *known.Client
+			client.Managed, g.Client = true, &client
+		}
 	default:
 		g.Life = revisionBehind(known)
 		if order.New {
@@ -66,9 +77,9 @@ func (o Orders) CreateGroup(ctx context.Context, order admin.CreateGroupOrder, r
 	if known != nil && !known.Deleted && known.Ordered && !g.Ordered {
 		ends = "; its strict order ends, unless --ordered is said again"
 	}
-	outcome := admin.Outcome{Text: fmt.Sprintf("group %s works on %s (%s), and begins %s%s", g.Name, g.Topic, names(on), begins, ends)}
+	outcome := admin.Outcome{Text: fmt.Sprintf("group %s works on %s (%s), and begins %s%s", g.Name, g.Filter(), names(on), begins, ends)}
 	s := steps.New(report, order.DryRun)
-	err := o.record(ctx, s, known, g, fmt.Sprintf("group %s works on %s, scope %s%s", g.Name, g.Topic, g.Scope, ends))
+	err := o.record(ctx, s, known, g, fmt.Sprintf("group %s works on %s, scope %s%s", g.Name, g.Filter(), g.Scope, ends))
 	if err == nil {
 		err = o.Dead.Await(ctx, s, g, on)
 	}
@@ -165,6 +176,9 @@ func (o Orders) startAtEnd(ctx context.Context, g *group.Definition, on []*logs.
 // record writes a definition into the control log, in place of the one that is known.
 func (o Orders) record(ctx context.Context, s steps.Steps, known, g *group.Definition, text string) error {
 	g.Revision, g.Region = revisionBehind(known), o.Config.Region
+	if known != nil && !known.Managed() && g.Managed() {
+		g.Revision += takeoverRevisions
+	}
 	same := known != nil && sameSettings(known, g)
 	note := "for every region to read"
 	if same {

@@ -36,7 +36,7 @@ func (w *work) leaveOut(ctx context.Context, g *group.Definition, state *consume
 		return false, false, err
 	}
 	state.searched = time.Time{}
-	twice, whole, err := repeats.Find(ctx, w.held, g.Topic, peers, geo.Ranges(p.Done), g.Start(g.PartOf(w.ID, w.keeper.Config.Region)).Again)
+	twice, whole, err := repeats.Find(ctx, w.held, g.Filter(), peers, geo.Ranges(p.Done), g.Start(g.PartOf(w.ID, w.keeper.Config.Region)).Again)
 	if err != nil {
 		return false, false, fmt.Errorf("look for what is done in the logs of other regions: %w", err)
 	}

@@ -72,15 +72,7 @@ func Pause(ctx context.Context, log *logs.Log, groups []string) {
 
 // serves tells whether a group works on the log.
 func serves(d *logs.Log, g *group.Definition) bool {
-	if d.ID.Control() {
-		return false
-	}
-	for _, topic := range d.Config.Topics {
-		if topic.Overlaps(g.Topic) {
-			return true
-		}
-	}
-	return false
+	return !d.ID.Control() && g.Consumes(d.Config.Topics)
 }
 
 // Define takes a definition out of a control log.

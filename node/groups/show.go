@@ -83,8 +83,11 @@ func (k *Keeper) Groups(context.Context) ([]admin.Group, error) {
 
 func (k *Keeper) describe(g *group.Definition) admin.Group {
 	shown := admin.Group{
-		Name: g.Name, Topic: g.Topic, Scope: g.Scope, Ordered: g.Ordered, AckWaitSeconds: g.AckWait.Seconds(), MaxDeliver: g.MaxDeliver, MaxAckPending: g.MaxAckPending,
+		Name: g.Name, Topic: geo.Topic(g.Filter().String()), Scope: g.Scope, Ordered: g.Ordered, AckWaitSeconds: g.AckWait.Seconds(), MaxDeliver: g.MaxDeliver, MaxAckPending: g.MaxAckPending,
 		Parts: []admin.GroupPart{},
+	}
+	if !g.Managed() {
+		shown.CreatedOn = g.Client.Stream
 	}
 	for _, wait := range g.Backoff {
 		shown.BackoffSeconds = append(shown.BackoffSeconds, wait.Seconds())

@@ -57,7 +57,8 @@ func (w *work) view(g *group.Definition, state *consumer, c broker.Consumer, exi
 	}
 	if g.Scope == group.Once {
 		members := share.Members
-		if time.Since(state.since) < memberPatience { // they may come yet
+		// Members may be about to connect. An application that creates its group is connected already.
+		if time.Since(state.since) < memberPatience && (g.Managed() || progress.Turn.Number > 0) {
 			members = append(slices.Clone(members), k.Config.Region)
 		}
 		table, _ := k.Regions.Standings()
@@ -83,7 +84,7 @@ func (w *work) step(ctx context.Context, g *group.Definition, state *consumer, v
 		state.paused, state.moved = time.Now(), true
 		err := w.held.PauseConsumer(ctx, g.Name)
 		if err == nil && g.Ordered && v.Worker == w.ID.Origin {
-			state.home, err = w.held.Newest(ctx, g.Topic)
+			state.home, err = w.held.Newest(ctx, g.Filter()...)
 		}
 		return p, err
 	case group.Resume:

@@ -74,7 +74,7 @@ func (w *work) buryTold(ctx context.Context, name string, request []byte) error 
 	if err != nil {
 		return fmt.Errorf("read offset %d of %s: %w", told.Offset, w.ID, err)
 	}
-	if !g.Topic.Matches(string(e.Subject)) {
+	if !g.Filter().Matches(string(e.Subject)) {
 		return fmt.Errorf("offset %d of %s is no work of group %s", told.Offset, w.ID, name)
 	}
 	return w.keeper.Dead.Bury(ctx, dead, name, fmt.Sprintf("%s/%d", w.ID, told.Offset), &e,

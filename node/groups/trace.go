@@ -18,7 +18,7 @@ func (k Traces) Of(e *admin.TracedEntry) (all []admin.TracedGroup) {
 	}
 	definitions, _ := k.Positions.Definitions()
 	for _, g := range definitions {
-		if g.Deleted || !g.Topic.Matches(e.Subject) {
+		if g.Deleted || !g.Filter().Matches(e.Subject) {
 			continue
 		}
 		regions := []geo.Region{log.Origin}

@@ -349,7 +349,7 @@ func (w *work) make(ctx context.Context, g *group.Definition, state *consumer) e
 
 func consumerConfig(g *group.Definition) broker.ConsumerConfig {
 	return broker.ConsumerConfig{
-		Name: g.Name, Topic: g.Topic, AckWait: g.AckWait, Backoff: g.Backoff, MaxDeliver: g.MaxDeliver, MaxAckPending: g.MaxAckPending,
+		Name: g.Name, Topics: g.Filter(), AckWait: g.AckWait, Backoff: g.Backoff, MaxDeliver: g.MaxDeliver, MaxAckPending: g.MaxAckPending,
 	}
 }
 

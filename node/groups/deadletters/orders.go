@@ -175,7 +175,7 @@ func receivers(name string, letters []admin.DeadLetter, groups []*group.Definiti
 	var names []string
 	hint := ""
 	for _, g := range groups {
-		if !g.Deleted && slices.ContainsFunc(letters, func(l admin.DeadLetter) bool { return g.Topic.Matches(l.Subject) }) {
+		if !g.Deleted && slices.ContainsFunc(letters, func(l admin.DeadLetter) bool { return g.Filter().Matches(l.Subject) }) {
 			names = append(names, "group "+g.Name)
 			if g.Name == name {
 				hint = "; to reach one group only: geomq group dead-letters retry " + name

@@ -23,7 +23,7 @@ func Source(dead geo.LogName) geo.LogName {
 // Retries returns the settings with which g consumes retried dead letters from the log dead, or nil
 // if it does not.
 func (l *Logs) Retries(dead *configs.Log, g *group.Definition) *group.Definition {
-	if !IsLog(dead) || slices.ContainsFunc(dead.Topics, g.Topic.Overlaps) {
+	if !IsLog(dead) || g.Consumes(dead.Topics) {
 		return nil
 	}
 	cfg, source := l.now(), Source(dead.Name)

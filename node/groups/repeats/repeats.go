@@ -38,11 +38,11 @@ type Peer struct {
 
 // Find tells which entries of log have a message that was worked on at a peer. It looks at what is
 // neither done nor wanted again up to an offset. whole is false where there was too little time.
-func Find(ctx context.Context, log logs.Stored, topic geo.Topic, peers []Peer, done geo.Ranges, again geo.Offset) (found geo.Ranges, whole bool, err error) {
+func Find(ctx context.Context, log logs.Stored, topics geo.Topics, peers []Peer, done geo.Ranges, again geo.Offset) (found geo.Ranges, whole bool, err error) {
 	if len(peers) == 0 {
 		return nil, true, nil
 	}
-	s, began := search{log: log, topic: topic, peers: peers}, time.Now()
+	s, began := search{log: log, topics: topics, peers: peers}, time.Now()
 	err = s.until(ctx, began.Add(searchPatience), func(ctx context.Context) error { return s.want(ctx, done, again) })
 	for _, span := range spans(s.times) {
 		if err == nil && !s.copies.Done() {
@@ -55,7 +55,7 @@ func Find(ctx context.Context, log logs.Stored, topic geo.Topic, peers []Peer, d
 // search is one call of Find.
 type search struct {
 	log    logs.Stored
-	topic  geo.Topic
+	topics geo.Topics
 	peers  []Peer
 	broken bool // there was too little time
 
@@ -100,7 +100,7 @@ func (s *search) want(ctx context.Context, done geo.Ranges, again geo.Offset) er
 			if looked++; looked > copiesAtOnce {
 				return nil
 			}
-			if !done.Contains(e.Offset) && s.topic.Matches(string(e.Subject)) && s.copies.Want(e) {
+			if !done.Contains(e.Offset) && s.topics.Matches(string(e.Subject)) && s.copies.Want(e) {
 				s.times = append(s.times, e.When())
 			}
 		}

@@ -1,0 +1,90 @@
+package groups
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"geomq/admin"
+	"geomq/geo"
+	"geomq/geo/group"
+	"geomq/node/logs"
+	"geomq/node/steps"
+)
+
+// PutForClient creates or updates a group for an application, and returns when its consumers exist in this region. A new
+// group starts after the offsets in floors. Of a group that an operator manages, only the delivery settings in g.Client change.
+func (o Orders) PutForClient(ctx context.Context, g *group.Definition, floors map[geo.CommitLog]geo.Offset) error {
+	if err := o.Lead.Elsewhere(); err != nil {
+		return err
+	}
+	select {
+	case <-o.known: // another region may have a group of this name
+	case <-ctx.Done():
+		return fmt.Errorf("%w: %s is still asking other regions for their groups; retry", admin.ErrNotReady, o.Config.Region)
+	}
+	known := o.Positions.Definition(g.Name)
+	switch {
+	case known == nil || known.Deleted:
+		g.Life, g.Starts = revisionBehind(known), nil
+		for id, floor := range floors {
+			if g.Starts == nil {
+				g.Starts = map[group.Part]group.Start{}
+			}
+			g.Starts[g.PartOf(id, o.Config.Region)] = group.Start{Life: g.Life, Floor: floor}
+		}
+	case known.Managed():
+		client := *g.Client
+		*g, client.Managed = *known, true
+		g.Client = &client
+	default:
+		g.Life, g.Starts, g.Client.Created = known.Life, known.Starts, known.Client.Created
+	}
+	on := o.logsOf(g)
+	if err := errors.Join(g.Validate(), o.Dead.Check(g, on)); err != nil {
+		return err
+	}
+	g.GaveUp = o.Dead.GaveUp(known, g)
+	s := steps.New(func(admin.Step) {}, false)
+	if err := o.record(ctx, s, known, g, fmt.Sprintf("an application configured group %s for %s", g.Name, g.Filter())); err != nil {
+		return err
+	}
+	// A replica that does not exist yet gets its consumer later.
+	return o.awaitConsumers(ctx, s, g, slices.DeleteFunc(on, func(d *logs.Log) bool {
+		_, err := d.Lookup(ctx)
+		return err != nil
+	}))
+}
+
+// noteClient remembers the delivery settings of a definition, even if a newer one replaces it. Applications that create
+// the same push consumer in two regions at once subscribe to different subjects, and both must be served.
+func (k *Keeper) noteClient(g *group.Definition) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if g.Client == nil || g.Deleted {
+		return
+	}
+	if k.clients[g.Name] == nil {
+		k.clients[g.Name] = map[geo.Region]*group.Definition{}
+	}
+	if known := k.clients[g.Name][g.Region]; known == nil || g.Newer(known) {
+		k.clients[g.Name][g.Region] = g
+	}
+}
+
+// Clients returns the consumer configurations that applications have requested for g: the latest of each region.
+func (k *Keeper) Clients(g *group.Definition) (all []*group.Client) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if g.Client != nil {
+		all = append(all, g.Client)
+	}
+	for _, region := range slices.Sorted(maps.Keys(k.clients[g.Name])) {
+		if d := k.clients[g.Name][region]; d.Life == g.Life && region != g.Region {
+			all = append(all, d.Client)
+		}
+	}
+	return all
+}
