@@ -273,6 +273,8 @@ type Log struct {
 	Name geo.LogName
 	// Topics overlap with no other topic of any log.
 	Topics []geo.Topic
+	// Aliases are additional stream names of the log. Logs derived from it do not inherit them.
+	Aliases []Alias
 	// Regions have the log: a subset of Config.Regions.
 	Regions []geo.Region
 	Mode    Mode

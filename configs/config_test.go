@@ -222,6 +222,8 @@ func paths(typ reflect.Type, path string, into map[string]bool) {
 		switch {
 		case f.Type.Kind() == reflect.Struct:
 			paths(f.Type, at, into)
+		case f.Type == reflect.TypeFor[[]Alias](): // one row describes both forms of an item
+			into[at] = true
 		case f.Type.Kind() == reflect.Slice && f.Type.Elem().Kind() == reflect.Struct:
 			paths(f.Type.Elem(), at+"[]", into)
 		default:

@@ -44,7 +44,7 @@ func (d *decoder) expanded(path string, n *yaml.Node, v value) *yaml.Node {
 	}
 	full := scalar("!!str", text)
 	switch v.(type) {
-	case flag, whole[int], whole[int64]:
+	case flag, optionalFlag, whole[int], whole[int64]:
 		full.Tag = "" // as if it stood there without quotes
 	}
 	return full

@@ -155,6 +155,7 @@ func (l *Log) fields() section {
 	return section{
 		{"name", textOf(&l.Name), "required", "The log's name: letters, digits, '_' and '-', such as ORDERS."},
 		{"topics", textsOf(&l.Topics), "required", "Subjects that the log takes, such as orders.>; no two logs may overlap."},
+		{"aliases", aliasesOf(&l.Aliases), "none", "Additional stream names of the log, for applications that choose their own. Each is a name, or {name: NAME, topics: [...]} for some of the log's topics."},
 		{"regions", textsOf(&l.Regions), "all regions", "Which regions have the log. Others get nothing of it, whatever their configuration says."},
 		{"mode", textOf(&l.Mode), "async with broker.nodes, sync with 3 brokers or more, else single", "single: one broker keeps an entry; multi-master: the same, each queue on another broker; async: a master, and slaves that copy it; sync: a majority of 3 or 5."},
 		{"copies", wholeOf(&l.Copies), "5 with 5 brokers or more, else 3", "For mode sync: how many brokers keep an entry, 3 or 5. With more brokers than that, each keeps some of the queues."},

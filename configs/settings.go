@@ -37,6 +37,7 @@ var agreed = map[string]agreement{
 	"failover.down_after":             {free: true},
 	"failover.failback":               {free: true},
 	"failover.home_after":             {free: true},
+	"logs[].aliases":                  {free: true},
 	"logs[].view":                     {free: true},
 	"logs[].retention.max_age":        {free: true},
 	"logs[].retention.max_bytes":      {free: true},
@@ -97,6 +98,8 @@ func (s section) settings(path string) (all []Setting) {
 				l := &(*v.at)[i]
 				all = append(all, l.fields().settings(at+"["+string(l.Name)+"]")...)
 			}
+		case aliases:
+			all = append(all, Setting{Path: at, Value: v.String()})
 		case backends:
 			all = append(all, Setting{Path: at, Value: fmt.Sprint(*v.at)}) // with passwords: to compare, not to show
 		default:

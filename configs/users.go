@@ -57,6 +57,7 @@ func teamFields(t *team) section {
 		{"publish", textsOf(&t.Publish), "none", "Topics of logs that it may write."},
 		{"read", textsOf(&t.Read), "none", "Logs that it may read."},
 		{"groups", textsOf(&t.Groups), "none", "Consumer groups on these logs that are the team's."},
+		{"create_groups", optionalFlagOf(&t.CreateGroups), "false", "Whether the team's applications may create, update and delete the groups listed in groups, as durable consumers on the log's name."},
 		{"max_bytes", sizeOf(&t.most), unlimited, "What its own streams may keep in a region."},
 	}
 }

@@ -26,6 +26,9 @@ func UsersSetting(d *users.Directory) Setting {
 	}
 	for _, t := range d.Teams() {
 		entries = append(entries, fmt.Sprintf("team %q %q %q %q %d", t.Name, sorted(t.Publish), sorted(t.Read), sorted(t.Groups), t.MaxBytes))
+		if t.CreateGroups {
+			entries = append(entries, fmt.Sprintf("team %q creates groups", t.Name))
+		}
 	}
 	digest := sha256.Sum256([]byte(strings.Join(sorted(entries), "\n")))
 	return Setting{Path: "users_file", Value: fmt.Sprintf("digest %x (users: %d)", digest[:6], len(d.Users()))}
@@ -57,6 +60,9 @@ func (c *Config) UsersWarnings(d *users.Directory) (ps Problems) {
 			if !slices.ContainsFunc(topics, topic.Overlaps) {
 				ps.add(index(at+".publish", j), "team %s may publish to %s, but no log has such a topic; the topics are %s", t.Name, topic, topics)
 			}
+		}
+		if t.CreateGroups && len(t.Groups) == 0 {
+			ps.add(at+".create_groups", "team %s may create only the groups that it lists, and lists none; add their names to groups", t.Name)
 		}
 		if len(t.Groups) > 0 && len(t.Read) == 0 {
 			ps.add(at+".groups", "team %s has consumer groups but may read no log; add the groups' logs to read", t.Name)

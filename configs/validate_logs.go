@@ -27,6 +27,7 @@ func (c *Config) validateLogs(ps *Problems) {
 	}
 	validateTopics(ps, c.Logs)
 	c.validateLater(ps)
+	c.validateAliases(ps)
 }
 
 func tooManyLogs(n int) string { return fmt.Sprintf("names %d logs, at most %d fit", n, maxLogs) }

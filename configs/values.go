@@ -54,6 +54,18 @@ func (v flag) decode(d *decoder, path string, n *yaml.Node) {
 
 func (v flag) encode() *yaml.Node { return scalar("!!bool", strconv.FormatBool(*v.at)) }
 
+// optionalFlag is a flag that is written only when true, so that older versions can read a file that does not use it.
+type optionalFlag struct{ flag }
+
+func optionalFlagOf(at *bool) value { return optionalFlag{flag{at}} }
+
+func (v optionalFlag) encode() *yaml.Node {
+	if !*v.at {
+		return nil
+	}
+	return v.flag.encode()
+}
+
 // whole is a whole number in decimal digits. The forms of YAML that mean another
 // number to other readers (010, 0x10, 1_000) are refused.
 type whole[T int | int64] struct{ at *T }

@@ -29,6 +29,7 @@ func newTeamAdd(a *app) *cobra.Command {
 	var f usersFile
 	var publish, read, groups []string
 	var most string
+	var createGroups bool
 	cmd := &cobra.Command{
 		Use:   "add NAME",
 		Short: "List a team",
@@ -41,7 +42,7 @@ func newTeamAdd(a *app) *cobra.Command {
 			if err != nil {
 				return usagef("--max-bytes: %w", err)
 			}
-			team := users.Team{Name: args[0], Publish: listOf[geo.Topic](publish), Read: listOf[geo.LogName](read), Groups: groups, MaxBytes: uint64(max(0, bytes))}
+			team := users.Team{Name: args[0], Publish: listOf[geo.Topic](publish), Read: listOf[geo.LogName](read), Groups: groups, CreateGroups: createGroups, MaxBytes: uint64(max(0, bytes))}
 			path, err := f.change(func(list []users.User, teams []users.Team) ([]users.User, []users.Team, error) {
 				if slices.ContainsFunc(teams, func(t users.Team) bool { return t.Name == team.Name }) {
 					return nil, nil, fmt.Errorf("team %s is listed already; change it in the file", team.Name)
@@ -58,6 +59,7 @@ func newTeamAdd(a *app) *cobra.Command {
 	cmd.Flags().StringSliceVar(&publish, "publish", nil, "`TOPICS` that it may publish, parted by commas")
 	cmd.Flags().StringSliceVar(&read, "read", nil, "`LOGS` that it may read")
 	cmd.Flags().StringSliceVar(&groups, "group", nil, "consumer `GROUPS` that are the team's")
+	cmd.Flags().BoolVar(&createGroups, "create-groups", false, "let its applications create, update and delete these groups")
 	cmd.Flags().StringVar(&most, "max-bytes", "", "`SIZE` that its own streams may have in a region, e.g. 1GiB (default: no limit)")
 	return cmd
 }
@@ -102,17 +104,18 @@ func newTeamRm(a *app) *cobra.Command {
 
 // teamRow is a team as `geomq user team ls` shows it.
 type teamRow struct {
-	Name     string        `json:"name"`
-	Publish  []geo.Topic   `json:"publish"`
-	Read     []geo.LogName `json:"read"`
-	Groups   []string      `json:"groups"`
-	MaxBytes uint64        `json:"max_bytes,omitempty"`
-	Users    []string      `json:"users"`
+	Name         string        `json:"name"`
+	Publish      []geo.Topic   `json:"publish"`
+	Read         []geo.LogName `json:"read"`
+	Groups       []string      `json:"groups"`
+	CreateGroups bool          `json:"create_groups,omitempty"`
+	MaxBytes     uint64        `json:"max_bytes,omitempty"`
+	Users        []string      `json:"users"`
 }
 
 func teamRows(d *users.Directory) (rows []teamRow) {
 	for _, t := range d.Teams() {
-		row := teamRow{Name: t.Name, Publish: orEmpty(t.Publish), Read: orEmpty(t.Read), Groups: orEmpty(t.Groups), MaxBytes: t.MaxBytes, Users: []string{}}
+		row := teamRow{Name: t.Name, Publish: orEmpty(t.Publish), Read: orEmpty(t.Read), Groups: orEmpty(t.Groups), CreateGroups: t.CreateGroups, MaxBytes: t.MaxBytes, Users: []string{}}
 		for _, u := range d.Users() {
 			if u.Team == t.Name {
 				row.Users = append(row.Users, u.Name)
@@ -148,7 +151,11 @@ func newTeamLs(a *app) *cobra.Command {
 				if r.MaxBytes > 0 {
 					most = table.Bytes(r.MaxBytes)
 				}
-				t.Row(table.Text(r.Name), table.Text(orNone(r.Publish)), table.Text(orNone(r.Read)), table.Text(orNone(r.Groups)), table.Text(most), table.Text(orNone(r.Users)))
+				groups := orNone(r.Groups)
+				if r.CreateGroups && len(r.Groups) > 0 {
+					groups += " (may create)"
+				}
+				t.Row(table.Text(r.Name), table.Text(orNone(r.Publish)), table.Text(orNone(r.Read)), table.Text(groups), table.Text(most), table.Text(orNone(r.Users)))
 			}
 			return a.printLines(t.Lines(a.out))
 		},

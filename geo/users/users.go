@@ -79,6 +79,9 @@ type Team struct {
 	Read []geo.LogName
 	// Groups are consumer groups on these logs that are the team's.
 	Groups []string
+	// CreateGroups permits the team's applications to create, update and delete the groups listed in Groups, as durable
+	// consumers on the log's name.
+	CreateGroups bool
 	// MaxBytes is what its own streams may keep in a region; 0 is no limit.
 	MaxBytes uint64
 }

@@ -24,6 +24,7 @@ func taken(running, file *configs.Config) *configs.Config {
 	if usable := next.Validate(); len(usable) > 0 { // e.g. a detour to a region that waits for the next start
 		next.Link.Via, next.Gateway.Prefer = running.Link.Via, running.Gateway.Prefer
 	}
+	next.Logs = withAliasesOf(&next, file)
 	for _, log := range file.Logs {
 		if at := slices.IndexFunc(next.Logs, func(l configs.Log) bool { return l.Name == log.Name }); at >= 0 {
 			was := &next.Logs[at]
@@ -40,6 +41,22 @@ func taken(running, file *configs.Config) *configs.Config {
 		}
 	}
 	return &next
+}
+
+// withAliasesOf returns the logs of running with the aliases that file gives them. All aliases change together, because
+// one may move between logs. None changes if they depend on a topic or a removal that takes effect only after a restart.
+func withAliasesOf(running, file *configs.Config) []configs.Log {
+	next := *running
+	next.Logs = slices.Clone(running.Logs)
+	for _, log := range file.Logs {
+		if at := slices.IndexFunc(next.Logs, func(l configs.Log) bool { return l.Name == log.Name }); at >= 0 {
+			next.Logs[at].Aliases = log.Aliases
+		}
+	}
+	if len(next.Validate()) > 0 {
+		return running.Logs
+	}
+	return next.Logs
 }
 
 func flushes(log configs.Log) bool { return log.Flush == configs.FlushSync }

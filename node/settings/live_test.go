@@ -88,6 +88,8 @@ func other(t *testing.T, in reflect.Value, path string) {
 			at.Set(reflect.ValueOf([]configs.GossipKey{"ZmVkY2JhOTg3NjU0MzIxMA=="}))
 		case []geo.Topic:
 			at.Set(reflect.ValueOf([]geo.Topic{"others.>"}))
+		case []configs.Alias:
+			at.Set(reflect.ValueOf([]configs.Alias{{Name: "orders"}}))
 		case bool:
 			at.SetBool(!v)
 		case time.Duration:

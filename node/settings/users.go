@@ -145,6 +145,9 @@ func (u *Users) AddTo(c admin.Configuration) admin.Configuration {
 func (u *Users) UnknownGroups(node string, existing []string) []string {
 	var unknown []string
 	for _, team := range u.Now().Teams() {
+		if team.CreateGroups {
+			continue // its applications create them when they start
+		}
 		for _, name := range team.Groups {
 			if !slices.Contains(existing, name) {
 				unknown = append(unknown, fmt.Sprintf("%s (team %s)", name, team.Name))
