@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -57,6 +58,9 @@ type Broker struct {
 	teams   *teams.Teams
 	own     *own.Streams    // of clients; since the first server runs
 	buckets buckets.Buckets // that all regions have; since then, too
+
+	courier     atomic.Pointer[Courier] // see Courier
+	stopVirtual func()                  // nil without virtual streams
 
 	closing sync.Once
 }
@@ -127,7 +131,7 @@ func (b *Broker) start(ctx context.Context) error {
 	}
 	b.api = b.engine.API()
 	b.holdings = inventory.Of(b.cfg.Name, b.api, &b.spoilt, b.reports)
-	b.own = own.New(b.api, b.infos.For, b.cfg.NoOwn)
+	b.own = own.New(b.api, b.infos.For, b.cfg.NoOwn, b.serveVirtual())
 	b.own.Take(b.cfg.Shut)
 	b.buckets = buckets.Buckets{API: b.api, Remove: b.removeBeside}
 	if err := errors.Join(b.gate.Serve(b.api.Conn), b.own.Serve(), b.own.ServeGroups(b.gate.ProtectedAPI(), b.isGroup), b.teams.Serve(b.api.Conn, b.own)); err != nil {
@@ -277,6 +281,9 @@ func (b *Broker) leads() *leads.Leads { return leads.Of(b.cfg.Name, b.api) }
 // error. Calling it again does nothing.
 func (b *Broker) Close() error {
 	b.closing.Do(func() {
+		if b.stopVirtual != nil {
+			b.stopVirtual()
+		}
 		b.members.Close()
 		b.reports.Close()
 		b.engine.End()

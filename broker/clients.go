@@ -17,7 +17,6 @@ import (
 	"geomq/broker/logins"
 	"geomq/broker/members"
 	"geomq/broker/own"
-	"geomq/broker/private"
 	"geomq/broker/streams"
 	"geomq/broker/teams"
 	"geomq/broker/wire"
@@ -33,7 +32,7 @@ func (b *Broker) openGate() {
 		Token: func(purpose string) string { return access.Token(b.cfg.Secret, purpose) },
 		Wire:  b.engine.Wire, Closed: b.engine.Closed, Log: b.cfg.Log,
 	}
-	waiting := members.Config{Cluster: b.cfg.Cluster, Server: b.server, Dial: b.engine.Dial}
+	waiting := members.Config{Cluster: b.cfg.Cluster, Server: b.server, Dial: b.engine.Dial, IsGroup: b.cfg.IsGroup}
 	if !b.cfg.clustered() {
 		waiting.Groups = b.cfg.Groups
 	}
@@ -143,25 +142,6 @@ func (b *Broker) Clients() (names []string) {
 
 // Reads tells whether a stream of a log may be read by who listens at inbox.
 func (b *Broker) Reads(inbox, stream string) bool { return b.teams.Reads(inbox, stream) }
-
-// Courier needs one of these streams to be at this broker.
-func (b *Broker) Courier(streams []string) (*Courier, error) {
-	app, err := b.server().LookupAccount(datafolder.AppAccount)
-	if err != nil {
-		return nil, err
-	}
-	for _, name := range streams {
-		var stream private.Stream
-		if stream, err = private.StreamOf(b.server(), datafolder.AppAccount, name); err != nil {
-			continue
-		}
-		var post private.Courier
-		if post, err = stream.Courier(); err == nil {
-			return &Courier{app, post}, nil
-		}
-	}
-	return nil, fmt.Errorf("this broker can't bring entries to clients: %w", err)
-}
 
 // About has clients that ask for a stream's info find in its metadata what of says of the
 // stream by then; nothing is added where that is nothing.

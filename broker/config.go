@@ -86,6 +86,8 @@ type Config struct {
 	// reports whether the consumer of such a name on a stream belongs to the group.
 	Protected []string
 	IsGroup   func(stream, name string) bool
+	// Catalog provides the virtual streams; nil: there are none.
+	Catalog Catalog
 	// Secret is what passwords and ingest subjects are derived from, the same in
 	// every server and region.
 	Secret []byte

@@ -1,10 +1,17 @@
 package broker
 
 import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/access"
+	"geomq/broker/datafolder"
 	"geomq/broker/private"
 	"geomq/geo/entry"
 )
@@ -13,21 +20,81 @@ import (
 // Whoever answers them does so by a Courier.
 const FetchSubject = access.FetchSubject
 
-// Courier brings entries to clients as JetStream does: at the subject that they have, to be acknowledged where
-// their consumer wants it. They arrive in the order in which they are brought.
+// Courier delivers messages to clients as JetStream does: under their original subject, with a reply subject that
+// only the server may use. Messages arrive in the order of the calls. A Courier uses the send queue of a stream, and
+// loses messages once that stream is removed.
 type Courier struct {
-	app  *server.Account
-	post private.Courier
+	app       *server.Account
+	listeners private.Listeners
+	stream    string
+	post      private.Courier
 }
 
-// Hears tells whether anybody listens at inbox.
+// Hears reports whether any subscription matches inbox.
 func (c *Courier) Hears(inbox string) bool { return c.app.SubscriptionInterest(inbox) }
 
-// Bring sends a message to inbox.
+// Bound reports whether there is a subscription to exactly this subject, in this queue group if one is given.
+func (c *Courier) Bound(subject, queue string) bool { return c.listeners.Exactly(subject, queue) }
+
+// Send delivers a message to the subscribers of inbox.
+func (c *Courier) Send(inbox, subject, reply string, header, body []byte) {
+	c.post.Send(inbox, subject, reply, header, body)
+}
+
+// Bring is Send for a message of nats.go.
 func (c *Courier) Bring(inbox string, m *nats.Msg) {
 	var header []byte
 	if len(m.Header) > 0 {
 		header = entry.Block(m.Header)
 	}
-	c.post.Send(inbox, m.Subject, m.Reply, header, m.Data)
+	c.Send(inbox, m.Subject, m.Reply, header, m.Data)
+}
+
+// Courier returns a Courier on the first of the streams that this broker has. With no streams it uses any, and returns the
+// same Courier for as long as that works.
+func (b *Broker) Courier(streams []string) (*Courier, error) {
+	if len(streams) > 0 {
+		return b.newCourier(streams)
+	}
+	if c := b.courier.Load(); c != nil {
+		if post, err := b.sendQueue(c.stream); err == nil && post == c.post {
+			return c, nil
+		}
+	}
+	streams, err := private.Names(b.server(), datafolder.AppAccount)
+	if err != nil {
+		return nil, err
+	}
+	// geomq's own streams are mostly idle, and clients cannot delete them.
+	rank := func(name string) int {
+		return slices.IndexFunc([]string{"GEOMQ@", "GEOMQ", "@", ""}, func(part string) bool { return strings.Contains(name, part) })
+	}
+	slices.SortFunc(streams, func(a, b string) int { return cmp.Compare(rank(a), rank(b)) })
+	c, err := b.newCourier(streams)
+	b.courier.Store(c)
+	return c, err
+}
+
+func (b *Broker) newCourier(streams []string) (*Courier, error) {
+	app, err := b.server().LookupAccount(datafolder.AppAccount)
+	if err != nil {
+		return nil, err
+	}
+	listeners, _ := private.ListenersOf(app) // it falls back to the server's own check
+	err = errors.New("it has no stream")
+	for _, name := range streams {
+		var post private.Courier
+		if post, err = b.sendQueue(name); err == nil {
+			return &Courier{app, listeners, name, post}, nil
+		}
+	}
+	return nil, fmt.Errorf("this broker cannot deliver messages to clients: %w", err)
+}
+
+func (b *Broker) sendQueue(name string) (private.Courier, error) {
+	stream, err := private.StreamOf(b.server(), datafolder.AppAccount, name)
+	if err != nil {
+		return private.Courier{}, err
+	}
+	return stream.Courier()
 }

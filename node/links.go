@@ -239,11 +239,7 @@ func (n *Node) fetch(ctx context.Context) error {
 			return fetches.Work{Here: slices.DeleteFunc(here, hidden), Elsewhere: slices.DeleteFunc(elsewhere, hidden), Group: g}
 		},
 		Courier: func() (fetches.Courier, error) {
-			var streams []string
-			for _, log := range n.duties.logs() {
-				streams = append(streams, log.ID.Stream())
-			}
-			return n.broker.Courier(streams)
+			return n.broker.Courier(nil)
 		},
 	})
 }

@@ -128,6 +128,7 @@ type Node struct {
 	positions *positions.Table // of consumer groups
 	dead      *deadletters.Logs
 	groups    *groups.Keeper
+	catalog   catalog
 	later     *later.Keeper
 
 	features    lifecycle.Registry
@@ -215,6 +216,7 @@ func (n *Node) Run(ctx context.Context) error {
 		}
 		return errors.Join(err, n.close())
 	}
+	n.catalog.ready.Store(true)
 	n.records.Added = n.events.Kept
 	n.events.Started(n.opts.Version, n.folder.Mark.Previous())
 	n.queues.TellAll()
@@ -327,6 +329,7 @@ func (n *Node) openStore(ctx context.Context) (shut []geo.Topic, err error) {
 	cfg.NoOwn, cfg.Users = own.Refusal(n.cfg), n.users.Now()
 	cfg.SyncAlways, cfg.Groups, cfg.Permit = n.logs.SomeFlushed(), taking, func() error { return n.lead.Permit() }
 	cfg.Protected, cfg.IsGroup = groupCatalog{n}.groupNames(), groupCatalog{n}.isGroup
+	n.catalog.node, cfg.Catalog = n, &n.catalog
 	cfg.Plain, cfg.Lazy = func(empty bool) bool { return n.replicas.Plain(empty) }, func(id geo.CommitLog) bool { return !n.logs.Flushes(id) }
 	if n.cfg.Broker.Clustered() && n.folder.Mark.Strange() {
 		opening.Strange(&cfg, n.cfg.Logs, n.folder)

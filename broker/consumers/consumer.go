@@ -122,8 +122,11 @@ func (l *Log) Consumer(ctx context.Context, name string) (Consumer, error) {
 	return c, err
 }
 
+// OfGroup reports whether a consumer belongs to a consumer group.
+func OfGroup(cfg *server.ConsumerConfig) bool { return cfg.Metadata[metaLife] != "" }
+
 func (l *Log) groupConsumer(info *server.ConsumerInfo) (c Consumer, ok bool) {
-	if info == nil || info.Config == nil || info.Config.Metadata[metaLife] == "" {
+	if info == nil || info.Config == nil || !OfGroup(info.Config) {
 		return c, false
 	}
 	c = Consumer{

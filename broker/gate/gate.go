@@ -56,6 +56,8 @@ type Gate struct {
 	routers []*keyed.Router         // who lead messages to their queues by a header
 	// protected are the names of group consumers.
 	protected map[string]bool
+	// virtual are the names of virtual streams.
+	virtual map[string]bool
 	// withheld are the streams that clients can't read here, withheldWhy says why.
 	withheld    []string
 	withheldWhy atomic.Pointer[string]
@@ -63,7 +65,7 @@ type Gate struct {
 
 // New makes a Gate, which Install brings to a server.
 func New(cfg Config) *Gate {
-	g := &Gate{cfg: cfg, shut: map[geo.Topic]bool{}, spread: map[geo.Topic][]Mapping{}, protected: map[string]bool{}}
+	g := &Gate{cfg: cfg, shut: map[geo.Topic]bool{}, spread: map[geo.Topic][]Mapping{}, protected: map[string]bool{}, virtual: map[string]bool{}}
 	for _, name := range cfg.Protected {
 		g.protected[name] = true
 	}
@@ -146,6 +148,11 @@ func (g *Gate) Install(s *server.Server, use func()) error {
 	}
 	for name := range g.protected {
 		if err := g.protect(s, name); err != nil {
+			return err
+		}
+	}
+	for name := range g.virtual {
+		if err := g.intercept(s, name); err != nil {
 			return err
 		}
 	}

@@ -92,7 +92,7 @@ func (g *Gate) removeMappings(app *server.Account, old, kept []Mapping) {
 			removed = app.RemoveMapping(m.Source) || removed
 		}
 	}
-	if removed && (len(g.withheld) > 0 || g.waits()) {
+	if removed && (len(g.withheld) > 0 || len(g.virtual) > 0 || g.waits()) {
 		_ = g.domainLast(app) // the same mappings as before: can't fail
 	}
 }

@@ -47,6 +47,16 @@ func (g *Gate) Withhold(streams []string, reason string) error {
 	return g.withhold(app)
 }
 
+// Withheld returns the reason why a stream is withheld, or "".
+func (g *Gate) Withheld(stream string) string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !slices.Contains(g.withheld, stream) {
+		return ""
+	}
+	return *g.withheldWhy.Load()
+}
+
 // withhold brings what is withheld to a server. Needs mu.
 func (g *Gate) withhold(app *server.Account) error {
 	for _, stream := range g.withheld {
@@ -54,7 +64,7 @@ func (g *Gate) withhold(app *server.Account) error {
 			return fmt.Errorf("withhold %s from clients: %w", stream, err)
 		}
 	}
-	if len(g.withheld) == 0 {
+	if len(g.withheld)+len(g.virtual) == 0 {
 		return nil
 	}
 	return g.domainLast(app)

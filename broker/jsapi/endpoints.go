@@ -32,7 +32,7 @@ var Judged = []string{
 	"CONSUMER.LEADER.>", "CONSUMER.PEER.>",
 	"CONSUMER.PAUSE.>",
 	"META.>", "SERVER.>", "ACCOUNT.>",
-	"STREAM.INFO.>", "STREAM.LIST",
+	"STREAM.INFO.>", "STREAM.LIST", "STREAM.NAMES",
 }
 
 // IsJudged tells whether an endpoint is one of Judged.

@@ -28,7 +28,9 @@ type Config struct {
 	Cluster string
 	// Groups are names of consumers that take turns from the start on.
 	Groups []string
-	Server func() *server.Server // the one that runs now
+	// IsGroup reports whether the consumer of such a name on a stream belongs to the group; nil: always.
+	IsGroup func(stream, name string) bool
+	Server  func() *server.Server // the one that runs now
 	// Dial opens a connection as the agent.
 	Dial func(ctx context.Context, name string) (*wire.Conn, error)
 }
@@ -106,7 +108,7 @@ func (w *Waiting) Serve(conn *nats.Conn) error {
 func (w *Waiting) take(m *nats.Msg) {
 	stream, consumer, _ := strings.Cut(strings.TrimPrefix(m.Subject, Subject), ".")
 	v := &request{Consumer: Consumer{stream, consumer}, msg: m}
-	if !w.keep(v) {
+	if w.cfg.IsGroup != nil && !w.cfg.IsGroup(stream, consumer) || !w.keep(v) {
 		w.handOn(v)
 	}
 }

@@ -13,11 +13,14 @@ import (
 	"geomq/broker/jsapi"
 )
 
-// ServeGroups answers the requests below prefix, which create or update a consumer. If isGroup
+// ServeGroups answers the requests below prefix, which concern a virtual stream or create or update a consumer. If isGroup
 // reports that the consumer belongs to a consumer group, the client gets the existing consumer
 // unchanged: applications send this request whenever they start. Other requests go to JetStream.
 func (s *Streams) ServeGroups(prefix string, isGroup func(stream, name string) bool) error {
 	return s.Listen(prefix, []string{">"}, func(m *nats.Msg, endpoint string, asker server.ClientInfo) {
+		if isPlainClient(asker) && s.AnswerVirtual(m, endpoint, CallerOf(asker)) {
+			return
+		}
 		_, names, _ := strings.Cut(endpoint, ".CREATE.")
 		stream, names, _ := strings.Cut(names, ".")
 		name, _, _ := strings.Cut(names, ".")

@@ -24,8 +24,8 @@ func Refusal(why *server.ApiError) server.ApiResponse {
 	return server.ApiResponse{Type: "io.nats.jetstream.api.v1.system_response", Error: why}
 }
 
-// asks tells whether a connection is who asks, and not JetStream itself.
-func asks(info server.ClientInfo) bool { return info.Kind == "Client" || info.Kind == "Leafnode" }
+// FromClient reports whether a request comes from a connection, and not from JetStream itself.
+func FromClient(info server.ClientInfo) bool { return info.Kind == "Client" || info.Kind == "Leafnode" }
 
 // Belongs tells whether a stream of that name is geomq's.
 func Belongs(stream string) bool {

@@ -15,6 +15,7 @@ import (
 	"geomq/broker/datafolder"
 	"geomq/broker/jsapi"
 	"geomq/broker/leads"
+	"geomq/broker/virtual"
 	"geomq/geo"
 )
 
@@ -22,6 +23,8 @@ import (
 type Streams struct {
 	api   *jsapi.Client
 	infos func(endpoint string, answer []byte) []byte
+	// virtual answers for the virtual streams; nil: there are none.
+	virtual *virtual.Server
 	// making is held for reading while a request is judged and carried out, and for writing
 	// while topics are taken.
 	making sync.RWMutex
@@ -40,8 +43,8 @@ type Stream struct {
 
 // New is for the streams of the broker that api asks. Infos makes of an answer about streams what clients
 // may know, shut is why they may have none of their own, or nothing.
-func New(api *jsapi.Client, infos func(endpoint string, answer []byte) []byte, shut string) *Streams {
-	return &Streams{api: api, infos: infos, shut: shut}
+func New(api *jsapi.Client, infos func(endpoint string, answer []byte) []byte, shut string, virtual *virtual.Server) *Streams {
+	return &Streams{api: api, infos: infos, shut: shut, virtual: virtual}
 }
 
 // Shut has no stream made or changed from now on, for a reason that is told to clients; empty lets them
@@ -107,7 +110,11 @@ func namesOf(ctx context.Context, api *jsapi.Client, subject string) (names []st
 // goes to one.
 func (s *Streams) Serve() error {
 	return s.Listen(access.JudgedAPI, []string{">"}, func(m *nats.Msg, endpoint string, asker server.ClientInfo) {
-		if asker.Account == datafolder.AppAccount {
+		switch {
+		case asker.Account != datafolder.AppAccount:
+		case IsList(endpoint) && FromClient(asker):
+			s.list(m, endpoint, asker)
+		case !isPlainClient(asker) || !s.AnswerVirtual(m, endpoint, CallerOf(asker)):
 			s.Answer(m, endpoint, asker)
 		}
 	})
@@ -174,7 +181,7 @@ func (s *Streams) Answer(m *nats.Msg, endpoint string, asker server.ClientInfo) 
 		s.ask(m, endpoint)
 		return
 	}
-	if !asks(asker) {
+	if !FromClient(asker) {
 		return // JetStream itself carries it, for somebody who named this as a reply subject
 	}
 	if access.Tells(endpoint) {

@@ -51,3 +51,17 @@ func (l *Listeners) At(subject []byte, prefix string) bool {
 	}
 	return false
 }
+
+// Exactly reports whether there is a subscription to exactly this subject, in this queue group if one is given. JetStream
+// applies the same test to the deliver subject of a push consumer.
+func (l *Listeners) Exactly(subject, queue string) bool {
+	if l.all == nil {
+		return l.app.SubscriptionInterest(subject)
+	}
+	state := make(chan bool, 1)
+	if l.all.RegisterQueueNotification(subject, queue, state) != nil {
+		return false
+	}
+	defer l.all.ClearQueueNotification(subject, queue, state)
+	return <-state
+}

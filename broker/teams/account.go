@@ -42,10 +42,7 @@ func (t *Teams) kept(name string, streams []string) map[string]string {
 		return all
 	}
 	team, _ := t.of(name)
-	for _, stream := range streams {
-		if !team.reads(stream) {
-			continue
-		}
+	for _, stream := range t.readable(team, streams) {
 		for _, subject := range near(stream) {
 			all[subject] = t.here + strings.Replace(subject, "*", "{{wildcard(1)}}", 1)
 		}

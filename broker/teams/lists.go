@@ -117,7 +117,7 @@ func (t *Teams) consumers(team rights, r request) (any, error) {
 		var name string
 		var info server.ConsumerInfo
 		if json.Unmarshal(one, &name) == nil {
-			if name, its := team.outside(name); its {
+			if name, its := team.VisibleConsumer(name); its {
 				kept, _ = json.Marshal(name) // a text: can't fail
 			}
 		} else if json.Unmarshal(one, &info) == nil && team.show(&info) {

@@ -33,7 +33,10 @@ func near(stream string) []string { return []string{nexts + stream + ".*", acks 
 
 // relayed are the subjects of a team that concern a log, as it publishes them or as they are mapped.
 func (t *Teams) relayed(stream string) []string {
-	all := []string{directGets + stream, directGets + stream + ".>", flowControl + stream + ".>"}
+	all := []string{flowControl + stream + ".>"}
+	if strings.Contains(stream, "@") { // a virtual stream has no direct gets
+		all = append(all, directGets+stream, directGets+stream+".>")
+	}
 	for _, subject := range near(stream) {
 		all = append(all, subject, t.here+subject)
 	}
@@ -65,10 +68,10 @@ func (t *Teams) relay(m *nats.Msg) {
 	}
 	if consumer, found := strings.CutPrefix(subject, nexts); found {
 		stream, consumer, _ := strings.Cut(consumer, ".")
-		on.Subject = nexts + stream + "." + team.inside(consumer)
+		on.Subject = nexts + stream + "." + team.StoredConsumer(consumer)
 	} else if !strings.HasPrefix(subject, directGets) && !strings.HasPrefix(subject, group.FetchSubject("")) {
 		tokens := strings.SplitN(subject, ".", 5) // $JS, ACK or FC, the stream, the consumer
-		if _, its := team.outside(tokens[3]); !its {
+		if _, its := team.VisibleConsumer(tokens[3]); !its {
 			return // somebody else's
 		}
 	}

@@ -68,6 +68,9 @@ func (t *Teams) answer(m *nats.Msg, endpoint string, asker server.ClientInfo) {
 	if !known {
 		return // it was removed
 	}
+	if own.FromClient(asker) && t.own.AnswerVirtual(m, endpoint, team.caller(asker)) {
+		return
+	}
 	r, logs := parse(endpoint)
 	r.msg = m
 	switch {
@@ -78,9 +81,10 @@ func (t *Teams) answer(m *nats.Msg, endpoint string, asker server.ClientInfo) {
 	case logs:
 		answer, err := onLogs[r.verb](t, team, r)
 		t.respond(m, answer, err)
-	case endpoint == "STREAM.NAMES" || endpoint == "STREAM.LIST":
-		answer, err := t.streams(team, request{verb: endpoint, msg: m})
-		t.respond(m, answer, err)
+	case own.IsList(endpoint):
+		page, err := t.streams(team, request{verb: endpoint, msg: m})
+		answer, _ := json.Marshal(page) // it was JSON: can't fail
+		t.respond(m, t.own.WithVirtual(team.caller(asker), endpoint, m.Data, answer), err)
 	case team.readOnly() && endpoint != "INFO" && !access.Tells(endpoint):
 		t.respond(m, nil, own.Refuse("user %s may only read logs (rights: read in the users file)", asker.User))
 	default:
@@ -117,7 +121,7 @@ func (t *Teams) pass(_ rights, r request) (any, error) {
 
 // consumer tells of one of the team's.
 func (t *Teams) consumer(team rights, r request) (any, error) {
-	return t.about(team, "CONSUMER.INFO."+r.stream+"."+team.inside(r.consumer), nil)
+	return t.about(team, "CONSUMER.INFO."+r.stream+"."+team.StoredConsumer(r.consumer), nil)
 }
 
 // changeConsumer has something done to one of the team's own.
@@ -125,7 +129,7 @@ func (t *Teams) changeConsumer(team rights, r request) (any, error) {
 	if team.works(r.consumer) {
 		return nil, grouped(r.consumer)
 	}
-	return t.about(team, r.verb+"."+r.stream+"."+team.inside(r.consumer), r.msg.Data)
+	return t.about(team, r.verb+"."+r.stream+"."+team.StoredConsumer(r.consumer), r.msg.Data)
 }
 
 func grouped(name string) error {
@@ -152,7 +156,7 @@ func (t *Teams) makeConsumer(team rights, r request) (any, error) {
 			return nil, &server.ApiError{Code: 400, ErrCode: uint16(server.JSConsumerCreateDurableAndNameMismatch), Description: "consumer names in subject and request are not the same"}
 		}
 	}
-	cfg.Name = team.inside(r.consumer)
+	cfg.Name = team.StoredConsumer(r.consumer)
 	if cfg.Durable != "" {
 		cfg.Durable = cfg.Name
 	}

@@ -19,9 +19,6 @@ func Account(team string) string { return accountPrefix + team }
 
 const accountPrefix = "team-"
 
-// mark parts a team's name from that of its consumer, which so is nobody else's on the log.
-const mark = "@"
-
 // rights are what a team may do to logs.
 type rights struct{ users.Team }
 
@@ -38,33 +35,19 @@ func (r rights) readOnly() bool { return r.Name == users.Readers }
 // works tells whether a consumer is that of a group of the team's.
 func (r rights) works(consumer string) bool { return slices.Contains(r.Groups, consumer) }
 
-// inside is how the log has a consumer that the team knows as name.
-func (r rights) inside(name string) string {
-	if r.works(name) {
-		return name
-	}
-	return r.Name + mark + name
-}
-
-// outside is how the team knows a log's consumer; false for those of others.
-func (r rights) outside(name string) (string, bool) {
-	own, is := strings.CutPrefix(name, r.Name+mark)
-	return own, is || r.works(name)
-}
-
 // show has a consumer's info as the team knows it; false for those of others.
 func (r rights) show(info *server.ConsumerInfo) bool {
 	if info == nil {
 		return false
 	}
-	name, its := r.outside(info.Name)
+	name, its := r.VisibleConsumer(info.Name)
 	if !its {
 		return false
 	}
 	if info.Name = name; info.Config != nil {
 		cfg := *info.Config
-		cfg.Name, _ = r.outside(cfg.Name)
-		cfg.Durable, _ = r.outside(cfg.Durable)
+		cfg.Name, _ = r.VisibleConsumer(cfg.Name)
+		cfg.Durable, _ = r.VisibleConsumer(cfg.Durable)
 		cfg.DeliverSubject = strings.TrimPrefix(cfg.DeliverSubject, r.inbox())
 		info.Config = &cfg
 	}

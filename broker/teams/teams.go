@@ -30,11 +30,13 @@ type Teams struct {
 	here      string // see near
 	known     atomic.Pointer[map[string]rights]
 
-	mu     sync.Mutex // guards what follows, and orders changes
-	logs   []string   // streams of them
-	made   map[string]*account
-	relays map[string]*nats.Subscription
-	shut   map[string][]geo.Topic // topics of teams' own streams that take nothing
+	mu   sync.Mutex // guards what follows, and orders changes
+	logs []string   // streams of them
+	// virtual holds the virtual streams that each team can consume.
+	virtual map[string][]string
+	made    map[string]*account
+	relays  map[string]*nats.Subscription
+	shut    map[string][]geo.Topic // topics of teams' own streams that take nothing
 }
 
 // New is for teams that are there from the start on, at whatever server runs.
@@ -176,9 +178,9 @@ func (t *Teams) subjectsOf(streams []string) map[string]bool {
 		for _, name := range team.Groups {
 			wanted[team.outbox()+group.FetchSubject(name)] = true
 		}
-		for _, stream := range streams {
+		for _, stream := range t.readable(team, streams) {
 			for _, subject := range t.relayed(stream) {
-				wanted[team.outbox()+subject] = team.reads(stream)
+				wanted[team.outbox()+subject] = true
 			}
 		}
 	}
@@ -191,8 +193,8 @@ func (t *Teams) subscribe(wanted map[string]bool) error {
 		return nil
 	}
 	fresh := false
-	for subject, wants := range wanted {
-		if !wants || t.relays[subject] != nil {
+	for subject := range wanted {
+		if t.relays[subject] != nil {
 			continue
 		}
 		fresh = true

@@ -8,8 +8,11 @@ import (
 	"slices"
 
 	"geomq/admin"
+	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/node/groups/deadletters"
+	"geomq/node/groups/positions"
 	"geomq/node/logs"
 	"geomq/node/steps"
 )
@@ -87,4 +90,21 @@ func (k *Keeper) Clients(g *group.Definition) (all []*group.Client) {
 		}
 	}
 	return all
+}
+
+// Progress returns g's position on the CommitLogs of a log, and on those of its dead-letter log that hold retries for g.
+func (k *Keeper) Progress(g *group.Definition, log geo.LogName) (all []broker.GroupProgress) {
+	for _, d := range k.activeLogs(g) {
+		if d.ID.Log == log || !serves(d, g) && deadletters.Source(d.ID.Log) == log {
+			part := g.PartOf(d.ID, k.Config.Region)
+			share := k.Positions.Share(positions.Key{Group: g.Name, Part: part}, g.Start(part), d.ID.Origin)
+			all = append(all, broker.GroupProgress{Log: d.ID, Done: share.Done, Left: share.Left})
+		}
+	}
+	return all
+}
+
+// Idle reports whether all regions are reachable and none has members of g.
+func (k *Keeper) Idle(g *group.Definition) bool {
+	return len(k.Regions.Silent()) == 0 && !slices.ContainsFunc(k.shares(g.Name), func(s positions.Share) bool { return len(s.Members) > 0 })
 }

@@ -246,6 +246,9 @@ func (w *work) asked(ctx context.Context, name string, state *consumer) (c broke
 
 // one looks at one group's consumer and takes the next step with it.
 func (w *work) one(ctx context.Context, g *group.Definition, state *consumer) error {
+	if !g.Managed() && state.turn.Number == 0 && state.members.IsZero() && time.Since(state.since) < memberPatience {
+		state.moved = true // an application that has just created its group is about to pull
+	}
 	c, exists, err := w.asked(ctx, g.Name, state)
 	if err != nil {
 		return err

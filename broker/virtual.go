@@ -1,0 +1,64 @@
+package broker
+
+import (
+	"context"
+	"sync"
+
+	"geomq/broker/jsapi"
+	"geomq/broker/virtual"
+	"geomq/broker/wire"
+)
+
+// Types that a node needs to provide virtual streams; see Config.Catalog.
+type (
+	Catalog       = virtual.Catalog
+	VirtualStream = virtual.Stream
+	GroupProgress = virtual.Progress
+)
+
+// serveVirtual starts to serve the virtual streams. It returns nil if there is no catalog.
+func (b *Broker) serveVirtual() *virtual.Server {
+	if b.cfg.Catalog == nil {
+		return nil
+	}
+	s := virtual.New(virtual.Config{
+		Name: b.cfg.Name, MaxPayload: b.cfg.MaxPayload, API: b.api, Broker: virtualBroker{b}, Catalog: b.cfg.Catalog, Log: b.cfg.Log,
+	})
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { s.Run(ctx) })
+	b.stopVirtual = func() {
+		cancel()
+		running.Wait()
+	}
+	return s
+}
+
+// virtualBroker implements virtual.Broker.
+type virtualBroker struct{ b *Broker }
+
+func (v virtualBroker) Dial(ctx context.Context, name string) (*wire.Conn, error) {
+	return v.b.engine.Dial(ctx, name)
+}
+
+func (v virtualBroker) Courier() (virtual.Courier, error) {
+	c, err := v.b.Courier(nil)
+	if err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+func (v virtualBroker) Intercept(name string) (pullPrefix string, err error) {
+	if pullPrefix = jsapi.Prefix + jsapi.NextEndpoint; v.b.cfg.clustered() {
+		pullPrefix = v.b.gate.PullPrefix()
+	}
+	return pullPrefix, v.b.gate.Intercept(name)
+}
+
+func (v virtualBroker) Withheld(stream string) string          { return v.b.gate.Withheld(stream) }
+func (v virtualBroker) Teams() []virtual.Caller                { return v.b.teams.Callers() }
+func (v virtualBroker) Expose(names map[string][]string) error { return v.b.teams.Expose(names) }
+
+// Refusal returns the error by which a Catalog refuses a client's request permanently.
+func Refusal(reason error) error { return virtual.Refusal(reason) }

@@ -1,0 +1,178 @@
+package virtual
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"geomq/broker/wire"
+)
+
+// requestTimeout is below the 5 s after which most clients give up, so that they receive the reason.
+const requestTimeout = 4 * time.Second
+
+// apiRequest is a request for a virtual stream. Brokers forward it to each other as JSON.
+type apiRequest struct {
+	Caller Caller
+	Verb   string
+	Stream Stream
+	// Consumer is the name that the client uses, or empty.
+	Consumer string
+	Body     []byte
+	// Forwarded counts the brokers that have forwarded the request.
+	Forwarded int
+}
+
+// handler returns the function that serves a verb, or nil if the verb is not about one stream.
+func (s *Server) handler(verb string) func(context.Context, *apiRequest) (any, error) {
+	switch verb {
+	case "STREAM.INFO":
+		return s.getStream
+	case "STREAM.CREATE", "STREAM.UPDATE":
+		return s.declareStream
+	case "STREAM.MSG.GET":
+		return s.getMessage
+	case "CONSUMER.CREATE", "CONSUMER.DURABLE.CREATE":
+		return s.createConsumer
+	case "CONSUMER.INFO":
+		return s.getConsumer
+	case "CONSUMER.DELETE":
+		return s.deleteConsumer
+	case "CONSUMER.LIST", "CONSUMER.NAMES":
+		return s.listConsumers
+	case "STREAM.DELETE":
+		return unsupported("use geomq log retire")
+	case "STREAM.PURGE":
+		return unsupported("use geomq log purge")
+	case "STREAM.MSG.DELETE":
+		return unsupported("use geomq log delete")
+	case "STREAM.SNAPSHOT", "STREAM.RESTORE":
+		return unsupported("use geomq backup")
+	case "CONSUMER.PAUSE", "CONSUMER.UNPIN":
+		return unsupported("stop the consumer's clients instead")
+	}
+	return nil
+}
+
+func unsupported(alternative string) func(context.Context, *apiRequest) (any, error) {
+	return func(_ context.Context, r *apiRequest) (any, error) {
+		return nil, forbidden("%s is not supported on %s, a log that is replicated between regions: %s", r.Verb, r.Stream.Name, alternative)
+	}
+}
+
+// Answer serves a request to a JetStream endpoint, such as CONSUMER.INFO.ORDERS.billing. It returns false if the
+// request is not about a virtual stream.
+func (s *Server) Answer(c Caller, endpoint string, body []byte) (response []byte, ok bool) {
+	r, tokens := &apiRequest{Caller: c, Body: body}, strings.Split(endpoint, ".")
+	for n := 2; n <= 3 && n < len(tokens) && !ok; n++ {
+		if r.Verb = strings.Join(tokens[:n], "."); s.handler(r.Verb) == nil {
+			continue
+		}
+		if r.Stream, ok = s.stream(tokens[n]); n+1 < len(tokens) {
+			r.Consumer = tokens[n+1]
+		}
+	}
+	if !ok || !c.reads(r.Stream.Log) {
+		return nil, false
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+	defer cancel()
+	if shadowed, err := s.shadowed(ctx, c.Account, r.Stream.Name); shadowed || err != nil {
+		return encode(r, nil, err), !shadowed
+	}
+	if c.Team != nil && c.Broker != s.cfg.Name && !s.cfg.API.Alone {
+		// Any broker may receive a team's request, but only the client's broker knows where its last consumer stopped.
+		if response, err := s.forward(ctx, peerPrefix+brokerID(c.Broker)+".api", r); !errors.Is(err, nats.ErrNoResponders) {
+			return encode(r, response, err), true
+		}
+	}
+	return s.execute(ctx, r), true
+}
+
+func (s *Server) execute(ctx context.Context, r *apiRequest) []byte {
+	response, err := s.handler(r.Verb)(ctx, r)
+	return encode(r, response, err)
+}
+
+func encode(r *apiRequest, response any, err error) []byte {
+	if err != nil {
+		response = server.ApiResponse{Type: server.JSApiSystemResponseType, Error: apiError(r.Stream.Name, err)}
+	}
+	data, _ := json.Marshal(response) // JetStream's types always marshal
+	return data
+}
+
+// decode parses the body of a request, which may be empty.
+func (r *apiRequest) decode(into any) error {
+	if len(strings.TrimSpace(string(r.Body))) == 0 {
+		return nil
+	}
+	if err := json.Unmarshal(r.Body, into); err != nil {
+		return server.NewJSInvalidJSONError(err)
+	}
+	return nil
+}
+
+// maxForwards allows a request to go to the client's broker, and from there to the leader or to a consumer's owner.
+const maxForwards = 2
+
+// forward passes a request to another broker of the region and returns its response.
+func (s *Server) forward(ctx context.Context, subject string, r *apiRequest) (json.RawMessage, error) {
+	forwarded := *r
+	if forwarded.Forwarded++; forwarded.Forwarded > maxForwards {
+		return nil, errors.New("the region's brokers are changing roles")
+	}
+	data, _ := json.Marshal(forwarded) // plain data
+	m, err := s.cfg.API.Conn.RequestWithContext(ctx, subject, data)
+	if err != nil {
+		return nil, err
+	}
+	return m.Data, nil
+}
+
+// servePeers serves the requests that other brokers forward.
+func (s *Server) servePeers(conn *wire.Conn) error {
+	if s.cfg.API.Alone {
+		return nil
+	}
+	serve := func(m *wire.Msg) {
+		var r apiRequest
+		if json.Unmarshal(m.Body, &r) != nil || s.handler(r.Verb) == nil || !strings.HasPrefix(string(m.Reply), peerReplies) {
+			return
+		}
+		reply := string(m.Reply)
+		go func() {
+			ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+			defer cancel()
+			_ = conn.Publish(reply, "", nil, s.execute(ctx, &r)) // the requester times out
+		}()
+	}
+	_, toBroker := conn.Subscribe(peerPrefix+s.id+".api", serve)
+	_, toLeader := conn.Subscribe(leaderSubject, func(m *wire.Msg) {
+		if s.cfg.Catalog.Leader() {
+			serve(m)
+		}
+	})
+	_, pulls := conn.Subscribe(pullSubject(s.id, "*", "*"), func(m *wire.Msg) {
+		tokens := strings.Split(string(m.Subject), ".")
+		stream, _ := s.stream(tokens[len(tokens)-2])
+		if one := s.session(&stream, tokens[len(tokens)-1]); one != nil && s.checkInbox(string(m.Reply)) == nil {
+			one.pull(string(m.Reply), m.Body)
+		}
+	})
+	return errors.Join(toBroker, toLeader, pulls)
+}
+
+// peerReplies begins the reply subjects of brokers. A client can make JetStream publish stored messages to any subject,
+// but not with such a reply subject, so it cannot forge a forwarded request.
+const peerReplies = "geomq.inbox."
+
+// pullSubject returns the subject on which a broker receives forwarded pull requests.
+func pullSubject(broker, stream, consumer string) string {
+	return peerPrefix + broker + ".next." + stream + "." + consumer
+}

@@ -1,0 +1,94 @@
+package virtual
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/geo"
+)
+
+// importerName begins the connection names of geomq's importer. All of its versions look up the stream that stores a
+// subject, and compare it with the stream in publish acknowledgements.
+const importerName = "geomq import"
+
+// AddToList adds the virtual streams to a page of STREAM.NAMES or STREAM.LIST. They follow the last real stream. In a
+// lookup by subject, a log's virtual stream replaces its parts.
+func (s *Server) AddToList(c Caller, endpoint string, body, response []byte) []byte {
+	var request server.JSApiStreamNamesRequest
+	var page streamPage
+	r := &apiRequest{Body: body, Stream: Stream{Name: "the list of streams"}}
+	if r.decode(&request) != nil || json.Unmarshal(response, &page) != nil || page.Error != nil || strings.HasPrefix(c.Program, importerName) {
+		return response
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+	defer cancel()
+	streams, err := s.streamsOf(ctx, &c)
+	if err != nil {
+		return encode(r, nil, err)
+	}
+	infos, listed := page.infos(), len(page.Streams)
+	last := max(request.Offset, 0)+listed >= page.Total
+	added := max(request.Offset-page.Total, 0) // by earlier pages
+	if request.Subject != "" {
+		streams = slices.DeleteFunc(streams, func(s Stream) bool { return s.Name != string(s.Log) || !s.Topics.Overlaps(geo.Topic(request.Subject)) })
+		page.Streams = slices.DeleteFunc(page.Streams, func(item json.RawMessage) bool {
+			id, err := geo.ParseCommitLog(nameOf(item))
+			return err == nil && slices.ContainsFunc(streams, func(s Stream) bool { return s.Log == id.Log })
+		})
+	}
+	page.Total += len(streams) - (listed - len(page.Streams))
+	if !last {
+		return encode(r, page, nil)
+	}
+	for _, stream := range streams[min(added, len(streams)):] {
+		var item any = stream.Name
+		if endpoint == "STREAM.LIST" {
+			item, err = s.streamInfo(ctx, &stream, func(ctx context.Context, part string) (*server.StreamInfo, error) {
+				if infos[part] != nil {
+					return infos[part], nil
+				}
+				if slices.Contains(page.Missing, part) {
+					return nil, context.DeadlineExceeded
+				}
+				return s.cfg.API.Current(ctx, part)
+			})
+		}
+		if err != nil {
+			return response // the node is starting
+		}
+		page.Streams = append(page.Streams, encode(r, item, nil))
+	}
+	return encode(r, page, nil)
+}
+
+// streamPage is a response to STREAM.NAMES or STREAM.LIST.
+type streamPage struct {
+	server.ApiResponse
+	server.ApiPaged
+	Streams []json.RawMessage `json:"streams"`
+	Missing []string          `json:"missing,omitempty"`
+	Offline map[string]string `json:"offline,omitempty"`
+}
+
+// infos returns the stream infos on the page by name.
+func (p *streamPage) infos() map[string]*server.StreamInfo {
+	infos := map[string]*server.StreamInfo{}
+	for _, item := range p.Streams {
+		if info := new(server.StreamInfo); json.Unmarshal(item, info) == nil && !slices.Contains(p.Missing, info.Config.Name) {
+			infos[info.Config.Name] = info
+		}
+	}
+	return infos
+}
+
+func nameOf(item json.RawMessage) (name string) {
+	var info struct{ Config struct{ Name string } }
+	if json.Unmarshal(item, &name) != nil && json.Unmarshal(item, &info) == nil {
+		return info.Config.Name
+	}
+	return name
+}

@@ -1,0 +1,264 @@
+package virtual
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/datafolder"
+	"geomq/broker/jsapi"
+	"geomq/broker/wire"
+	"geomq/geo"
+	"geomq/geo/group"
+)
+
+const (
+	// lingerTimeout is how long the session of a durable consumer stays without clients. Its probes count as members of the group.
+	lingerTimeout = time.Second
+	// newPartInterval is how often an ephemeral consumer looks for a replica that did not exist yet.
+	newPartInterval = 2 * time.Second
+)
+
+// tick follows changes of clients, groups and parts, and closes a session that is no longer used.
+func (s *session) tick() {
+	courier, err := s.srv.cfg.Broker.Courier()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return
+	}
+	if err == nil {
+		s.courier = courier
+	}
+	now := time.Now()
+	s.dropAbandoned()
+	for _, src := range s.sources {
+		s.returnSurplus(src, now.Add(-surplusTimeout))
+	}
+	if s.ephemeral != nil {
+		s.tickEphemeral(now)
+	} else {
+		s.tickDurable(now)
+	}
+	s.advance()
+}
+
+func (s *session) tickDurable(now time.Time) {
+	if len(s.waiting) == 0 && now.Sub(s.lastActive) > lingerTimeout+pullExpiry+replyTimeout {
+		s.closeLocked("")
+		return
+	}
+	if s.group != nil {
+		g := s.srv.groupOf(&s.stream, s.name)
+		if g == nil {
+			s.closeLocked(statusConsumerDeleted)
+			return
+		}
+		s.setGroup(g)
+	}
+	if !s.resolved || s.suspect && s.group == nil || s.forward != nil && now.Sub(s.refreshAt) > lingerTimeout {
+		s.refresh(now)
+	}
+}
+
+func (s *session) tickEphemeral(now time.Time) {
+	cfg := &s.ephemeral.cfg
+	if !s.resolved {
+		return
+	}
+	if cfg.DeliverSubject != "" && s.courier.Bound(cfg.DeliverSubject, cfg.DeliverGroup) {
+		s.pushLocked(cfg, nil)
+	}
+	threshold := cfg.InactiveThreshold
+	if !s.merges() && s.delivered > 0 && cfg.DeliverSubject == "" {
+		threshold = max(threshold, cfg.AckWait) // the client may be processing messages
+	}
+	if len(s.waiting) == 0 && now.Sub(s.lastActive) > threshold {
+		s.closeLocked("")
+		go s.srv.deleteInactive(s)
+		return
+	}
+	for _, src := range s.sources {
+		if now.Sub(src.usedAt) > maxWatch+replyTimeout { // keep the backing consumer active
+			s.sendCheck(src, now)
+		}
+	}
+	if s.suspect || now.Sub(s.refreshAt) > newPartInterval && len(s.missingPartsLocked()) > 0 {
+		s.refresh(now)
+	}
+}
+
+// deleteInactive deletes the backing consumers of a closed session, unless the name is in use again.
+func (s *Server) deleteInactive(one *session) {
+	defer s.locks.Lock(one.name)()
+	if next := s.session(&one.stream, one.name); (next == nil || next.ephemeral == nil) && s.cfg.Catalog.Group(one.name) == nil {
+		s.deleteBacking(context.Background(), one.name, one.close(""))
+	}
+}
+
+// refresh starts a lookup of the consumer in the background, unless one is running.
+func (s *session) refresh(now time.Time) {
+	if s.refreshing || s.ephemeral != nil && !s.resolved {
+		return
+	}
+	suspect := s.suspect
+	s.refreshing, s.suspect, s.refreshAt = true, false, now
+	go func() {
+		ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+		defer cancel()
+		if s.ephemeral != nil {
+			s.srv.refreshEphemeral(ctx, s, suspect)
+		} else {
+			s.srv.refreshDurable(ctx, s)
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.refreshing = false
+	}()
+}
+
+// refreshDurable finds out what a session's name refers to. After an error its requests keep waiting, and tick retries.
+func (s *Server) refreshDurable(ctx context.Context, one *session) {
+	var t target
+	shadowed, err := s.shadowed(ctx, datafolder.AppAccount, one.stream.Name)
+	if err == nil {
+		t, err = s.resolve(ctx, &one.stream, one.name)
+	}
+	one.mu.Lock()
+	defer one.mu.Unlock()
+	if one.suspect = one.suspect || err != nil; err != nil || one.closed {
+		return
+	}
+	wasResolved := one.resolved
+	one.resolved, one.forward = true, nil
+	switch {
+	case shadowed:
+		for _, r := range one.waiting {
+			s.passOn(one.stream.Name, one.name, r.inbox, r.body)
+		}
+		one.closeLocked("")
+	case t.group != nil:
+		one.setGroup(t.group)
+	case t.owner != "" && one.courier.Hears(pullSubject(t.owner, one.stream.Name, one.name)):
+		one.forward = one.forwardTo(pullSubject(t.owner, one.stream.Name, one.name))
+	case t.native != nil && canRelay(t.native.Config):
+		part, _ := geo.ParseCommitLog(t.native.Stream)
+		one.setParts([]geo.CommitLog{part}, one.name)
+	case t.native != nil:
+		one.forward = one.forwardTo(jsapi.Prefix + jsapi.NextEndpoint + t.native.Stream + "." + one.name)
+	case wasResolved && len(one.sources) > 0:
+		one.closeLocked(statusConsumerDeleted)
+	default:
+		one.closeLocked(statusNoResponders)
+	}
+	for _, r := range slices.Clone(one.waiting) {
+		one.admit(r)
+	}
+	one.advance()
+}
+
+// canRelay reports whether a session can serve a native consumer. Its clients then keep receiving when it becomes a group.
+func canRelay(cfg *server.ConsumerConfig) bool {
+	return cfg.DeliverSubject == "" && cfg.AckPolicy == server.AckExplicit && cfg.PriorityPolicy == server.PriorityNone &&
+		cfg.MaxRequestBatch == 0 && cfg.MaxRequestExpires == 0 && cfg.MaxRequestMaxBytes == 0
+}
+
+func (s *session) forwardTo(subject string) func(*request) {
+	return func(r *request) { _ = s.conn.Publish(subject, r.inbox, nil, r.body) } // the client retries
+}
+
+// mayPull reports whether the client at an inbox may consume a group.
+func (s *Server) mayPull(inbox string, g *group.Definition, log geo.LogName) bool {
+	if !strings.HasPrefix(inbox, teamInboxes) {
+		return true
+	}
+	return slices.ContainsFunc(s.cfg.Broker.Teams(), func(c Caller) bool {
+		return strings.HasPrefix(inbox, c.Inbox) && slices.Contains(c.Team.Groups, g.Name) && c.reads(log)
+	})
+}
+
+// setGroup updates the session to a group's definition and parts.
+func (s *session) setGroup(g *group.Definition) {
+	if g != s.group {
+		s.group, s.cfg = g, configOf(&s.stream, g)
+	}
+	for _, r := range slices.Clone(s.waiting) {
+		if r.push != nil && (!s.srv.cfg.Catalog.Leader() || !slices.Contains(s.srv.cfg.Catalog.Clients(g), r.client) || !s.srv.mayPull(r.inbox, g, s.stream.Log)) {
+			s.finish(r, "") // groupMonitor adds it again if it is still valid
+		}
+	}
+	var parts []geo.CommitLog
+	for _, p := range s.srv.cfg.Catalog.Progress(g, s.stream.Log) {
+		parts = append(parts, p.Log)
+	}
+	s.setParts(parts, g.Name)
+}
+
+// setParts opens and closes sources so that the session reads these parts.
+func (s *session) setParts(parts []geo.CommitLog, consumer string) {
+	s.sources = slices.DeleteFunc(s.sources, func(src *source) bool {
+		obsolete := !slices.Contains(parts, src.part) && !src.pull.active() && len(src.queue) == 0
+		if obsolete {
+			s.closeSource(src)
+		}
+		return obsolete
+	})
+	for _, part := range parts {
+		if !s.reads(part) {
+			s.openSource(&source{part: part}, consumer)
+		}
+	}
+}
+
+func (s *session) reads(part geo.CommitLog) bool {
+	return slices.ContainsFunc(s.sources, func(src *source) bool { return src.part == part })
+}
+
+// addSources adds the backing consumers of an ephemeral consumer.
+func (s *session) addSources(sources []*source) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return
+	}
+	for _, src := range sources {
+		s.openSource(src, s.name)
+	}
+	s.cfg, s.resolved, s.refreshAt = s.ephemeral.cfg, true, time.Now()
+	s.advance()
+}
+
+func (s *session) openSource(src *source, consumer string) {
+	src.subject, src.inbox, src.usedAt = jsapi.Prefix+jsapi.NextEndpoint+src.part.Stream()+"."+consumer, jsapi.NewInbox()+".", time.Now()
+	var err error
+	if src.sub, err = s.conn.Subscribe(src.inbox+"*", func(m *wire.Msg) { s.receive(src, m) }); err == nil {
+		s.sources = append(s.sources, src)
+	}
+}
+
+func (s *session) closeSource(src *source) {
+	_ = src.sub.Unsubscribe() // fails only with the connection
+	s.returnSurplus(src, time.Now())
+}
+
+func (s *session) parts() (parts []geo.CommitLog) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, src := range s.sources {
+		parts = append(parts, src.part)
+	}
+	return parts
+}
+
+func (s *session) missingParts() []geo.CommitLog {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.missingPartsLocked()
+}
+
+func (s *session) missingPartsLocked() []geo.CommitLog {
+	return slices.DeleteFunc(s.srv.cfg.Catalog.Parts(s.stream.Log), s.reads)
+}

@@ -1,0 +1,135 @@
+package virtual
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"math"
+	"strconv"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/geo/group"
+)
+
+// Statuses that JetStream sends to consumers.
+const (
+	statusNoMessages       = "404 No Messages"
+	statusTimeout          = "408 Request Timeout"
+	statusTooLarge         = "409 Message Size Exceeds MaxBytes"
+	statusBatchCompleted   = "409 Batch Completed"
+	statusConsumerDeleted  = "409 Consumer Deleted"
+	statusLeadershipChange = "409 Leadership Change"
+	statusMaxWaiting       = "409 Exceeded MaxWaiting"
+	statusNoResponders     = "503"
+)
+
+const (
+	// noWaitTimeout ends a request with no_wait while the consumer is unavailable.
+	noWaitTimeout = 2 * time.Second
+	// flowWindow is the number of bytes after which a push subscriber is asked for confirmation. Delivery stops at twice as many.
+	// Each message counts at least flowMinSize.
+	flowWindow, flowMinSize = 1 << 20, 256
+)
+
+// request is a client's demand for messages: a pull request, or a subscription to a push consumer.
+type request struct {
+	inbox   string
+	body    []byte // of a pull request, to forward it
+	options server.JSApiConsumerGetNextRequest
+	invalid string // why a virtual consumer refuses the request
+	arrived time.Time
+	// expires and heartbeatAt are zero if the request has no such deadline.
+	expires, heartbeatAt time.Time
+	// messages and bytes remain to be delivered; bytes applies only with options.MaxBytes.
+	messages, bytes int
+
+	// The following fields are used for push subscribers only.
+	push   *server.ConsumerConfig
+	client *group.Client // that push was decoded from; nil for an ephemeral consumer
+	// flowSubject is where the client confirms flowBytes of the unconfirmed bytes. It is empty if no confirmation is due.
+	flowSubject            string
+	unconfirmed, flowBytes int
+	// lastConsumer and lastStream are the sequences of the last delivery, which heartbeats repeat.
+	lastConsumer, lastStream uint64
+}
+
+// parsePull parses a pull request: empty, a batch size, or JSON.
+func parsePull(inbox string, body []byte, now time.Time) *request {
+	r := &request{inbox: inbox, body: bytes.Clone(bytes.TrimSpace(body)), arrived: now}
+	o := &r.options
+	if len(r.body) > 0 && r.body[0] == '{' {
+		if err := json.Unmarshal(r.body, o); err != nil {
+			r.invalid = "invalid JSON"
+		}
+	} else {
+		o.Batch, _ = strconv.Atoi(string(r.body)) // anything else means 1, as in JetStream
+	}
+	r.messages, r.bytes = min(max(o.Batch, 1), math.MaxInt32), max(o.MaxBytes, 0)
+	switch {
+	case o.Heartbeat > 0 && o.Heartbeat > o.Expires/2:
+		r.invalid = "heartbeat value too large"
+	case o.PriorityGroup != server.PriorityGroup{}:
+		r.invalid = "priority groups are not supported"
+	case o.Expires != 0:
+		r.expires = now.Add(o.Expires)
+	case o.NoWait:
+		r.expires = now.Add(noWaitTimeout)
+	}
+	if o.Heartbeat > 0 && r.invalid == "" {
+		o.Heartbeat = max(o.Heartbeat, time.Millisecond)
+		r.heartbeatAt = now.Add(o.Heartbeat)
+	}
+	return r
+}
+
+func newPush(cfg *server.ConsumerConfig, client *group.Client, now time.Time) *request {
+	r := &request{inbox: cfg.DeliverSubject, arrived: now, messages: math.MaxInt32, push: cfg, client: client}
+	if r.options.Heartbeat = cfg.Heartbeat; cfg.Heartbeat > 0 {
+		r.heartbeatAt = now.Add(cfg.Heartbeat)
+	}
+	return r
+}
+
+// exceeds returns the status that refuses a pull request beyond a consumer's limits, or "".
+func (r *request) exceeds(cfg *server.ConsumerConfig) string {
+	switch o := &r.options; {
+	case r.push != nil:
+	case cfg.MaxRequestBatch > 0 && o.Batch > cfg.MaxRequestBatch:
+		return fmt.Sprintf("409 Exceeded MaxRequestBatch of %d", cfg.MaxRequestBatch)
+	case cfg.MaxRequestExpires > 0 && o.Expires > cfg.MaxRequestExpires:
+		return fmt.Sprintf("409 Exceeded MaxRequestExpires of %v", cfg.MaxRequestExpires)
+	case cfg.MaxRequestMaxBytes > 0 && o.MaxBytes > cfg.MaxRequestMaxBytes:
+		return fmt.Sprintf("409 Exceeded MaxRequestMaxBytes of %d", cfg.MaxRequestMaxBytes)
+	}
+	return ""
+}
+
+func (r *request) limitsBytes() bool { return r.options.MaxBytes > 0 }
+
+// stalled reports whether flow control has stopped delivery.
+func (r *request) stalled() bool { return r.unconfirmed >= 2*flowWindow }
+
+// endsWhenDrained reports whether the request ends once no more messages are available.
+func (r *request) endsWhenDrained() bool {
+	return r.options.NoWait && (r.options.Expires == 0 || r.messages < r.options.Batch)
+}
+
+// finalStatus returns the header that ends the request.
+func (r *request) finalStatus(status string) []byte {
+	if status == statusNoResponders || status == statusNoMessages {
+		return statusHeader(status)
+	}
+	return statusHeader(fmt.Sprintf("%s\r\n%s: %d\r\n%s: %d", status, server.JSPullRequestPendingMsgs, r.messages, server.JSPullRequestPendingBytes, r.bytes))
+}
+
+func (r *request) heartbeat() []byte {
+	status := fmt.Sprintf("100 Idle Heartbeat\r\n%s: %d\r\n%s: %d", server.JSLastConsumerSeq, r.lastConsumer, server.JSLastStreamSeq, r.lastStream)
+	if r.flowSubject != "" {
+		status += "\r\n" + server.JSConsumerStalled + ": " + r.flowSubject
+	}
+	return statusHeader(status)
+}
+
+func statusHeader(status string) []byte { return []byte("NATS/1.0 " + status + "\r\n\r\n") }

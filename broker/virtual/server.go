@@ -1,0 +1,235 @@
+package virtual
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"geomq/broker/datafolder"
+	"geomq/broker/jsapi"
+	"geomq/broker/wire"
+	"geomq/geo/sleep"
+)
+
+const (
+	// tickInterval is the period of maintenance while there are sessions or push consumers, and idleInterval otherwise.
+	// Maintenance only reads this process's memory.
+	tickInterval, idleInterval = 250 * time.Millisecond, time.Second
+	redialInterval             = 50 * time.Millisecond
+
+	// peerPrefix begins the subjects on which the brokers of a region forward requests to each other.
+	peerPrefix    = "geomq.virtual."
+	leaderSubject = peerPrefix + "leader"
+)
+
+// Server serves the virtual streams at one broker.
+type Server struct {
+	cfg     Config
+	id      string // identifies the broker in subjects
+	locks   jsapi.Locks
+	cursors cursorCache
+	waiting atomic.Int64  // pull requests in all sessions
+	wake    chan struct{} // requests maintenance now
+
+	mu         sync.Mutex // guards the following fields; never held while locking a session
+	conn       *wire.Conn // nil while disconnected
+	sessions   map[sessionKey]*session
+	ephemerals int
+	shadows    map[shadowKey]bool // the latest results of shadowed
+}
+
+// sessionKey identifies a consumer by the namespace of its stream and its stored name.
+type sessionKey struct{ stream, name string }
+
+// New returns a Server. It answers API requests at once, and delivers messages while Run is running.
+func New(cfg Config) *Server {
+	return &Server{
+		cfg: cfg, id: brokerID(cfg.Name), wake: make(chan struct{}, 1),
+		sessions: map[sessionKey]*session{}, shadows: map[shadowKey]bool{},
+	}
+}
+
+func brokerID(name string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(name)))[:16] }
+
+// Run serves pull requests and push consumers until ctx is cancelled. It reconnects when the broker restarts its server.
+func (s *Server) Run(ctx context.Context) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { s.watchNames(ctx) })
+	for ok := true; ok; ok = sleep.For(ctx, redialInterval) {
+		conn, err := s.cfg.Broker.Dial(ctx, "geomq virtual streams")
+		if err != nil {
+			continue
+		}
+		if err := s.serve(ctx, conn); err != nil && ctx.Err() == nil {
+			s.cfg.Log.Debug("virtual streams lost their connection to the broker", "error", err)
+		}
+		s.setConn(nil)
+		for _, one := range s.allSessions() {
+			one.close(statusLeadershipChange) // clients pull again
+		}
+		_ = conn.Close() // it may have failed already
+	}
+}
+
+func (s *Server) setConn(conn *wire.Conn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.conn = conn
+}
+
+func (s *Server) allSessions() []*session {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Values(s.sessions))
+}
+
+// serve runs maintenance until the connection fails or ctx is cancelled.
+func (s *Server) serve(ctx context.Context, conn *wire.Conn) error {
+	s.setConn(conn)
+	if err := s.servePeers(conn); err != nil {
+		return err
+	}
+	intercepted, groups := map[string]bool{}, groupMonitor{srv: s}
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-conn.Done():
+			return conn.Err()
+		case <-timer.C:
+		case <-s.wake:
+		}
+		for _, stream := range s.cfg.Catalog.Streams() {
+			if intercepted[stream.Name] {
+				continue
+			}
+			if err := s.intercept(conn, stream.Name); err != nil {
+				return err
+			}
+			intercepted[stream.Name] = true
+		}
+		busy := groups.tick(ctx)
+		for _, one := range s.allSessions() {
+			one.tick()
+			busy = true
+		}
+		if timer.Reset(idleInterval); busy {
+			timer.Reset(tickInterval)
+		}
+	}
+}
+
+func (s *Server) intercept(conn *wire.Conn, name string) error {
+	prefix, err := s.cfg.Broker.Intercept(name)
+	if err != nil {
+		return err
+	}
+	prefix += name + "."
+	_, err = conn.Subscribe(prefix+"*", func(m *wire.Msg) {
+		s.Pull(name, strings.TrimPrefix(string(m.Subject), prefix), string(m.Reply), m.Body)
+	})
+	return err
+}
+
+func (s *Server) wakeUp() {
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+// stream returns the virtual stream of that name.
+func (s *Server) stream(name string) (Stream, bool) {
+	for _, stream := range s.cfg.Catalog.Streams() {
+		if stream.Name == name {
+			return stream, true
+		}
+	}
+	return Stream{}, false
+}
+
+// Pull serves a pull request for the consumer with that stored name. It does not block, and does not retain body.
+func (s *Server) Pull(streamName, consumer, reply string, body []byte) {
+	stream, ok := s.stream(streamName)
+	if shadowed, _ := s.lastShadowed(datafolder.AppAccount, streamName); !ok || shadowed {
+		s.passOn(streamName, consumer, reply, body)
+		return
+	}
+	if s.checkInbox(reply) != nil {
+		return
+	}
+	for { // a session may close between the lookup and the call
+		one, err := s.openSession(stream, consumer, nil)
+		if err != nil || one.pull(reply, body) {
+			return
+		}
+	}
+}
+
+// passOn delivers a pull request to a real stream. Outside a cluster the stream has received the request already.
+func (s *Server) passOn(stream, consumer, reply string, body []byte) {
+	if !s.cfg.API.Alone {
+		_ = s.cfg.API.Conn.PublishRequest(jsapi.RawPrefix+jsapi.NextEndpoint+stream+"."+consumer, reply, body) // the client retries
+	}
+}
+
+// openSession returns the session of a consumer, and creates it if necessary. If e is not nil, it replaces the session with a
+// new one for that ephemeral consumer.
+func (s *Server) openSession(stream Stream, name string, e *ephemeral) (*session, error) {
+	key := sessionKey{stream.namespace(), name}
+	s.mu.Lock()
+	existing := s.sessions[key]
+	s.mu.Unlock()
+	if existing != nil && e == nil {
+		return existing, nil
+	}
+	if existing != nil {
+		existing.close(statusLeadershipChange)
+	}
+	courier, err := s.cfg.Broker.Courier()
+	if err != nil {
+		return nil, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.conn == nil:
+		return nil, errStarting
+	case s.sessions[key] != nil && e == nil:
+		return s.sessions[key], nil
+	case s.sessions[key] != nil:
+		return nil, fmt.Errorf("consumer %s is in use", name)
+	case e != nil:
+		s.ephemerals++
+	}
+	one := &session{srv: s, conn: s.conn, courier: courier, stream: stream, name: name, ephemeral: e, lastActive: time.Now()}
+	if s.sessions[key] = one; len(s.sessions) == 1 {
+		s.wakeUp()
+	}
+	return one, nil
+}
+
+// session returns the session of a consumer, or nil.
+func (s *Server) session(stream *Stream, name string) *session {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.sessions[sessionKey{stream.namespace(), name}]
+}
+
+func (s *Server) removeSession(one *session) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.sessions, sessionKey{one.stream.namespace(), one.name})
+	if one.ephemeral != nil {
+		s.ephemerals--
+	}
+}

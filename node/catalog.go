@@ -1,0 +1,112 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+
+	"geomq/admin"
+	"geomq/broker"
+	"geomq/geo"
+	"geomq/geo/group"
+	"geomq/node/groups"
+)
+
+// catalog implements broker.Catalog. The broker uses it from its start, before the node's jobs exist.
+type catalog struct {
+	node  *Node
+	ready atomic.Bool // set once the node's jobs exist
+}
+
+func (c *catalog) Streams() (streams []broker.VirtualStream) {
+	for _, log := range slices.Concat(c.node.now().Logs, c.node.dead.All()) {
+		if !slices.Contains(log.Regions, c.node.cfg.Region) {
+			continue
+		}
+		whole := broker.VirtualStream{
+			Name: string(log.Name), Log: log.Name, Topics: log.Topics, Duplicates: log.DedupeWindow,
+			MaxAge: log.Retention.MaxAge, MaxBytes: int64(log.Retention.MaxBytes), MaxMsgs: log.Retention.MaxEntries,
+		}
+		streams = append(streams, whole)
+		for _, alias := range log.Aliases {
+			stream := whole
+			if stream.Name = alias.Name; len(alias.Topics) > 0 {
+				stream.Topics, stream.Partial = alias.Topics, true
+			}
+			streams = append(streams, stream)
+		}
+	}
+	return streams
+}
+
+func (c *catalog) Parts(log geo.LogName) (parts []geo.CommitLog) {
+	if !c.ready.Load() {
+		return nil
+	}
+	for _, d := range c.node.duties.all() {
+		if d.ID.Log == log {
+			parts = append(parts, d.ID)
+		}
+	}
+	origin := func(id geo.CommitLog) geo.Region {
+		if id.Origin == c.node.cfg.Region {
+			return "" // sorts first
+		}
+		return id.Origin
+	}
+	slices.SortFunc(parts, func(a, b geo.CommitLog) int {
+		return cmp.Or(cmp.Compare(origin(a), origin(b)), cmp.Compare(a.Queue, b.Queue))
+	})
+	return parts
+}
+
+func (c *catalog) Leader() bool {
+	if !c.ready.Load() {
+		return false
+	}
+	control := c.node.duties.logOf(geo.ControlLog(c.node.cfg.Region))
+	return control != nil && control.Leads.Load() && c.node.lead.Elsewhere() == nil
+}
+
+func (c *catalog) Groups() []*group.Definition {
+	if !c.ready.Load() {
+		return nil
+	}
+	all, _ := c.node.positions.Definitions()
+	return all
+}
+
+func (c *catalog) Group(name string) *group.Definition {
+	if g := c.node.positions.Definition(name); g != nil && !g.Deleted && c.ready.Load() {
+		return g
+	}
+	return nil
+}
+
+// The remaining methods take a group or follow a call of Parts, so the jobs exist.
+
+func (c *catalog) Clients(g *group.Definition) []*group.Client { return c.node.groups.Clients(g) }
+func (c *catalog) Idle(g *group.Definition) bool               { return c.node.groups.Idle(g) }
+
+func (c *catalog) Progress(g *group.Definition, log geo.LogName) []broker.GroupProgress {
+	return c.node.groups.Progress(g, log)
+}
+
+func (c *catalog) PutGroup(ctx context.Context, g *group.Definition, floors map[geo.CommitLog]geo.Offset) error {
+	return permanent(groups.Orders{Keeper: c.node.groups}.PutForClient(ctx, g, floors))
+}
+
+func (c *catalog) DeleteGroup(ctx context.Context, name string) error {
+	_, err := groups.Orders{Keeper: c.node.groups}.DeleteGroup(ctx, admin.DeleteGroupOrder{Name: name}, func(admin.Step) {})
+	return permanent(err)
+}
+
+// permanent marks the errors after which a client should not retry.
+func permanent(err error) error {
+	if errors.Is(err, admin.ErrRefused) || errors.Is(err, group.ErrDefinition) {
+		return broker.Refusal(err)
+	}
+	return err
+}

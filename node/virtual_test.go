@@ -1,0 +1,545 @@
+package node_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/admin"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/group"
+	"geomq/geotest"
+)
+
+// inbox collects the messages that an application receives. Their bodies are "REGION N".
+type inbox struct {
+	mu     sync.Mutex
+	bodies []string
+}
+
+func (in *inbox) add(body []byte) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.bodies = append(in.bodies, string(body))
+}
+
+func (in *inbox) ack(m jetstream.Msg) {
+	in.add(m.Data())
+	_ = m.Ack() // a lost acknowledgement shows as a duplicate
+}
+
+func (in *inbox) all() []string {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return slices.Clone(in.bodies)
+}
+
+// expect waits for n messages, and checks that there is no duplicate and that each region's are in order.
+func (in *inbox) expect(t *testing.T, n int) {
+	t.Helper()
+	geotest.Await(t, startPatience, func(context.Context) error {
+		if got := len(in.all()); got < n {
+			return fmt.Errorf("received %d of %d messages", got, n)
+		}
+		return nil
+	})
+	last := map[string]int{}
+	for _, body := range in.all() {
+		region, text, _ := strings.Cut(body, " ")
+		number, _ := strconv.Atoi(text)
+		if number <= last[region] {
+			t.Fatalf("received %q after number %d", body, last[region])
+		}
+		last[region] = number
+	}
+	if got := len(in.all()); got != n {
+		t.Fatalf("received %d messages, want %d", got, n)
+	}
+}
+
+// publishRange publishes the messages "REGION first" to "REGION last".
+func (w *world) publishRange(node geo.Region, subject string, first, last int) {
+	w.t.Helper()
+	js := w.client(node)
+	for i := first; i <= last; i++ {
+		body := fmt.Sprint(w.cfgs[node].Region, " ", i)
+		geotest.Await(w.t, startPatience, func(ctx context.Context) error {
+			return soon(ctx, func(ctx context.Context) error {
+				_, err := js.Publish(ctx, subject, []byte(body), jetstream.WithMsgID(subject+body))
+				return err
+			})
+		})
+	}
+}
+
+func awaitMessages(t *testing.T, js jetstream.JetStream, stream string, n uint64) {
+	t.Helper()
+	geotest.Await(t, startPatience, func(ctx context.Context) error {
+		s, err := js.Stream(ctx, stream)
+		if err == nil && s.CachedInfo().State.Msgs != n {
+			err = fmt.Errorf("%s has %d messages, want %d", stream, s.CachedInfo().State.Msgs, n)
+		}
+		return err
+	})
+}
+
+func need[T any](v T, err error) func(testing.TB) T {
+	return func(t testing.TB) T {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return v
+	}
+}
+
+func wantError(t *testing.T, err error, text string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), text) {
+		t.Errorf("got the error %v, want one with %q", err, text)
+	}
+}
+
+// applications consume orders.> in the ways that nats.go offers. Each may use the durable name it is given.
+var applications = map[string]func(t *testing.T, js jetstream.JetStream, name string, in *inbox){
+	"consume": func(t *testing.T, js jetstream.JetStream, name string, in *inbox) {
+		stream := need(js.CreateOrUpdateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}}))(t)
+		c := need(stream.CreateOrUpdateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: name}))(t)
+		t.Cleanup(need(c.Consume(in.ack))(t).Stop)
+	},
+	"bytes": func(t *testing.T, js jetstream.JetStream, name string, in *inbox) {
+		c := need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: name, FilterSubjects: []string{"*.created.*", "orders.paid"}}))(t)
+		t.Cleanup(need(c.Consume(in.ack, jetstream.PullMaxBytes(1000)))(t).Stop)
+	},
+	"fetch": func(t *testing.T, js jetstream.JetStream, name string, in *inbox) {
+		sub := need(legacy(t, js).PullSubscribe("orders.>", name))(t)
+		go func() {
+			for t.Context().Err() == nil {
+				msgs, _ := sub.Fetch(7, nats.MaxWait(2*time.Second))
+				for _, m := range msgs {
+					in.add(m.Data)
+					_ = m.Ack()
+				}
+			}
+		}()
+	},
+	"push": func(t *testing.T, js jetstream.JetStream, name string, in *inbox) {
+		need(legacy(t, js).QueueSubscribe("orders.>", name, func(m *nats.Msg) { in.add(m.Data) }))(t)
+	},
+	"ephemeral": func(t *testing.T, js jetstream.JetStream, _ string, in *inbox) {
+		need(legacy(t, js).Subscribe("orders.>", func(m *nats.Msg) { in.add(m.Data) }))(t)
+	},
+	"ordered-push": func(t *testing.T, js jetstream.JetStream, _ string, in *inbox) {
+		need(legacy(t, js).Subscribe("orders.>", func(m *nats.Msg) { in.add(m.Data) }, nats.OrderedConsumer()))(t)
+	},
+	"ordered": func(t *testing.T, js jetstream.JetStream, _ string, in *inbox) {
+		c := need(js.OrderedConsumer(t.Context(), "ORDERS", jetstream.OrderedConsumerConfig{}))(t)
+		t.Cleanup(need(c.Consume(func(m jetstream.Msg) { in.add(m.Data()) }))(t).Stop)
+	},
+	// Next recreates the consumer for each message, at the sequence after the last one.
+	"ordered-next": func(t *testing.T, js jetstream.JetStream, _ string, in *inbox) {
+		c := need(js.OrderedConsumer(t.Context(), "ORDERS", jetstream.OrderedConsumerConfig{MaxResetAttempts: 1}))(t)
+		go func() {
+			for t.Context().Err() == nil {
+				if m, err := c.Next(); err == nil {
+					in.add(m.Data())
+				}
+			}
+		}()
+	},
+}
+
+func legacy(t testing.TB, js jetstream.JetStream) nats.JetStreamContext {
+	return need(js.Conn().JetStream())(t)
+}
+
+// consumeEverywhere runs all applications at a connection, and checks that each receives the old and new messages of all producers.
+func consumeEverywhere(t *testing.T, w *world, js jetstream.JetStream, producers ...geo.Region) {
+	const before, after = 10, 5
+	for _, node := range producers {
+		w.publishRange(node, "orders.created.1", 1, before)
+	}
+	inboxes := map[string]*inbox{}
+	for name, start := range applications {
+		inboxes[name] = new(inbox)
+		start(t, js, name, inboxes[name])
+	}
+	for _, node := range producers {
+		w.publishRange(node, "orders.created.1", before+1, before+after)
+	}
+	for name, in := range inboxes {
+		t.Run(name, func(t *testing.T) { in.expect(t, (before+after)*len(producers)) })
+	}
+}
+
+func TestApplicationsConsumeAllRegions(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, func(c *configs.Config) { c.Logs[0].Queues = 2 }, "us-east", "eu-west", "ap-south")
+	consumeEverywhere(t, w, w.client("eu-west"), "us-east", "eu-west", "ap-south")
+}
+
+func TestVirtualStream(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, func(c *configs.Config) {
+		c.Logs = []configs.Log{{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}, Retention: configs.Retention{MaxAge: time.Hour}, Aliases: []configs.Alias{
+			{Name: "orders"}, {Name: "orders_paid", Topics: []geo.Topic{"orders.paid"}},
+		}}, {Name: "BILLS", Topics: []geo.Topic{"bills.>", "refunds.*"}}}
+	}, "us-east", "eu-west")
+	w.publishRange("us-east", "orders.created", 1, 3)
+	w.publishRange("eu-west", "orders.created", 1, 2)
+	middle := time.Now()
+	w.publishRange("eu-west", "orders.paid", 3, 4)
+	w.publishRange("us-east", "orders.paid", 4, 4)
+	js := w.client("eu-west")
+	awaitMessages(t, js, "ORDERS", 8)
+	for name, test := range map[string]func(*testing.T, *world, jetstream.JetStream){
+		"lookup":       virtualLookup,
+		"declaration":  virtualDeclaration,
+		"refusals":     virtualRefusals,
+		"counts":       virtualCounts,
+		"operator":     virtualOperatorSettings,
+		"same name":    virtualSameNameOnTwoStreams,
+		"push race":    virtualPushCreatedInTwoRegions,
+		"resume":       virtualResume,
+		"limits":       virtualRequestLimits,
+		"native":       virtualNativeConsumer,
+		"dead letters": virtualDeadLetters,
+		"policies":     func(t *testing.T, _ *world, js jetstream.JetStream) { virtualDeliverPolicies(t, js, middle) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, w, js)
+		})
+	}
+}
+
+func virtualLookup(t *testing.T, w *world, js jetstream.JetStream) {
+	if name := need(js.StreamNameBySubject(t.Context(), "orders.created"))(t); name != "ORDERS" {
+		t.Errorf("the lookup by subject returned %s", name)
+	}
+	importer := dial(t, js.Conn().ConnectedUrl(), nats.Name("geomq import control"))
+	if name := need(importer.StreamNameBySubject(t.Context(), "orders.created"))(t); name != "ORDERS@eu-west" {
+		t.Errorf("the lookup of a released importer returned %s", name)
+	}
+	listed := map[string]uint64{}
+	for info := range js.ListStreams(t.Context()).Info() {
+		listed[info.Config.Name] = info.State.Msgs
+	}
+	var names []string
+	for name := range js.StreamNames(t.Context()).Name() {
+		names = append(names, name)
+	}
+	for name, want := range map[string]uint64{"ORDERS": 8, "orders": 8, "orders_paid": 3, "ORDERS@us-east": 4, "ORDERS@eu-west": 4} {
+		if listed[name] != want || !slices.Contains(names, name) {
+			t.Errorf("%s is listed with %d messages, want %d; names: %v", name, listed[name], want, names)
+		}
+	}
+	stream := need(js.Stream(t.Context(), "ORDERS"))(t)
+	state := need(stream.Info(t.Context(), jetstream.WithSubjectFilter(">")))(t).State
+	if state.FirstSeq != 1 || state.LastSeq != 8 || !maps.Equal(state.Subjects, map[string]uint64{"orders.created": 5, "orders.paid": 3}) {
+		t.Errorf("state: %+v", state)
+	}
+	last := need(stream.GetLastMsgForSubject(t.Context(), "orders.paid"))(t)
+	if string(last.Data) != "us-east 4" || len(last.Header) != 1 || last.Header.Get(jetstream.MsgIDHeader) == "" {
+		t.Errorf("the last message is %q with %v", last.Data, last.Header)
+	}
+}
+
+func virtualDeclaration(t *testing.T, _ *world, js jetstream.JetStream) {
+	need(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.*"}, MaxAge: time.Hour, Replicas: 3}))(t)
+	need(js.UpdateStream(t.Context(), need(js.Stream(t.Context(), "ORDERS"))(t).CachedInfo().Config))(t)
+	for want, cfg := range map[string]jetstream.StreamConfig{
+		"do not include shop.>":           {Name: "ORDERS", Subjects: []string{"shop.>"}},
+		"max_age is 1h0m0s, not 2h0m0s":   {Name: "ORDERS", MaxAge: 2 * time.Hour},
+		"retention is Limits, not WorkQu": {Name: "ORDERS", Retention: jetstream.WorkQueuePolicy},
+		"does not support allow_msg_ttl":  {Name: "orders", AllowMsgTTL: true},
+		"name each origin's stream":       {Name: "COPY", Sources: []*jetstream.StreamSource{{Name: "ORDERS"}}},
+	} {
+		_, err := js.CreateStream(t.Context(), cfg)
+		wantError(t, err, want)
+	}
+}
+
+func virtualRefusals(t *testing.T, _ *world, js jetstream.JetStream) {
+	for want, cfg := range map[string]jetstream.ConsumerConfig{
+		"ack policies explicit and none":  {Durable: "refused", AckPolicy: jetstream.AckAllPolicy},
+		"replay_policy original":          {ReplayPolicy: jetstream.ReplayOriginalPolicy},
+		"start at a time":                 {Durable: "refused", DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: 3},
+		"matches none of the subjects":    {Durable: "refused", FilterSubject: "bills.1"},
+		"allowed are letters, digits":     {Durable: "refused:1"},
+		"last_per_subject for durable co": {Durable: "refused", DeliverPolicy: jetstream.DeliverLastPerSubjectPolicy, FilterSubject: "orders.*"},
+	} {
+		_, err := js.CreateConsumer(t.Context(), "ORDERS", cfg)
+		wantError(t, err, want)
+	}
+	_, err := legacy(t, js).AddConsumer("ORDERS", &nats.ConsumerConfig{DeliverSubject: "bills.1"})
+	wantError(t, err, "would be stored in BILLS again")
+	stream := need(js.Stream(t.Context(), "ORDERS"))(t)
+	_, err = stream.GetMsg(t.Context(), 2)
+	wantError(t, err, "such as ORDERS@eu-west")
+	wantError(t, stream.Purge(t.Context()), "geomq log purge")
+	wantError(t, js.DeleteStream(t.Context(), "ORDERS"), "geomq log retire")
+	if _, err := stream.Consumer(t.Context(), "refused"); !errors.Is(err, jetstream.ErrConsumerNotFound) {
+		t.Errorf("a refused consumer: %v", err)
+	}
+	if _, err := js.Conn().Request("$JS.API.CONSUMER.MSG.NEXT.ORDERS.refused", nil, startPatience); !errors.Is(err, nats.ErrNoResponders) {
+		t.Errorf("a pull from a consumer that does not exist: %v", err)
+	}
+}
+
+// fetchN returns the next n messages of a consumer.
+func fetchN(t *testing.T, c jetstream.Consumer, n int) (msgs []jetstream.Msg) {
+	t.Helper()
+	if n == 0 {
+		return nil
+	}
+	batch := need(c.Fetch(n, jetstream.FetchMaxWait(startPatience)))(t)
+	for m := range batch.Messages() {
+		msgs = append(msgs, m)
+	}
+	if len(msgs) != n {
+		t.Fatalf("fetched %d of %d messages: %v", len(msgs), n, batch.Error())
+	}
+	return msgs
+}
+
+func bodiesOf(msgs []jetstream.Msg) (bodies []string) {
+	for _, m := range msgs {
+		bodies = append(bodies, string(m.Data()))
+	}
+	return bodies
+}
+
+func awaitCounts(t *testing.T, c jetstream.Consumer, pending uint64, ackPending int) {
+	t.Helper()
+	geotest.Await(t, startPatience, func(ctx context.Context) error {
+		info, err := c.Info(ctx)
+		if err == nil && (info.NumPending != pending || info.NumAckPending != ackPending) {
+			err = fmt.Errorf("%d pending and %d unacknowledged, want %d and %d", info.NumPending, info.NumAckPending, pending, ackPending)
+		}
+		return err
+	})
+}
+
+func virtualCounts(t *testing.T, w *world, js jetstream.JetStream) {
+	c := need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "counted", AckWait: time.Minute}))(t)
+	if n := c.CachedInfo().NumPending; n != 8 {
+		t.Errorf("a new consumer has %d pending messages, want 8", n)
+	}
+	msgs := fetchN(t, c, 6)
+	awaitCounts(t, c, 2, 6) // no more were pulled than requested
+	for _, m := range msgs {
+		if h := m.Headers(); len(h) != 1 || h.Get(jetstream.MsgIDHeader) != m.Subject()+string(m.Data()) {
+			t.Errorf("%q has the headers %v", m.Data(), h)
+		}
+		need(0, m.DoubleAck(t.Context()))(t)
+	}
+	var remote jetstream.Consumer
+	geotest.Await(t, startPatience, func(ctx context.Context) (err error) {
+		remote, err = w.client("us-east").Consumer(ctx, "orders", "counted")
+		return err
+	})
+	awaitCounts(t, remote, 2, 0)
+
+	stream := need(js.Stream(t.Context(), "ORDERS"))(t)
+	listed := false
+	for info := range stream.ListConsumers(t.Context()).Info() {
+		listed = listed || info.Name == "counted" && info.NumPending == 2
+	}
+	if !listed {
+		t.Error("the consumer is not listed with its counts")
+	}
+	fetchN(t, c, 2)
+	waiting := need(c.Fetch(1, jetstream.FetchMaxWait(startPatience)))(t)
+	geotest.Await(t, startPatience, func(ctx context.Context) error {
+		if info, err := c.Info(ctx); err != nil || info.NumWaiting != 1 {
+			return fmt.Errorf("the request is not waiting: %v", err)
+		}
+		return nil
+	})
+	need(0, stream.DeleteConsumer(t.Context(), "counted"))(t)
+	if <-waiting.Messages(); !errors.Is(waiting.Error(), jetstream.ErrConsumerDeleted) {
+		t.Errorf("a waiting request ended with %v", waiting.Error())
+	}
+	geotest.Await(t, startPatience, func(ctx context.Context) error {
+		if _, err := remote.Info(ctx); !errors.Is(err, jetstream.ErrConsumerNotFound) {
+			return fmt.Errorf("the consumer still exists in us-east: %v", err)
+		}
+		return nil
+	})
+}
+
+func virtualDeliverPolicies(t *testing.T, js jetstream.JetStream, middle time.Time) {
+	for i, test := range []struct {
+		cfg  jetstream.ConsumerConfig
+		want []string
+	}{
+		{jetstream.ConsumerConfig{DeliverPolicy: jetstream.DeliverNewPolicy}, nil},
+		{jetstream.ConsumerConfig{DeliverPolicy: jetstream.DeliverLastPolicy, FilterSubject: "orders.created"}, []string{"eu-west 2"}},
+		{jetstream.ConsumerConfig{DeliverPolicy: jetstream.DeliverByStartTimePolicy, OptStartTime: &middle}, []string{"eu-west 3", "eu-west 4", "us-east 4"}},
+		{jetstream.ConsumerConfig{FilterSubject: "orders.paid", AckPolicy: jetstream.AckNonePolicy}, []string{"eu-west 3", "eu-west 4", "us-east 4"}},
+	} {
+		for _, test.cfg.Durable = range []string{"", fmt.Sprint("policy", i)} {
+			c := need(js.CreateConsumer(t.Context(), "ORDERS", test.cfg))(t)
+			if n := c.CachedInfo().NumPending; n != uint64(len(test.want)) {
+				t.Errorf("%+v has %d pending messages", test.cfg, n)
+			}
+			if got := slices.Sorted(slices.Values(bodiesOf(fetchN(t, c, len(test.want))))); !slices.Equal(got, test.want) {
+				t.Errorf("%+v received %v", test.cfg, got)
+			}
+			if test.cfg.AckPolicy == jetstream.AckNonePolicy {
+				awaitCounts(t, c, 0, 0)
+			}
+		}
+	}
+}
+
+func virtualOperatorSettings(t *testing.T, w *world, js jetstream.JetStream) {
+	cfg := jetstream.ConsumerConfig{Durable: "tuned", FilterSubjects: []string{"orders.created", "orders.paid"}, AckWait: 5 * time.Second}
+	need(js.CreateOrUpdateConsumer(t.Context(), "ORDERS", cfg))(t)
+	cfg.AckWait = 7 * time.Second
+	if _, err := js.CreateConsumer(t.Context(), "ORDERS", cfg); !errors.Is(err, jetstream.ErrConsumerExists) {
+		t.Errorf("creating a consumer with other settings: %v", err)
+	}
+	if got := need(js.UpdateConsumer(t.Context(), "ORDERS", cfg))(t).CachedInfo().Config.AckWait; got != cfg.AckWait {
+		t.Errorf("the ack wait is %s after an update", got)
+	}
+	fetchN(t, need(js.Consumer(t.Context(), "ORDERS", "tuned"))(t), 8)
+	need(0, w.create("eu-west", admin.CreateGroupOrder{Name: "tuned", Topic: "orders.paid", Scope: group.Once, AckWait: time.Hour}))(t)
+	c := need(js.CreateOrUpdateConsumer(t.Context(), "ORDERS", cfg))(t)
+	if got := c.CachedInfo().Config.AckWait; got != time.Hour {
+		t.Errorf("the application changed the operator's ack wait to %s", got)
+	}
+	wantError(t, js.DeleteConsumer(t.Context(), "ORDERS", "tuned"), "geomq group delete tuned")
+	cfg.FilterSubjects = []string{"orders.paid"}
+	_, err := js.CreateOrUpdateConsumer(t.Context(), "ORDERS", cfg)
+	wantError(t, err, "an operator has configured")
+}
+
+func virtualSameNameOnTwoStreams(t *testing.T, w *world, js jetstream.JetStream) {
+	w.publishRange("us-east", "refunds.1", 1, 2)
+	awaitMessages(t, js, "BILLS", 2)
+	for stream, n := range map[string]int{"ORDERS": 8, "BILLS": 2, "orders_paid": 3} {
+		c := need(js.CreateConsumer(t.Context(), stream, jetstream.ConsumerConfig{Durable: "worker"}))(t)
+		fetchN(t, c, n)
+		awaitCounts(t, c, 0, n)
+	}
+}
+
+// Both regions create the group before they know of each other's, with different deliver subjects.
+func virtualPushCreatedInTwoRegions(t *testing.T, w *world, js jetstream.JetStream) {
+	var wg sync.WaitGroup
+	in := new(inbox)
+	for _, region := range []geo.Region{"us-east", "eu-west"} {
+		js := legacy(t, w.client(region))
+		wg.Go(func() {
+			_, err := js.QueueSubscribe("orders.>", "raced", func(m *nats.Msg) { in.add(m.Data) })
+			if err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	wg.Wait()
+	in.expect(t, 8)
+	geotest.Await(t, startPatience, func(ctx context.Context) error {
+		groups, _ := w.nodes["eu-west"].Orders().Groups(ctx)
+		for _, part := range groups[slices.IndexFunc(groups, func(g admin.Group) bool { return g.Name == "raced" })].Parts {
+			if len(part.Members) != 2 {
+				return fmt.Errorf("%s has members in %v", part.Log, part.Members)
+			}
+		}
+		return nil
+	})
+}
+
+func virtualResume(t *testing.T, w *world, js jetstream.JetStream) {
+	ordered := func(js jetstream.JetStream, name string, start uint64) jetstream.Consumer {
+		return need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{
+			Name: name, AckPolicy: jetstream.AckNonePolicy, DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: start,
+		}))(t)
+	}
+	want := []string{"us-east 1", "us-east 2", "us-east 3", "eu-west 1", "eu-west 2", "eu-west 3", "eu-west 4", "us-east 4"}
+	msgs := fetchN(t, ordered(js, "resumed_1", 1), 8)
+	if got := bodiesOf(msgs); !slices.Equal(got, want) {
+		t.Fatalf("received %v, want the order of time", got)
+	}
+	for i, m := range msgs {
+		meta, n := need(m.Metadata())(t), uint64(i+1)
+		if meta.Stream != "ORDERS" || meta.Sequence != (jetstream.SequencePair{Consumer: n, Stream: n}) || meta.NumPending != 8-n {
+			t.Errorf("message %d has the metadata %+v", n, meta)
+		}
+	}
+	if got := bodiesOf(fetchN(t, ordered(js, "resumed_2", 5), 4)); !slices.Equal(got, want[4:]) {
+		t.Errorf("received %v after resuming at sequence 5", got)
+	}
+	// Another region does not know the position, and must not skip anything.
+	elsewhere := w.client("us-east")
+	awaitMessages(t, elsewhere, "ORDERS", 8)
+	c := ordered(elsewhere, "resumed_3", 5)
+	if got := bodiesOf(fetchN(t, c, int(c.CachedInfo().NumPending))); len(got) < 4 || !slices.Equal(got[len(got)-4:], want[4:]) {
+		t.Errorf("received %v after resuming in another region", got)
+	}
+}
+
+func virtualRequestLimits(t *testing.T, _ *world, js jetstream.JetStream) {
+	c := need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Name: "limited", MaxWaiting: 1, MaxRequestBatch: 20, HeadersOnly: true}))(t)
+	drain := func(batch jetstream.MessageBatch, err error) (n int, _ error) {
+		for m := range need(batch, err)(t).Messages() {
+			if n++; len(m.Data()) > 0 || m.Headers().Get(nats.MsgSize) != "9" {
+				t.Errorf("received the body %q and the headers %v", m.Data(), m.Headers())
+			}
+		}
+		return n, batch.Error()
+	}
+	if n, err := drain(c.FetchNoWait(20)); n != 8 || err != nil {
+		t.Errorf("fetched %d messages without waiting, want 8: %v", n, err)
+	}
+	_, err := drain(c.Fetch(21))
+	wantError(t, err, "Exceeded MaxRequestBatch")
+	need(c.Fetch(1, jetstream.FetchMaxWait(startPatience)))(t)
+	_, err = drain(c.Fetch(1))
+	wantError(t, err, "Exceeded MaxWaiting")
+}
+
+// An application found ORDERS@eu-west by subject before virtual streams existed, and now finds ORDERS.
+func virtualNativeConsumer(t *testing.T, _ *world, js jetstream.JetStream) {
+	old := need(js.CreateConsumer(t.Context(), "ORDERS@eu-west", jetstream.ConsumerConfig{Durable: "native", FilterSubject: "orders.>"}))(t)
+	need(0, fetchN(t, old, 1)[0].DoubleAck(t.Context()))(t)
+	msgs := need(need(legacy(t, js).PullSubscribe("orders.>", "native"))(t).Fetch(1, nats.MaxWait(startPatience)))(t)
+	if got := string(msgs[0].Data); got != "eu-west 2" {
+		t.Errorf("continued with %q", got)
+	}
+	c := need(js.CreateOrUpdateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "native", FilterSubject: "orders.>"}))(t)
+	awaitCounts(t, c, 2, 1)
+}
+
+func virtualDeadLetters(t *testing.T, w *world, js jetstream.JetStream) {
+	cfg := jetstream.ConsumerConfig{Durable: "failing", FilterSubject: "orders.paid", MaxDeliver: 2, AckWait: 200 * time.Millisecond, DeliverPolicy: jetstream.DeliverLastPolicy}
+	c := need(js.CreateConsumer(t.Context(), "ORDERS", cfg))(t)
+	if n := need(fetchN(t, c, 2)[1].Metadata())(t).NumDelivered; n != 2 {
+		t.Errorf("the redelivery has the number %d", n)
+	}
+	retried := make(chan jetstream.Msg, 9)
+	defer need(c.Consume(func(m jetstream.Msg) { retried <- m }))(t).Stop()
+	awaitMessages(t, js, "ORDERS-DLQ", 1)
+	need(w.nodes["eu-west"].Orders().RetryDead(t.Context(), admin.RetryDeadOrder{Name: "failing", Region: "eu-west"}, func(admin.Step) {}))(t)
+	select {
+	case m := <-retried:
+		if m.Subject() != "orders.paid" || string(m.Data()) != "us-east 4" {
+			t.Errorf("the retry is %q on %s", m.Data(), m.Subject())
+		}
+	case <-time.After(startPatience):
+		t.Error("the retry was not delivered")
+	}
+}
