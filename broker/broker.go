@@ -60,7 +60,7 @@ type Broker struct {
 	buckets buckets.Buckets // that all regions have; since then, too
 
 	courier     atomic.Pointer[Courier] // see Courier
-	stopVirtual func()                  // nil without virtual streams
+	stopVirtual func()                  // nil until the first server runs
 
 	closing sync.Once
 }
@@ -131,7 +131,8 @@ func (b *Broker) start(ctx context.Context) error {
 	}
 	b.api = b.engine.API()
 	b.holdings = inventory.Of(b.cfg.Name, b.api, &b.spoilt, b.reports)
-	b.own = own.New(b.api, b.infos.For, b.cfg.NoOwn, b.serveVirtual())
+	virtual := b.serveVirtual()
+	b.own = own.New(b.api, b.infos.For, b.cfg.NoOwn, virtual)
 	b.own.Take(b.cfg.Shut)
 	b.buckets = buckets.Buckets{API: b.api, Remove: b.removeBeside}
 	if err := errors.Join(b.gate.Serve(b.api.Conn), b.own.Serve(), b.own.ServeGroups(b.gate.ProtectedAPI(), b.isGroup), b.teams.Serve(b.api.Conn, b.own)); err != nil {
@@ -141,7 +142,7 @@ func (b *Broker) start(ctx context.Context) error {
 		if err := b.reports.Exchange(b.api); err != nil {
 			return fmt.Errorf("%w: hear what other brokers lead: %w", ErrStart, err)
 		}
-	} else if err := b.members.Serve(b.api.Conn); err != nil {
+	} else if err := b.members.Serve(b.api.Conn, virtual); err != nil {
 		return fmt.Errorf("%w: serve members of groups: %w", ErrStart, err)
 	}
 	if err := b.engine.Ready(ctx); err != nil {

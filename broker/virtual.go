@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"geomq/broker/jsapi"
+	"geomq/broker/members"
 	"geomq/broker/virtual"
 	"geomq/broker/wire"
 )
@@ -16,11 +17,8 @@ type (
 	GroupProgress = virtual.Progress
 )
 
-// serveVirtual starts to serve the virtual streams. It returns nil if there is no catalog.
+// serveVirtual starts to serve the virtual streams.
 func (b *Broker) serveVirtual() *virtual.Server {
-	if b.cfg.Catalog == nil {
-		return nil
-	}
 	s := virtual.New(virtual.Config{
 		Name: b.cfg.Name, MaxPayload: b.cfg.MaxPayload, API: b.api, Broker: virtualBroker{b}, Catalog: b.cfg.Catalog, Log: b.cfg.Log,
 	})
@@ -56,9 +54,19 @@ func (v virtualBroker) Intercept(name string) (pullPrefix string, err error) {
 	return pullPrefix, v.b.gate.Intercept(name)
 }
 
+func (v virtualBroker) Holds(stream, consumer string) bool {
+	return v.b.members.Keeps(members.Consumer{Stream: stream, Name: consumer})
+}
+
 func (v virtualBroker) Withheld(stream string) string          { return v.b.gate.Withheld(stream) }
 func (v virtualBroker) Teams() []virtual.Caller                { return v.b.teams.Callers() }
 func (v virtualBroker) Expose(names map[string][]string) error { return v.b.teams.Expose(names) }
 
 // Refusal returns the error by which a Catalog refuses a client's request permanently.
 func Refusal(reason error) error { return virtual.Refusal(reason) }
+
+// emptyCatalog has no streams and no leader, so its other methods are never called.
+type emptyCatalog struct{ Catalog }
+
+func (emptyCatalog) Streams() []VirtualStream { return nil }
+func (emptyCatalog) Leader() string           { return "" }

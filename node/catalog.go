@@ -62,12 +62,17 @@ func (c *catalog) Parts(log geo.LogName) (parts []geo.CommitLog) {
 	return parts
 }
 
-func (c *catalog) Leader() bool {
-	if !c.ready.Load() {
-		return false
+func (c *catalog) Leader() string {
+	if !c.ready.Load() || c.node.lead.Elsewhere() != nil {
+		return ""
 	}
-	control := c.node.duties.logOf(geo.ControlLog(c.node.cfg.Region))
-	return control != nil && control.Leads.Load() && c.node.lead.Elsewhere() == nil
+	if !c.node.cfg.Broker.Clustered() {
+		return c.node.broker.Name()
+	}
+	if name, known := c.node.broker.KnownLeader(geo.ControlLog(c.node.cfg.Region)); known {
+		return name
+	}
+	return ""
 }
 
 func (c *catalog) Groups() []*group.Definition {

@@ -1,8 +1,8 @@
 // Package members keeps the members of consumer groups waiting whose turn it isn't.
 //
 //	waiting := members.New(cfg)
-//	waiting.Lead(app)   // requests for entries come here
-//	waiting.Serve(conn) // and are answered
+//	waiting.Lead(app)        // requests for entries come here
+//	waiting.Serve(conn, v)   // and are answered
 //	waiting.Admit(members.Consumer{Stream: "ORDERS@us-east", Name: "billing"})
 //
 // Members of a group ask its consumer for entries, and the request waits in the

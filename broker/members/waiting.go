@@ -37,8 +37,9 @@ type Config struct {
 
 // Waiting keeps members of groups waiting.
 type Waiting struct {
-	cfg  Config
-	conn *nats.Conn // the agent's, which hands requests on; set by Serve
+	cfg     Config
+	conn    *nats.Conn // the agent's, which hands requests on; set by Serve
+	virtual Puller
 
 	mu       sync.Mutex      // guards what follows
 	groups   map[string]bool // names of consumers that take turns
@@ -97,9 +98,15 @@ func (w *Waiting) Used() bool {
 	return len(w.groups) > 0
 }
 
-// Serve takes requests until the agent's connection is closed.
-func (w *Waiting) Serve(conn *nats.Conn) error {
-	w.conn = conn
+// Puller serves the pull requests of some streams.
+type Puller interface {
+	// Pull serves a request without blocking. It returns false if the stream is not one of the Puller's.
+	Pull(stream, consumer, reply string, body []byte) bool
+}
+
+// Serve takes requests until the agent's connection is closed. It offers each to virtual first.
+func (w *Waiting) Serve(conn *nats.Conn, virtual Puller) error {
+	w.conn, w.virtual = conn, virtual
 	_, err := conn.Subscribe(Subject+"*.*", w.take)
 	return err
 }
@@ -107,6 +114,9 @@ func (w *Waiting) Serve(conn *nats.Conn) error {
 // take keeps a request or hands it on.
 func (w *Waiting) take(m *nats.Msg) {
 	stream, consumer, _ := strings.Cut(strings.TrimPrefix(m.Subject, Subject), ".")
+	if w.virtual.Pull(stream, consumer, m.Reply, m.Data) {
+		return
+	}
 	v := &request{Consumer: Consumer{stream, consumer}, msg: m}
 	if w.cfg.IsGroup != nil && !w.cfg.IsGroup(stream, consumer) || !w.keep(v) {
 		w.handOn(v)

@@ -21,9 +21,8 @@ import (
 
 // Streams answers clients that make and change streams of their own.
 type Streams struct {
-	api   *jsapi.Client
-	infos func(endpoint string, answer []byte) []byte
-	// virtual answers for the virtual streams; nil: there are none.
+	api     *jsapi.Client
+	infos   func(endpoint string, answer []byte) []byte
 	virtual *virtual.Server
 	// making is held for reading while a request is judged and carried out, and for writing
 	// while topics are taken.

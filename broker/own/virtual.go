@@ -23,9 +23,6 @@ func isPlainClient(asker server.ClientInfo) bool {
 
 // AnswerVirtual responds to a request if it concerns a virtual stream, and reports whether it did.
 func (s *Streams) AnswerVirtual(m *nats.Msg, endpoint string, c virtual.Caller) bool {
-	if s.virtual == nil {
-		return false
-	}
 	response, ok := s.virtual.Answer(c, endpoint, m.Data)
 	if r, _ := parse(endpoint); !ok && r.makes() {
 		if name := s.virtualSource(m.Data, c); name != "" {
@@ -53,9 +50,6 @@ func (s *Streams) virtualSource(config []byte, c virtual.Caller) string {
 
 // WithVirtual adds the virtual streams to a response to STREAM.NAMES or STREAM.LIST.
 func (s *Streams) WithVirtual(c virtual.Caller, endpoint string, request, response []byte) []byte {
-	if s.virtual == nil {
-		return response
-	}
 	return s.virtual.AddToList(c, endpoint, request, response)
 }
 

@@ -24,8 +24,9 @@ type apiRequest struct {
 	// Consumer is the name that the client uses, or empty.
 	Consumer string
 	Body     []byte
-	// Forwarded counts the brokers that have forwarded the request.
+	// Forwarded counts the brokers that have forwarded the request. ToLeader is set if the last one took the receiver for the leader.
 	Forwarded int
+	ToLeader  bool
 }
 
 // handler returns the function that serves a verb, or nil if the verb is not about one stream.
@@ -87,7 +88,7 @@ func (s *Server) Answer(c Caller, endpoint string, body []byte) (response []byte
 	}
 	if c.Team != nil && c.Broker != s.cfg.Name && !s.cfg.API.Alone {
 		// Any broker may receive a team's request, but only the client's broker knows where its last consumer stopped.
-		if response, err := s.forward(ctx, peerPrefix+brokerID(c.Broker)+".api", r); !errors.Is(err, nats.ErrNoResponders) {
+		if response, err := s.forward(ctx, brokerID(c.Broker), r); !errors.Is(err, nats.ErrNoResponders) {
 			return encode(r, response, err), true
 		}
 	}
@@ -121,14 +122,14 @@ func (r *apiRequest) decode(into any) error {
 // maxForwards allows a request to go to the client's broker, and from there to the leader or to a consumer's owner.
 const maxForwards = 2
 
-// forward passes a request to another broker of the region and returns its response.
-func (s *Server) forward(ctx context.Context, subject string, r *apiRequest) (json.RawMessage, error) {
+// forward passes a request to the broker with that id and returns its response.
+func (s *Server) forward(ctx context.Context, broker string, r *apiRequest) (json.RawMessage, error) {
 	forwarded := *r
 	if forwarded.Forwarded++; forwarded.Forwarded > maxForwards {
 		return nil, errors.New("the region's brokers are changing roles")
 	}
 	data, _ := json.Marshal(forwarded) // plain data
-	m, err := s.cfg.API.Conn.RequestWithContext(ctx, subject, data)
+	m, err := s.cfg.API.Conn.RequestWithContext(ctx, peerPrefix+broker+".api", data)
 	if err != nil {
 		return nil, err
 	}
@@ -152,12 +153,7 @@ func (s *Server) servePeers(conn *wire.Conn) error {
 			_ = conn.Publish(reply, "", nil, s.execute(ctx, &r)) // the requester times out
 		}()
 	}
-	_, toBroker := conn.Subscribe(peerPrefix+s.id+".api", serve)
-	_, toLeader := conn.Subscribe(leaderSubject, func(m *wire.Msg) {
-		if s.cfg.Catalog.Leader() {
-			serve(m)
-		}
-	})
+	_, requests := conn.Subscribe(peerPrefix+s.id+".api", serve)
 	_, pulls := conn.Subscribe(pullSubject(s.id, "*", "*"), func(m *wire.Msg) {
 		tokens := strings.Split(string(m.Subject), ".")
 		stream, _ := s.stream(tokens[len(tokens)-2])
@@ -165,7 +161,7 @@ func (s *Server) servePeers(conn *wire.Conn) error {
 			one.pull(string(m.Reply), m.Body)
 		}
 	})
-	return errors.Join(toBroker, toLeader, pulls)
+	return errors.Join(requests, pulls)
 }
 
 // peerReplies begins the reply subjects of brokers. A client can make JetStream publish stored messages to any subject,

@@ -52,8 +52,8 @@ type Catalog interface {
 	Streams() []Stream
 	// Parts returns the CommitLogs of a log, this region's first. It returns none while the node is starting.
 	Parts(geo.LogName) []geo.CommitLog
-	// Leader reports whether this node is the one in its region that changes groups and serves their push subscribers.
-	Leader() bool
+	// Leader returns the name of the broker that changes groups and serves their push subscribers in this region, or "".
+	Leader() string
 
 	// Groups returns all groups, including deleted ones.
 	Groups() []*group.Definition
@@ -89,6 +89,8 @@ type Broker interface {
 	Courier() (Courier, error)
 	// Intercept routes the requests for a stream name to the Server, and returns the prefix under which its pull requests arrive.
 	Intercept(name string) (pullPrefix string, err error)
+	// Holds reports whether pull requests for a consumer are held back because another region works on its stream.
+	Holds(stream, consumer string) bool
 	// Withheld returns the reason why clients may not read a stream at this broker, or "".
 	Withheld(stream string) string
 	// Teams returns a Caller for each team.

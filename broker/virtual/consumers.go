@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -85,7 +86,7 @@ func (s *Server) resolveFor(ctx context.Context, r *apiRequest) (target, error) 
 
 // toOwner forwards a request to the broker that has an ephemeral consumer. The consumer ends with that broker.
 func (s *Server) toOwner(ctx context.Context, owner string, r *apiRequest) (any, error) {
-	response, err := s.forward(ctx, peerPrefix+owner+".api", r)
+	response, err := s.forward(ctx, owner, r)
 	if errors.Is(err, nats.ErrNoResponders) {
 		return nil, server.NewJSConsumerNotFoundError()
 	}
@@ -138,7 +139,8 @@ func (s *Server) createConsumer(ctx context.Context, r *apiRequest) (any, error)
 	if err := s.prepare(r, cfg); err != nil {
 		return nil, err
 	}
-	defer s.locks.Lock(cfg.Name)()
+	unlock := sync.OnceFunc(s.locks.Lock(cfg.Name))
+	defer unlock()
 	t, err := s.resolveFor(ctx, r)
 	switch {
 	case err != nil:
@@ -153,7 +155,8 @@ func (s *Server) createConsumer(ctx context.Context, r *apiRequest) (any, error)
 		err = server.NewJSConsumerDoesNotExistError()
 	case t.group != nil || t.local == nil && cfg.Durable != "":
 		if t.group, err = s.putGroup(ctx, r, t.group, &request); err == errNotLeader {
-			return s.forward(ctx, leaderSubject, r)
+			unlock()
+			return s.toLeader(ctx, r)
 		}
 	default:
 		t.local, err = s.putEphemeral(ctx, r, t.local, &request)
@@ -190,7 +193,8 @@ func (s *Server) prepare(r *apiRequest, cfg *server.ConsumerConfig) error {
 }
 
 func (s *Server) deleteConsumer(ctx context.Context, r *apiRequest) (any, error) {
-	defer s.locks.Lock(r.Caller.stored(r.Consumer))()
+	unlock := sync.OnceFunc(s.locks.Lock(r.Caller.stored(r.Consumer)))
+	defer unlock()
 	t, err := s.resolveFor(ctx, r)
 	switch {
 	case err != nil:
@@ -202,7 +206,8 @@ func (s *Server) deleteConsumer(ctx context.Context, r *apiRequest) (any, error)
 		s.deleteBacking(ctx, t.local.name, t.local.close(statusConsumerDeleted))
 	case t.group != nil:
 		if err = s.deleteGroup(ctx, r, t.group); err == errNotLeader {
-			return s.forward(ctx, leaderSubject, r)
+			unlock()
+			return s.toLeader(ctx, r)
 		}
 	default:
 		err = server.NewJSConsumerNotFoundError()

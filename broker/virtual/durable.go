@@ -10,15 +10,37 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
 
 	"geomq/broker/jsapi"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/geo/sleep"
 )
 
 // errNotLeader means that another broker of the cluster has to make the change. If several did, the same revision
 // of a group could get different contents.
 var errNotLeader = errors.New("not the leader")
+
+func (s *Server) isLeader() bool { return s.cfg.Catalog.Leader() == s.cfg.Name }
+
+func (s *Server) mayChangeGroups(r *apiRequest) bool {
+	return s.cfg.API.Alone || r.ToLeader || s.isLeader()
+}
+
+// toLeader forwards a request to the leader, and waits for an election if necessary.
+func (s *Server) toLeader(ctx context.Context, r *apiRequest) (any, error) {
+	for r.ToLeader = true; ; {
+		if leader := s.cfg.Catalog.Leader(); leader != "" {
+			if response, err := s.forward(ctx, brokerID(leader), r); !errors.Is(err, nats.ErrNoResponders) {
+				return response, err
+			}
+		}
+		if !sleep.For(ctx, retryInterval) {
+			return nil, errors.New("the region's brokers have no leader, or it runs an older version")
+		}
+	}
+}
 
 // groupNames returns the names that the group of a durable consumer can have. The names of groups are unique in a
 // deployment, but those of consumers only in their stream; so the second name is used if the first is taken.
@@ -118,7 +140,7 @@ func (s *Server) putGroup(ctx context.Context, r *apiRequest, existing *group.De
 	if r.Caller.stored(r.Consumer) != r.Consumer {
 		return nil, r.Caller.checkChange(r.Consumer)
 	}
-	if !s.cfg.API.Alone && !s.cfg.Catalog.Leader() {
+	if !s.mayChangeGroups(r) {
 		return nil, errNotLeader
 	}
 	var floors map[geo.CommitLog]geo.Offset
@@ -220,7 +242,7 @@ func (s *Server) deleteGroup(ctx context.Context, r *apiRequest, g *group.Defini
 	if err := r.Caller.checkChange(g.Name); err != nil {
 		return err
 	}
-	if !s.cfg.API.Alone && !s.cfg.Catalog.Leader() {
+	if !s.mayChangeGroups(r) {
 		return errNotLeader
 	}
 	if err := s.cfg.Catalog.DeleteGroup(ctx, g.Name); err != nil {

@@ -136,10 +136,7 @@ func (s *Server) refreshDurable(ctx context.Context, one *session) {
 	one.resolved, one.forward = true, nil
 	switch {
 	case shadowed:
-		for _, r := range one.waiting {
-			s.passOn(one.stream.Name, one.name, r.inbox, r.body)
-		}
-		one.closeLocked("")
+		one.closeLocked(statusLeadershipChange) // clients pull again, and Pull now knows better
 	case t.group != nil:
 		one.setGroup(t.group)
 	case t.owner != "" && one.courier.Hears(pullSubject(t.owner, one.stream.Name, one.name)):
@@ -186,7 +183,7 @@ func (s *session) setGroup(g *group.Definition) {
 		s.group, s.cfg = g, configOf(&s.stream, g)
 	}
 	for _, r := range slices.Clone(s.waiting) {
-		if r.push != nil && (!s.srv.cfg.Catalog.Leader() || !slices.Contains(s.srv.cfg.Catalog.Clients(g), r.client) || !s.srv.mayPull(r.inbox, g, s.stream.Log)) {
+		if r.push != nil && (!s.srv.isLeader() || !slices.Contains(s.srv.cfg.Catalog.Clients(g), r.client) || !s.srv.mayPull(r.inbox, g, s.stream.Log)) {
 			s.finish(r, "") // groupMonitor adds it again if it is still valid
 		}
 	}
@@ -232,7 +229,7 @@ func (s *session) addSources(sources []*source) {
 }
 
 func (s *session) openSource(src *source, consumer string) {
-	src.subject, src.inbox, src.usedAt = jsapi.Prefix+jsapi.NextEndpoint+src.part.Stream()+"."+consumer, jsapi.NewInbox()+".", time.Now()
+	src.stream, src.consumer, src.inbox, src.usedAt = src.part.Stream(), consumer, jsapi.NewInbox()+".", time.Now()
 	var err error
 	if src.sub, err = s.conn.Subscribe(src.inbox+"*", func(m *wire.Msg) { s.receive(src, m) }); err == nil {
 		s.sources = append(s.sources, src)

@@ -24,8 +24,7 @@ const (
 	redialInterval             = 50 * time.Millisecond
 
 	// peerPrefix begins the subjects on which the brokers of a region forward requests to each other.
-	peerPrefix    = "geomq.virtual."
-	leaderSubject = peerPrefix + "leader"
+	peerPrefix = "geomq.virtual."
 )
 
 // Server serves the virtual streams at one broker.
@@ -135,7 +134,9 @@ func (s *Server) intercept(conn *wire.Conn, name string) error {
 	}
 	prefix += name + "."
 	_, err = conn.Subscribe(prefix+"*", func(m *wire.Msg) {
-		s.Pull(name, strings.TrimPrefix(string(m.Subject), prefix), string(m.Reply), m.Body)
+		if consumer, reply := strings.TrimPrefix(string(m.Subject), prefix), string(m.Reply); !s.Pull(name, consumer, reply, m.Body) {
+			s.passOn(name, consumer, reply, m.Body)
+		}
 	})
 	return err
 }
@@ -157,20 +158,23 @@ func (s *Server) stream(name string) (Stream, bool) {
 	return Stream{}, false
 }
 
-// Pull serves a pull request for the consumer with that stored name. It does not block, and does not retain body.
-func (s *Server) Pull(streamName, consumer, reply string, body []byte) {
+// Pull serves a pull request for the consumer with that stored name. It returns false if the stream is not virtual.
+// It does not block, and does not retain body.
+func (s *Server) Pull(streamName, consumer, reply string, body []byte) bool {
+	if strings.Contains(streamName, "@") {
+		return false
+	}
 	stream, ok := s.stream(streamName)
 	if shadowed, _ := s.lastShadowed(datafolder.AppAccount, streamName); !ok || shadowed {
-		s.passOn(streamName, consumer, reply, body)
-		return
+		return false
 	}
 	if s.checkInbox(reply) != nil {
-		return
+		return true
 	}
 	for { // a session may close between the lookup and the call
 		one, err := s.openSession(stream, consumer, nil)
 		if err != nil || one.pull(reply, body) {
-			return
+			return true
 		}
 	}
 }

@@ -35,10 +35,10 @@ const (
 
 // source is the backing consumer on one part. It is guarded by the mutex of its session.
 type source struct {
-	part    geo.CommitLog
-	subject string // for pull requests
-	inbox   string // prefix of the reply subjects
-	sub     *wire.Sub
+	part             geo.CommitLog
+	stream, consumer string
+	inbox            string // prefix of the reply subjects
+	sub              *wire.Sub
 
 	ready    bool   // the consumer probably has a message
 	oversize bool   // its next message exceeds maxBatchBytes
@@ -71,7 +71,11 @@ func (s *session) send(src *source, c *call, request server.JSApiConsumerGetNext
 	*c = call{id: s.lastID, sent: now, deadline: now.Add(timeout), messages: request.Batch, bytes: request.MaxBytes}
 	src.usedAt = now
 	body, _ := json.Marshal(request) // numbers only
-	_ = s.conn.Publish(src.subject, src.inbox+strconv.FormatUint(c.id, 10), nil, body)
+	prefix := jsapi.RawPrefix        // saves the detour through package members
+	if s.srv.cfg.Broker.Holds(src.stream, src.consumer) {
+		prefix = jsapi.Prefix
+	}
+	_ = s.conn.Publish(prefix+jsapi.NextEndpoint+src.stream+"."+src.consumer, src.inbox+strconv.FormatUint(c.id, 10), nil, body)
 }
 
 func (s *session) sendWatch(src *source, now time.Time) {

@@ -1,0 +1,181 @@
+package node_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+	"golang.org/x/crypto/bcrypt"
+
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geotest"
+)
+
+// withTeams returns a change that gives a node a users file. Each team has one user of the same name.
+func withTeams(t *testing.T) func(*configs.Config) {
+	hash := need(bcrypt.GenerateFromPassword([]byte("secret"), bcrypt.MinCost))(t)
+	text := fmt.Sprintf(`unlisted: allow
+teams:
+  - {name: shop, read: [ORDERS], groups: [%s], create_groups: true}
+  - {name: audit, read: [ORDERS], groups: [audited]}
+  - {name: hr}
+users:
+`, strings.Join(slices.Sorted(maps.Keys(applications)), ", "))
+	for _, team := range []string{"shop", "audit", "hr"} {
+		text += fmt.Sprintf("  - {name: %s, password: %s, team: %[1]s}\n", team, hash)
+	}
+	file := filepath.Join(t.TempDir(), "users.yaml")
+	need(0, os.WriteFile(file, []byte(text), 0o600))(t)
+	return func(c *configs.Config) { c.UsersFile, c.Gossip.Key = file, "MDEyMzQ1Njc4OWFiY2RlZg==" }
+}
+
+func (w *world) login(node geo.Region, user string) jetstream.JetStream {
+	return dial(w.t, w.cfgs[node].Listen.NATS, nats.UserInfo(user, "secret"))
+}
+
+func TestTeamsConsumeWithinTheirRights(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, withTeams(t), "us-east", "eu-west")
+	consumeEverywhere(t, w, w.login("eu-west", "shop"), "us-east", "eu-west")
+
+	ctx, audit, hr := t.Context(), w.login("eu-west", "audit"), w.login("eu-west", "hr")
+	for _, name := range []string{"audited", "consume", "other"} {
+		_, err := audit.CreateConsumer(ctx, "ORDERS", jetstream.ConsumerConfig{Durable: name})
+		wantError(t, err, "create_groups: true")
+	}
+	if _, err := audit.Conn().Request("$JS.API.CONSUMER.MSG.NEXT.ORDERS.consume", nil, startPatience); !errors.Is(err, nats.ErrNoResponders) {
+		t.Errorf("a pull from another team's group: %v", err)
+	}
+	if err := audit.DeleteConsumer(ctx, "ORDERS", "consume"); !errors.Is(err, jetstream.ErrConsumerNotFound) {
+		t.Errorf("deleting another team's group: %v", err)
+	}
+	cfg := jetstream.ConsumerConfig{Durable: "audited"}
+	need(w.client("eu-west").CreateConsumer(ctx, "ORDERS", cfg))(t)
+	fetchN(t, need(audit.CreateOrUpdateConsumer(ctx, "ORDERS", cfg))(t), 1) // binding needs no right
+	wantError(t, audit.DeleteConsumer(ctx, "ORDERS", "audited"), "create_groups: true")
+	var names []string
+	for name := range need(audit.Stream(ctx, "ORDERS"))(t).ConsumerNames(ctx).Name() {
+		names = append(names, name)
+	}
+	if !slices.Equal(names, []string{"audited"}) {
+		t.Errorf("the team sees the consumers %v", names)
+	}
+
+	if _, err := hr.StreamNameBySubject(ctx, "orders.>"); !errors.Is(err, jetstream.ErrStreamNotFound) {
+		t.Errorf("a lookup without the right to read: %v", err)
+	}
+	if _, err := hr.OrderedConsumer(ctx, "ORDERS", jetstream.OrderedConsumerConfig{}); !errors.Is(err, jetstream.ErrStreamNotFound) {
+		t.Errorf("a consumer without the right to read: %v", err)
+	}
+}
+
+func TestApplicationsConsumeInACluster(t *testing.T) {
+	t.Parallel()
+	w, brokers := newCluster(t, withTeams(t))
+	follower := brokers[slices.IndexFunc(brokers, func(b geo.Region) bool { return b != w.leader(brokers[0]) })]
+	consumeEverywhere(t, w, w.login(follower, "shop"), brokers[0], "eu-west")
+
+	// Any broker serves a group, and forwards the requests for another broker's ephemeral consumer.
+	for _, cfg := range []jetstream.ConsumerConfig{{Durable: "shared"}, {Name: "named", InactiveThreshold: startPatience}} {
+		name := need(w.client(brokers[0]).CreateConsumer(t.Context(), "ORDERS", cfg))(t).CachedInfo().Name
+		seen := map[string]bool{}
+		for _, node := range brokers {
+			for _, body := range bodiesOf(fetchN(t, need(w.client(node).Consumer(t.Context(), "ORDERS", name))(t), 10)) {
+				seen[body] = true
+			}
+		}
+		if len(seen) != 30 {
+			t.Errorf("%s delivered %d different messages, want 30", name, len(seen))
+		}
+		need(0, w.client(brokers[1]).DeleteConsumer(t.Context(), "ORDERS", name))(t)
+	}
+}
+
+func TestApplicationsConsumeAtAMaster(t *testing.T) {
+	t.Parallel()
+	w := newPairedWorld(t)
+	master, slave := w.master()
+	consumeEverywhere(t, w, dial(t, w.cfgs[slave].Listen.Gateway), master, "eu-west-1")
+	_, err := w.client(slave).OrderedConsumer(t.Context(), "BILLS", jetstream.OrderedConsumerConfig{})
+	wantError(t, err, "slave")
+}
+
+func TestApplicationsConsumeAtALeafNode(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, func(c *configs.Config) { c.Listen.Leaf = geotest.FreePort(t) }, "us-east", "eu-west")
+	remote := &server.RemoteLeafOpts{URLs: []*url.URL{{Scheme: "nats-leaf", Host: w.cfgs["eu-west"].Listen.Leaf}}}
+	leaf := need(server.NewServer(&server.Options{
+		DontListen: true, NoSigs: true, NoSystemAccount: true, LeafNode: server.LeafNodeOpts{Remotes: []*server.RemoteLeafOpts{remote}},
+	}))(t)
+	leaf.Start()
+	t.Cleanup(func() { leaf.Shutdown(); leaf.WaitForShutdown() })
+	nc := need(nats.Connect("", nats.InProcessServer(leaf), nats.Timeout(startPatience)))(t)
+	t.Cleanup(nc.Close)
+	js := need(jetstream.NewWithDomain(nc, "eu-west"))(t)
+	awaitMessages(t, js, "ORDERS", 0)
+	consumeEverywhere(t, w, js, "us-east", "eu-west")
+}
+
+// A client's stream that is older than the log's virtual stream keeps its name.
+func TestRealStreamShadowsAVirtualStream(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, withTeams(t), "us-east")
+	users := map[string]string{"": "OLD", "shop": "KEPT"}
+	connect := func(user string) jetstream.JetStream {
+		if user == "" {
+			return w.client("us-east")
+		}
+		return w.login("us-east", user)
+	}
+	for user, name := range users {
+		need(connect(user).CreateStream(t.Context(), jetstream.StreamConfig{Name: name, Subjects: []string{"old.>"}}))(t)
+		need(connect(user).Publish(t.Context(), "old.1", []byte("old")))(t)
+	}
+	w.stops["us-east"]()
+	w.cfgs["us-east"].Logs[0].Aliases = []configs.Alias{{Name: "OLD"}, {Name: "KEPT"}}
+	w.start("us-east")
+	w.await("us-east")
+	w.publishRange("us-east", "orders.1", 1, 1)
+	for user, name := range users {
+		c := need(connect(user).CreateConsumer(t.Context(), name, jetstream.ConsumerConfig{Durable: "consume"}))(t)
+		if got := bodiesOf(fetchN(t, c, 1)); got[0] != "old" {
+			t.Errorf("%s delivered %v", name, got)
+		}
+	}
+	awaitMessages(t, w.client("us-east"), "KEPT", 1)
+}
+
+// A consumer that waits for messages must not make the broker exchange any in short intervals.
+func TestIdleConsumerDoesNotPoll(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, nil, "us-east")
+	js := w.client("us-east")
+	c := need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "idle"}))(t)
+	in := new(inbox)
+	defer need(c.Consume(in.ack))(t).Stop()
+	w.publishRange("us-east", "orders.1", 1, 1)
+	in.expect(t, 1)
+	pulls := w.nodes["us-east"].Broker().Conn()
+	sub := need(pulls.SubscribeSync("$JS.API.CONSUMER.MSG.NEXT.ORDERS@us-east.idle"))(t)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+	defer cancel()
+	probes := 0
+	for _, err := sub.NextMsgWithContext(ctx); err == nil; _, err = sub.NextMsgWithContext(ctx) {
+		probes++
+	}
+	if probes == 0 || probes > 3 { // they expire after 1 s, 2 s, 4 s and so on
+		t.Errorf("%d probes in 2 s", probes)
+	}
+}
