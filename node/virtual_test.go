@@ -425,6 +425,9 @@ func virtualOperatorSettings(t *testing.T, w *world, js jetstream.JetStream) {
 	cfg.FilterSubjects = []string{"orders.paid"}
 	_, err := js.CreateOrUpdateConsumer(t.Context(), "ORDERS", cfg)
 	wantError(t, err, "an operator has configured")
+
+	need(0, w.create("eu-west", admin.CreateGroupOrder{Name: "provided", Topic: "orders.paid", Scope: group.Once}))(t)
+	need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "provided", FilterSubjects: []string{"orders.paid"}}))(t)
 }
 
 func virtualSameNameOnTwoStreams(t *testing.T, w *world, js jetstream.JetStream) {

@@ -165,6 +165,9 @@ func (s *Server) createConsumer(ctx context.Context, r *apiRequest) (any, error)
 		return nil, err
 	}
 	info, err := s.consumerInfo(ctx, r, t)
+	if err == nil && len(cfg.FilterSubjects) > 0 && info.Config.FilterSubject != "" { // otherwise clients take the server for an old one
+		info.Config.FilterSubject, info.Config.FilterSubjects = "", []string{info.Config.FilterSubject}
+	}
 	if t.local != nil {
 		t.local.tick() // a push consumer starts to deliver, after its initial counts were read
 	}

@@ -278,8 +278,10 @@ func (w *work) one(ctx context.Context, g *group.Definition, state *consumer) er
 	w.bury(ctx, g, state)
 	if g.Scope == group.Once && w.keeper.Paused(w.Log) && w.hasMembersElsewhere(g) {
 		state.members = time.Time{} // they receive nothing new, and must not keep the work from members in other regions
-	} else if c.Waiting > 0 || state.held(g, c.Active) || time.Since(c.Active) < memberPatience {
+	} else if c.Waiting > 0 || state.held(g, c.Active) {
 		state.members = time.Now()
+	} else if c.Active.After(state.members) {
+		state.members = c.Active
 	}
 	if !c.Paused {
 		state.rests = time.Time{}
