@@ -64,6 +64,8 @@ type FollowConfig struct {
 // source is one stream that is followed.
 type source struct {
 	stream  string
+	log     geo.LogName
+	keys    *keyRules
 	origin  geo.Region
 	replica bool
 	form    *form.Stream
@@ -76,11 +78,12 @@ type source struct {
 type follower struct {
 	cfg FollowConfig
 	// places says for each stream where to go on.
-	places map[string]place
-	began  bool // a region was reached and holds what is wanted
-	at     Broker
-	picker addressPicker
-	count  int
+	places   map[string]place
+	began    bool // a region was reached and holds what is wanted
+	at       Broker
+	picker   addressPicker
+	keyRules keyRules
+	count    int
 	// horizon is nil where everything is wanted.
 	horizon *dedupe.Horizon
 	unsure  time.Time // when it was last said that there is too little room

@@ -48,6 +48,7 @@ func listStreams(ctx context.Context, js jetstream.JetStream) ([]*jetstream.Stre
 // discover lists the streams of the region that s wants.
 func (s *session) discover(ctx context.Context) (found []source, err error) {
 	all, err := listStreams(ctx, s.js)
+	s.keyRules.update(all)
 	for _, info := range all {
 		if one, wanted := s.match(info); wanted {
 			found = append(found, one)
@@ -59,6 +60,7 @@ func (s *session) discover(ctx context.Context) (found []source, err error) {
 func (s *session) match(info *jetstream.StreamInfo) (source, bool) {
 	one := source{
 		stream:  info.Config.Name,
+		keys:    &s.keyRules,
 		replica: form.IsReplica(&info.Config),
 		form:    form.Of(s.js, info),
 		last:    geo.Offset(info.State.LastSeq),
@@ -66,7 +68,7 @@ func (s *session) match(info *jetstream.StreamInfo) (source, bool) {
 	one.epochs = form.Epochs(&info.Config)
 	c, err := geo.ParseCommitLog(one.stream)
 	if err == nil {
-		one.origin = c.Origin
+		one.log, one.origin = c.Log, c.Origin
 	}
 	if slices.Contains(s.cfg.Streams, one.stream) {
 		return one, true

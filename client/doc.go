@@ -71,7 +71,7 @@
 // several addresses goes on at the next one, within 5 s also where a region stands
 // still: one that gives no sign of life for 3 s counts as lost (nats.PingInterval and
 // nats.MaxPingsOutstanding among the Options change that). A Producer comes back to an earlier address 2 to 4 s after
-// that one's region has its work again; readers and members stay where they are.
+// that one's region has recovered, and a member of a group after 3 to 5 s; readers stay where they are.
 //
 // # Testing against it
 //

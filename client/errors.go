@@ -28,6 +28,9 @@ var (
 	// ErrSubject goes to whoever named a topic that nothing can be published
 	// to, or a filter that is no subject: correct it.
 	ErrSubject = errors.New("not a usable subject")
+	// ErrFilter is returned by Work if WorkConfig.Filter is not a valid condition. The error also wraps a
+	// *filter.Error with the position of the mistake.
+	ErrFilter = errors.New("invalid filter")
 	// ErrHeader goes to who gives a message a header whose name or value can't be sent:
 	// correct it.
 	ErrHeader = errors.New("not a usable header")

@@ -7,7 +7,6 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/sleep"
-	"geomq/geo/states"
 )
 
 const (
@@ -53,9 +52,5 @@ func (p *Producer) isWell(at, now int) bool {
 
 func (d *door) saysWell(ctx context.Context, region geo.Region) bool {
 	l, err := d.open(ctx, addressPatience)
-	if err != nil || region == "" {
-		return false
-	}
-	answer, err := l.nc.RequestWithContext(ctx, states.WellSubject+string(region), nil)
-	return err == nil && string(answer.Data) == states.Well
+	return err == nil && reportsHealthy(ctx, l.nc, region)
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/client/internal/ordered"
+	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/geo/sleep"
 )
@@ -29,7 +31,7 @@ func (m *member) run(ctx context.Context) {
 	if err != nil {
 		return // the connection is gone, and so is the shift
 	}
-	for ctx.Err() == nil {
+	for ctx.Err() == nil && !m.draining.Load() {
 		batch, err := f.fetch(m.most)
 		if ctx.Err() != nil { // they were on their way
 			for _, d := range batch {
@@ -87,7 +89,13 @@ func (m *member) once(all []*delivery) {
 		}
 		r.Deliveries = int(d.meta.NumDelivered)
 		if original := r.Header.Get(group.SubjectHeader); original != "" && group.IsRetrySubject(m.cfg.Group, r.Subject) {
+			_, rest, _ := strings.Cut(r.Subject, ".") // dead-letters.LOG.…
+			log, _, _ := strings.Cut(rest, ".")
 			r.Subject = original
+			r.Key = m.keyRules.keyOf(geo.LogName(log), &r)
+		}
+		if !m.matches(r.Header) {
+			continue // acknowledged with the rest of the batch
 		}
 		done := m.cfg.Hooks.receive(m.working, &r)
 		defer func() { done(d.deed.err) }()
@@ -110,6 +118,13 @@ func (m *member) once(all []*delivery) {
 	}
 }
 
+// matches reports whether a message with this header passes WorkConfig.Filter.
+func (w *worker) matches(header nats.Header) bool {
+	return w.filter == nil || w.filter.Matches(func(name string) (string, bool) {
+		return header.Get(name), len(header[name]) > 0
+	})
+}
+
 // acknowledge does so even if Work has ended meanwhile. The consumer hears acknowledgements in their order, so that its answer
 // to the last one is for all; one that is lost all the same has its entry come again.
 func (m *member) acknowledge(done []*delivery) error {
@@ -125,7 +140,11 @@ func (m *member) acknowledge(done []*delivery) error {
 		}
 	}
 	for _, d := range done {
-		m.forget(d)
+		if m.draining.Load() {
+			time.AfterFunc(failbackMemory, func() { m.forget(d) })
+		} else {
+			m.forget(d)
+		}
 	}
 	return nil
 }

@@ -21,6 +21,10 @@ type Received struct {
 	Stream  string
 	Offset  geo.Offset
 	Subject string
+	// Key is the value that selects the message's queue, as the log's `key` option currently defines it: a header, or a token
+	// of the subject, unescaped so that it equals Message.Key. It is the whole subject if the log has no such option or only
+	// one queue. It is empty if the message lacks that header or token, or if the region only holds replicas of the log.
+	Key string
 	// Header holds the producer's headers. Names keep their spelling, the order
 	// between names is lost.
 	Header nats.Header
@@ -81,6 +85,7 @@ func receive(ctx context.Context, s source, m ordered.Message, now time.Time) (R
 		r.restore(e)
 	}
 	r.MsgID = r.Header.Get(entry.MessageID)
+	r.Key = s.keys.keyOf(s.log, &r)
 	return r, nil
 }
 

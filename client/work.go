@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -16,6 +17,7 @@ import (
 
 	"geomq/client/internal/form"
 	"geomq/geo"
+	"geomq/geo/filter"
 	"geomq/geo/group"
 	"geomq/geo/sleep"
 )
@@ -38,6 +40,11 @@ type WorkConfig struct {
 	URL string
 	// Group is the name that `geomq group create` gave it.
 	Group string
+	// Filter is a condition on headers in the syntax of package geomq/geo/filter, such as "total > 5"; empty matches all
+	// messages. A message that does not match is acknowledged for the whole group, so all members need the same Filter.
+	Filter string
+	// Stay disables failback: after a failover the member stays at its address until that connection ends.
+	Stay bool
 	// AtOnce is how many entries or batches of each CommitLog are worked on at the same time. If
 	// it is 0, that is 1 for Work, and one for each processor for WorkBatches. Only with 1, and no
 	// other members, do they come in the order of their offsets; in a group that is --ordered always.
@@ -65,12 +72,15 @@ type WorkConfig struct {
 // acknowledgement was not known elsewhere when a region was lost, a second or less; one
 // that this program did itself, and could not acknowledge, is not worked on again.
 //
+// Work fails back to an earlier address of the URL 3 to 5 s after that address's region has recovered. Calls of do that
+// are running finish, and their messages are acknowledged on the old connection.
+//
 // When ctx ends Work takes no new entries, waits until do has returned, for which it has
 // the time of WorkConfig.Finish, and acknowledges what was done. What is broken off then
 // goes to another member at once, and doesn't count for --max-deliver. What a member had
 // that was killed does: JetStream counts each delivery. So let whoever stops the program
 // wait for longer than Finish. Work returns ctx's error then; before that, only one that wraps ErrUnreachable (every address
-// failed), ErrNoGroup or ErrDenied, if it could not begin.
+// failed), ErrNoGroup, ErrFilter or ErrDenied, if it could not begin.
 func Work(ctx context.Context, cfg WorkConfig, do func(context.Context, Received) error) error {
 	cfg.AtOnce = max(cfg.AtOnce, 1)
 	return WorkBatches(ctx, cfg, 1, func(_ context.Context, one []Received) error { return do(one[0].Context(), one[0]) })
@@ -83,6 +93,10 @@ func Work(ctx context.Context, cfg WorkConfig, do func(context.Context, Received
 // is called for each of its entries alone, so that one that is bad takes no others with it: so do must leave nothing
 // of a batch behind when it fails.
 func WorkBatches(ctx context.Context, cfg WorkConfig, most int, do func(context.Context, []Received) error) error {
+	condition, err := parseFilter(cfg.Filter)
+	if err != nil {
+		return err
+	}
 	if cfg.AtOnce <= 0 {
 		cfg.AtOnce = runtime.GOMAXPROCS(0)
 	}
@@ -98,10 +112,13 @@ func WorkBatches(ctx context.Context, cfg WorkConfig, most int, do func(context.
 			stop()
 		}
 	})()
-	w := &worker{cfg: cfg, do: do, most: most, working: working, start: time.Now(), deeds: map[spot]*deed{}}
+	w := &worker{cfg: cfg, filter: condition, do: do, most: most, working: working, start: time.Now(), deeds: map[spot]*deed{}}
 	defer w.members.Wait()
 	for {
-		err := w.session(ctx)
+		nc, err := w.picker.connect(ctx, w.cfg.URL, w.connectionName(), w.cfg.Options)
+		for err == nil { // a session ends without an error only to fail back
+			nc, err = w.session(ctx, nc)
+		}
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -113,11 +130,25 @@ func WorkBatches(ctx context.Context, cfg WorkConfig, most int, do func(context.
 	}
 }
 
+// parseFilter returns nil for an empty condition.
+func parseFilter(condition string) (*filter.Filter, error) {
+	if condition == "" {
+		return nil, nil
+	}
+	f, err := filter.Parse(condition)
+	if err != nil {
+		return nil, fmt.Errorf("%w %q: %w", ErrFilter, condition, err)
+	}
+	return f, nil
+}
+
 // worker is what one Work knows over all of its connections.
 type worker struct {
-	cfg  WorkConfig
-	do   func(context.Context, []Received) error
-	most int // entries in a batch
+	cfg      WorkConfig
+	do       func(context.Context, []Received) error
+	most     int            // entries in a batch
+	filter   *filter.Filter // nil matches all messages
+	keyRules keyRules
 	// working is what do runs under: it goes on when a connection is lost, and for a while
 	// when Work ends.
 	working context.Context
@@ -151,23 +182,21 @@ type shift struct {
 	js     jetstream.JetStream
 	joined map[string]bool // streams
 	listed []string        // the streams that the last join searched
+	// active counts the members that use this connection.
+	active sync.WaitGroup
+	// draining is set at a failback. Members then finish their current fetch and batch, and exit.
+	draining atomic.Bool
 }
 
-// session works until the connection is lost or ctx ends.
-func (w *worker) session(ctx context.Context) error {
-	nc, err := w.picker.connect(ctx, w.cfg.URL, "geomq group "+w.cfg.Group, w.cfg.Options)
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if ctx.Err() != nil && !nc.IsClosed() {
-			w.members.Wait() // what they finish is acknowledged
-		}
-		nc.Close()
-	}()
+func (w *worker) connectionName() string { return "geomq group " + w.cfg.Group }
+
+// session works over nc and closes it. It returns an error when nc is lost or ctx ends, or the next connection at a
+// failback. In that case nc drains in the background, so that a slow call of do does not leave the home region without members.
+func (w *worker) session(ctx context.Context, nc *nats.Conn) (next *nats.Conn, err error) {
 	js, err := jetstream.New(nc)
 	if err != nil {
-		return err
+		nc.Close()
+		return nil, err
 	}
 	if w.began {
 		w.cfg.Logger.Info("work goes on", "group", w.cfg.Group, "address", addressOf(nc))
@@ -175,28 +204,49 @@ func (w *worker) session(ctx context.Context) error {
 	w.at = w.cfg.Hooks.move(w.at, brokerOf(nc))
 	s := &shift{worker: w, js: js, joined: map[string]bool{}}
 	inner, cancel := context.WithCancel(ctx)
-	defer cancel()
+	target, err := s.serve(inner)
+	if target != nil {
+		s.draining.Store(true)
+		next, w.picker.current = target.nc, target.address
+	} else {
+		cancel()
+	}
+	w.members.Go(func() {
+		s.active.Wait() // members acknowledge their last batch
+		cancel()
+		nc.Close()
+	})
+	return next, err
+}
+
+// serve starts members for the group's CommitLogs as they appear. It returns either a failback target or an error.
+func (s *shift) serve(ctx context.Context) (*failbackTarget, error) {
+	nc := s.js.Conn()
+	failback, stop := s.watchPreferred(ctx, s.picker.current)
+	defer stop()
 	for closed := nc.StatusChanged(nats.CLOSED); !nc.IsClosed(); {
-		if err := s.join(inner); err != nil && (len(s.joined) == 0 || nc.IsClosed()) {
-			return err
+		if err := s.join(ctx); err != nil && (len(s.joined) == 0 || nc.IsClosed()) {
+			return nil, err
 		}
-		if !w.began && time.Since(w.start) < groupPatience && sleep.For(ctx, sessionPause) {
+		if !s.began && time.Since(s.start) < groupPatience && sleep.For(ctx, sessionPause) {
 			continue
 		}
-		if !w.began {
-			if err := s.joinOrFail(inner); err != nil {
-				return err
+		if !s.began {
+			if err := s.joinOrFail(ctx); err != nil {
+				return nil, err
 			}
 		}
-		w.picker.served()
+		s.picker.served()
 		select {
 		case <-ctx.Done():
-			return ctx.Err()
+			return nil, ctx.Err()
+		case target := <-failback:
+			return target, nil
 		case <-closed:
-		case <-time.After(w.cfg.Rediscover):
+		case <-time.After(s.cfg.Rediscover):
 		}
 	}
-	return lostFrom(nc)
+	return nil, lostFrom(nc)
 }
 
 // joinOrFail is the last attempt to find the group. It fails with ErrNoGroup only if it could search every log.
@@ -219,6 +269,7 @@ func (s *shift) joinOrFail(ctx context.Context) error {
 // join begins to work on the CommitLogs of the group that are new.
 func (s *shift) join(ctx context.Context) error {
 	all, err := listStreams(ctx, s.js)
+	s.keyRules.update(all)
 	s.listed = nil
 	for _, info := range all {
 		name := info.Config.Name
@@ -240,8 +291,8 @@ func (s *shift) join(ctx context.Context) error {
 		s.joined[name], s.began = true, true
 		for range s.cfg.AtOnce {
 			m := &member{shift: s, consumer: consumer.CachedInfo().Config}
-			m.from = source{stream: name, origin: id.Origin, replica: form.IsReplica(&info.Config), form: form.Of(s.js, info)}
-			s.members.Go(func() { m.run(ctx) })
+			m.from = source{stream: name, log: id.Log, keys: &s.keyRules, origin: id.Origin, replica: form.IsReplica(&info.Config), form: form.Of(s.js, info)}
+			s.active.Go(func() { m.run(ctx) })
 		}
 	}
 	return err
