@@ -35,7 +35,7 @@ func (p *addressPicker) served() { *p = addressPicker{} }
 // fail records why a session ended. It returns nil if another address is worth trying. Otherwise
 // it starts over and returns the error for a caller that gives up.
 func (p *addressPicker) fail(url string, err error) error {
-	if errors.Is(err, ErrDenied) || errors.Is(err, ErrNoGroup) { // a definite answer
+	if errors.Is(err, ErrDenied) || errors.Is(err, ErrNoGroup) || errors.Is(err, ErrCreateGroup) { // a definite answer
 		p.served()
 		return err
 	}

@@ -46,7 +46,8 @@
 //
 // Work makes a program a member of a consumer group: each entry of all origins is worked
 // on by one member, in whatever region, and again only if its acknowledgement was lost
-// with a region. RetryAfter and DeadLetter say what becomes of one that fails.
+// with a region. RetryAfter and DeadLetter say what becomes of one that fails. WorkConfig.Create
+// creates the group, and WorkConfig.Filter selects messages by their headers.
 //
 // Follow delivers the entries of each CommitLog in the order of their offsets,
 // each once, whatever happens to the connection meanwhile. Between two

@@ -13,8 +13,11 @@ var (
 	// read at its master only. Connect to the master, or through a gateway.
 	ErrWithheld = errors.New("the log can't be read here")
 	// ErrNoGroup goes to members: no log of this region has a consumer group of that
-	// name. Make it first (geomq group create).
+	// name. Create it first, with WorkConfig.Create or geomq group create.
 	ErrNoGroup = errors.New("no consumer group")
+	// ErrCreateGroup is returned by Work if WorkConfig.Create is invalid, or if the broker refuses or does not support it.
+	// The error says why. Retrying does not help.
+	ErrCreateGroup = errors.New("cannot create the consumer group")
 	// ErrNoAck goes to publishers: the message was sent and no answer came. It
 	// may be in the log; publishing again with the same id is safe.
 	ErrNoAck = errors.New("no acknowledgement")

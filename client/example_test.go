@@ -178,12 +178,12 @@ func ExampleBatches() {
 // A member of the group BILLING works on orders until it is told to stop. Another one,
 // started elsewhere, goes on with what is left.
 func ExampleWork() {
-	d := deploy(clienttest.Group{Name: "BILLING", Topic: "orders.>"}) // geomq group create BILLING --topic 'orders.>'
+	d := deploy()
 	defer d.Close()
 	publish(d.URL(), "one", "two", "three")
 
 	ctx, cancel := context.WithCancel(context.Background())
-	err := client.Work(ctx, client.WorkConfig{URL: d.URL(), Group: "BILLING"},
+	err := client.Work(ctx, client.WorkConfig{URL: d.URL(), Group: "BILLING", Create: &client.GroupConfig{Topics: []string{"orders.>"}}},
 		func(_ context.Context, order client.Received) error {
 			fmt.Println(order.Origin, order.Offset, string(order.Body))
 			if order.Offset == 3 {

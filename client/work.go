@@ -38,8 +38,12 @@ const (
 type WorkConfig struct {
 	// URL is that of FollowConfig: of one region or of many.
 	URL string
-	// Group is the name that `geomq group create` gave it.
+	// Group is the name of the consumer group.
 	Group string
+	// Create, if not nil, makes Work create the group in all regions when it starts, or update the group's settings.
+	// Settings made by an operator are never changed. If a group of another log has the name Group, the new group's name is
+	// Group, a hyphen and the log's name. A team needs the right create_groups.
+	Create *GroupConfig
 	// Filter is a condition on headers in the syntax of package geomq/geo/filter, such as "total > 5"; empty matches all
 	// messages. A message that does not match is acknowledged for the whole group, so all members need the same Filter.
 	Filter string
@@ -80,7 +84,7 @@ type WorkConfig struct {
 // goes to another member at once, and doesn't count for --max-deliver. What a member had
 // that was killed does: JetStream counts each delivery. So let whoever stops the program
 // wait for longer than Finish. Work returns ctx's error then; before that, only one that wraps ErrUnreachable (every address
-// failed), ErrNoGroup, ErrFilter or ErrDenied, if it could not begin.
+// failed), ErrNoGroup, ErrCreateGroup, ErrFilter or ErrDenied, if it could not begin.
 func Work(ctx context.Context, cfg WorkConfig, do func(context.Context, Received) error) error {
 	cfg.AtOnce = max(cfg.AtOnce, 1)
 	return WorkBatches(ctx, cfg, 1, func(_ context.Context, one []Received) error { return do(one[0].Context(), one[0]) })
@@ -96,6 +100,11 @@ func WorkBatches(ctx context.Context, cfg WorkConfig, most int, do func(context.
 	condition, err := parseFilter(cfg.Filter)
 	if err != nil {
 		return err
+	}
+	if cfg.Create != nil {
+		if err := cfg.Create.validate(cfg.Group); err != nil {
+			return fmt.Errorf("%w %s: %w", ErrCreateGroup, cfg.Group, err)
+		}
 	}
 	if cfg.AtOnce <= 0 {
 		cfg.AtOnce = runtime.GOMAXPROCS(0)
@@ -221,6 +230,14 @@ func (w *worker) session(ctx context.Context, nc *nats.Conn) (next *nats.Conn, e
 
 // serve starts members for the group's CommitLogs as they appear. It returns either a failback target or an error.
 func (s *shift) serve(ctx context.Context) (*failbackTarget, error) {
+	if s.cfg.Create != nil {
+		name, err := createGroup(ctx, s.js, s.cfg.Group, s.cfg.Create)
+		if err != nil {
+			return nil, err
+		}
+		// Only once: after a failover, an old instance of the program must not undo the settings of a newer one.
+		s.cfg.Group, s.cfg.Create, s.start = name, nil, time.Now()
+	}
 	nc := s.js.Conn()
 	failback, stop := s.watchPreferred(ctx, s.picker.current)
 	defer stop()

@@ -31,7 +31,8 @@ type Config struct {
 	Regions []geo.Region
 	// Logs are as in a node's configuration; ORDERS for orders.> if there are none.
 	Logs []configs.Log
-	// Groups are made at the start. What they leave out is as with geomq group create.
+	// Groups are created at the start, as by an operator with geomq group create, and with its defaults. A program that
+	// uses client.WorkConfig.Create needs none.
 	Groups []Group
 	// Logger gets the nodes' lines; nil is silent.
 	Logger *slog.Logger

@@ -1,6 +1,6 @@
 // Package clienttest runs a deployment of geomq inside the process of a test: real nodes on loopback, up in a second or two.
 //
-//	d := clienttest.Start(t, clienttest.Config{Groups: []clienttest.Group{{Name: "BILLING", Topic: "orders.>"}}})
+//	d := clienttest.Start(t, clienttest.Config{})
 //	go billing.Run(t.Context(), d.URL()) // the program under test, with package client or any NATS client
 //	d.Lose("us-east")
 //	// … it goes on in eu-west

@@ -13,10 +13,11 @@ import (
 	"geomq/client"
 )
 
-// bill works for the group BILLING, as any number of programs in any region may. Members may get an entry twice when a region
-// is lost, so a bill has its order's id as its key.
+// bill creates and joins the group BILLING, as any number of programs in any region may. Members may get an entry twice when a
+// region is lost, so a bill has its order's id as its key.
 func (s *shop) bill(ctx context.Context) error {
 	cfg := client.WorkConfig{URL: s.url, Group: "BILLING", Logger: slog.Default(), Hooks: s.hooks}
+	cfg.Create = &client.GroupConfig{Topics: []string{"orders.created.*"}, MaxDeliver: 10}
 	return client.WorkBatches(ctx, cfg, 100, func(ctx context.Context, batch []client.Received) error {
 		if err := askBank(); err != nil {
 			return client.RetryAfter(100*time.Millisecond<<min(batch[0].Deliveries, 6), err)

@@ -1,6 +1,5 @@
 // Orders is a shop's way from an order to its bill, through the loss of a region. Against geomq dev:
 //
-//	geomq group create BILLING --topic 'orders.created.*' --max-deliver 10 --yes
 //	orders nats://127.0.0.1:4222,nats://127.0.0.1:4223 orders.db 30000
 //
 // It places 30,000 orders (place.go), takes all orders of all regions into SQLite, each once (store.go), and bills them at a bank
