@@ -56,6 +56,8 @@ type Status struct {
 	Buckets []Bucket `json:"buckets,omitempty"`
 	// Unlisted are those who came to the nodes that spoke without being users.
 	Unlisted []Unlisted `json:"unlisted,omitempty"`
+	// Durables are clients' durable consumers at the nodes that spoke. They do not affect the verdict.
+	Durables []DurableName `json:"durables,omitempty"`
 	// Leafs are NATS servers that are attached to the nodes that spoke.
 	Leafs []Leaf `json:"leafs,omitempty"`
 	// Certificates are those of the nodes that spoke.

@@ -30,7 +30,7 @@ func merge(own Status, peers []Node, answers []answer) Status {
 	out.Findings = slices.Clone(own.Findings)
 	out.Drains, out.Twins, out.Certificates = slices.Clone(own.Drains), slices.Clone(own.Twins), slices.Clone(own.Certificates)
 	out.Configurations, out.Own, out.Buckets = slices.Clone(own.Configurations), slices.Clone(own.Own), slices.Clone(own.Buckets)
-	out.Unlisted = slices.Clone(own.Unlisted)
+	out.Unlisted, out.Durables = slices.Clone(own.Unlisted), slices.Clone(own.Durables)
 	out.Leafs = slices.Clone(own.Leafs)
 	answering := map[nodeID]bool{{own.Region, own.Node}: true}
 	for _, a := range answers {
@@ -155,6 +155,7 @@ func (s *Status) takeFrom(a answer) {
 	s.Drains = ofItself(s.Drains, a.status.Drains, own, func(d Drain) nodeID { return nodeID{d.Region, d.Node} })
 	s.Twins = ofItself(s.Twins, a.status.Twins, own, func(t Twin) nodeID { return nodeID{t.Region, t.Node} })
 	s.Unlisted = ofItself(s.Unlisted, a.status.Unlisted, own, func(u Unlisted) nodeID { return nodeID{u.Region, u.Node} })
+	s.Durables = ofItself(s.Durables, a.status.Durables, own, func(d DurableName) nodeID { return nodeID{d.Region, d.Node} })
 	s.Leafs = ofItself(s.Leafs, a.status.Leafs, own, func(l Leaf) nodeID { return nodeID{l.Region, l.Node} })
 	s.Certificates = ofItself(s.Certificates, a.status.Certificates, own, func(c Certificate) nodeID { return nodeID{c.Region, c.Node} })
 	s.Configurations = ofItself(s.Configurations, a.status.Configurations, own, func(c Configuration) nodeID { return nodeID{c.Region, c.Node} })

@@ -67,6 +67,8 @@ func (s *Server) routes(metrics http.Handler) http.Handler {
 	mux.HandleFunc(orderPath+"group/retry-dead", serveOrder(s, users.Operate, ifAble(errNoGroups, GroupRecoverer.RetryDead)))
 	mux.HandleFunc(orderPath+"group/accept-loss", serveOrder(s, users.Operate, ifAble(errNoGroups, GroupRecoverer.AcceptGroupLoss)))
 	mux.HandleFunc(orderPath+"group/create", serveOrder(s, users.Operate, ifAble(errNoGroups, GroupKeeper.CreateGroup)))
+	mux.HandleFunc(apiPath+"durables/{name}", s.serveDurables)
+	mux.HandleFunc(orderPath+"group/adopt", serveOrder(s, users.Operate, ifAble(errNoGroups, GroupAdopter.AdoptGroup)))
 	mux.HandleFunc(orderPath+"group/delete", serveOrder(s, users.Admin, ifAble(errNoGroups, GroupKeeper.DeleteGroup)))
 	mux.HandleFunc(orderPath+"group/reset", serveOrder(s, users.Operate, ifAble(errNoGroups, GroupKeeper.ResetGroup)))
 	mux.HandleFunc(apiPath+"later", s.serveLater)

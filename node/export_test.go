@@ -16,6 +16,7 @@ import (
 	"geomq/geo/control"
 	"geomq/geo/entry"
 	"geomq/geo/later"
+	"geomq/geo/group"
 	"geomq/geo/states"
 	"geomq/mirror"
 	"geomq/node/controllog"
@@ -193,3 +194,6 @@ func LinkPasswordOf(key configs.GossipKey) string {
 	}
 	return broker.LinkPassword(all[0])
 }
+
+// Definition returns the group of that name, or nil.
+func (n *Node) Definition(name string) *group.Definition { return n.positions.Definition(name) }

@@ -14,6 +14,7 @@ import (
 type groupOperations interface {
 	admin.GroupKeeper
 	admin.GroupRecoverer
+	admin.GroupAdopter
 }
 
 // groupRegions are regions as consumer groups want to know them.
@@ -35,6 +36,12 @@ func (n groupCatalog) groupNames() (names []string) {
 		}
 	}
 	return names
+}
+
+// GroupsOf implements groups.Teams.
+func (n groupCatalog) GroupsOf(team string) []string {
+	t, _ := n.users.Now().Team(team)
+	return t.Groups
 }
 
 // isGroup reports whether a consumer group of that name consumes the stream.

@@ -241,6 +241,7 @@ func (n *Node) newGroups() *groups.Keeper {
 	dead := &deadletters.Keeper{Config: n.cfg, Made: n.dead, Writer: groupWriter{n}, Logs: n.duties.logs, Silent: groupRegions{n}.Silent, Full: n.lead.Full}
 	return groups.New(groups.Deps{
 		Config: n.cfg, Positions: n.positions, Dead: dead, Lead: definingLead{n.lead, n}, Regions: groupRegions{n}, Log: n.log,
+		Peers: &n.peers, Teams: groupCatalog{n},
 		Logs: n.duties.logs, Record: n.events.Record, Tell: n.tellOfGroups, Begin: n.beginDead, Paused: n.linkPaused,
 		Spread: func(log *logs.Log) geo.Spread { return n.queues.SpreadOf(log.Config, log.ID.Origin) },
 	})
@@ -365,6 +366,8 @@ func (n *Node) newFollower(region geo.Region) *events.Follower {
 			switch {
 			case r.Kind == control.GroupDefined:
 				n.groups.Define(r)
+			case r.Kind == control.GroupAdopted:
+				n.groups.NoteAdopted(r)
 			case r.Kind == control.LogDeleted:
 				n.groups.NotePurge(r)
 			case r.Kind == control.AlertTold:

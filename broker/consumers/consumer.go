@@ -159,7 +159,7 @@ func (l *Log) MakeConsumer(ctx context.Context, cfg Config) (Consumer, error) {
 	case err != nil:
 	case info.Config.Metadata[metaLife] == "":
 		l.members.Admit(l.consumer(cfg.Name)) // its clients must not wait for the group's turn
-		err = fmt.Errorf("%w: %s has a consumer %s that somebody else has made", jsapi.ErrConflict, l.id, cfg.Name)
+		err = fmt.Errorf("%w: %s has a consumer %s that a client has created; convert it with: geomq group adopt %[3]s --log %s", jsapi.ErrConflict, l.id, cfg.Name, l.id.Log)
 	default:
 		if want := cfg.in(*info.Config); !reflect.DeepEqual(want, *info.Config) {
 			info, err = l.putConsumer(ctx, want, server.ActionUpdate)

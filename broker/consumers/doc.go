@@ -9,7 +9,7 @@
 //
 // A consumer is paused while its group works elsewhere, and its members wait (package members). Only a paused
 // one is given a position (ResetConsumer, PrimeConsumer): its first entries would else go to a member. Whose
-// consumer it is, its metadata says; one that somebody else has made is left alone.
+// consumer it is, its metadata says; one that somebody else has made is left alone, until ConvertDurable.
 //
 // # Failure
 //

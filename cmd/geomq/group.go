@@ -27,7 +27,7 @@ done.`,
 		Example: "  geomq group ls",
 	}
 	asGroup(cmd)
-	cmd.AddCommand(newGroupCreate(a), newGroupList(a), newGroupShow(a), newGroupReset(a), newDeadLetters(a), newGroupAcceptLoss(a), newGroupDelete(a))
+	cmd.AddCommand(newGroupCreate(a), newGroupAdopt(a), newGroupList(a), newGroupShow(a), newGroupReset(a), newDeadLetters(a), newGroupAcceptLoss(a), newGroupDelete(a))
 	return cmd
 }
 

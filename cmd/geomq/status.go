@@ -66,6 +66,9 @@ func statusLines(out term.Output, st *admin.Status) []string {
 	if names := unrestrictedUsers(st); len(names) > 0 {
 		lines = append(lines, "", term.Clean(unrestrictedLine(names)))
 	}
+	if hints := adoptLines(st); len(hints) > 0 {
+		lines = append(append(lines, ""), hints...)
+	}
 	if notes := linkNotes(out, unhalted(st)); len(notes) > 0 {
 		lines = append(append(lines, ""), notes...)
 	}

@@ -54,6 +54,7 @@ const (
 	DiskState     Kind = "disk.state"     // a node's disk has crossed a threshold
 	EngineFailing Kind = "engine.failing" // a broker refuses writes
 	GroupDefined  Kind = "group.defined"  // a consumer group as an order left it; its Payload is a group.Definition
+	GroupAdopted  Kind = "group.adopted"  // a consumer group took over a durable consumer; its Payload has the position
 	GroupRepeats  Kind = "group.repeats"  // a consumer group left out what it had worked on in other origins' logs
 	GroupTwice    Kind = "group.twice"    // a consumer group worked on entries in two regions, one of which was given up
 	GroupExpired  Kind = "group.expired"  // retention removed messages before a consumer group acknowledged them
@@ -77,7 +78,7 @@ func Kinds() []Kind {
 	return []Kind{
 		LossAccepted, NodeStarted, NodeStopped, NodeTwin, NodeCertificate, NodeConfiguration, StrangerRefused, LogOpening, LogOpened, LogEpoch, LogFenced, LogQueues, LogTaken, LogUnreplicated, LogDeleted, LogDamaged, LogRepaired, LaterStalled,
 		LinkHalted, LinkStreaming, LinkHolder, LinkPaused, LinkSet, GapAccepted, LedgerAdded, DiskState, EngineFailing, RegionState, RegionChanged, RegionOrder, GroupDefined, GroupRepeats,
-		GroupTwice, GroupExpired, GroupStuck, AlertTold, OwnStreams, BucketDefined, OrderGiven,
+		GroupAdopted, GroupTwice, GroupExpired, GroupStuck, AlertTold, OwnStreams, BucketDefined, OrderGiven,
 	}
 }
 

@@ -55,6 +55,8 @@ type Definition struct {
 	Ordered bool `json:"ordered,omitempty"`
 	// Client is set if an application has created the group, or receives it by push.
 	Client *Client `json:"client,omitempty"`
+	// Adopt is set if the group replaces durable consumers that an application created.
+	Adopt *Adoption `json:"adopt,omitempty"`
 
 	// Life grows each time the group is created under a name that there was before.
 	Life uint64 `json:"life"`

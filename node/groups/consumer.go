@@ -30,6 +30,7 @@ type consumer struct {
 	unfit    unfit
 	expiry   expiryMonitor
 	stall    stallMonitor
+	adoption adoptionState
 	// brokenOff is how many deliveries of open entries don't count.
 	brokenOff map[geo.Offset]int
 }

@@ -29,6 +29,8 @@ type Deps struct {
 	Dead      *deadletters.Keeper
 	Lead      lead.Lead
 	Regions   Regions
+	Peers     Peers
+	Teams     Teams
 	Log       *slog.Logger
 
 	// Logs are all that the node has, control logs too.
@@ -53,11 +55,24 @@ type Regions interface {
 	Silent() []geo.Region
 }
 
+// Peers reaches the admin APIs of other regions.
+type Peers interface {
+	Holder(ctx context.Context, region geo.Region) (*admin.Client, error)
+}
+
+// Teams knows the rights of teams.
+type Teams interface {
+	// GroupsOf returns the groups that a team may use.
+	GroupsOf(team string) []string
+}
+
 // Keeper looks after the consumer groups of a node.
 type Keeper struct {
 	Deps
 	known chan struct{} // closed when the other regions have told what they know of groups
 	asked sync.Once
+
+	durables durableCache
 
 	mu     sync.Mutex            // guards the following fields
 	purged map[string]geo.Offset // by stream: the offset through which an operator purged it

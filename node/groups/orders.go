@@ -176,6 +176,9 @@ func (o Orders) startAtEnd(ctx context.Context, g *group.Definition, on []*logs.
 // record writes a definition into the control log, in place of the one that is known.
 func (o Orders) record(ctx context.Context, s steps.Steps, known, g *group.Definition, text string) error {
 	g.Revision, g.Region = revisionBehind(known), o.Config.Region
+	if known != nil && known.Life == g.Life && g.Adopt == nil {
+		g.Adopt = known.Adopt // a region may not have acted on it yet
+	}
 	if known != nil && !known.Managed() && g.Managed() {
 		g.Revision += takeoverRevisions
 	}

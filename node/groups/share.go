@@ -61,8 +61,14 @@ func Pause(ctx context.Context, log *logs.Log, groups []string) {
 	}
 	consumers, _ := held.Consumers(ctx) // those that don't show are paused without a look
 	for _, group := range groups {
-		if consumers[group].Paused {
+		c, listed := consumers[group]
+		if c.Paused {
 			continue
+		}
+		if !listed {
+			if _, err := held.Durable(ctx, "", group); err == nil { // a client's consumer, which nothing would resume
+				continue
+			}
 		}
 		if err := held.PauseConsumer(ctx, group); err != nil { // there may be none
 			log.Logger.Debug("a consumer does not rest", "group", group, "error", err)

@@ -262,6 +262,9 @@ func (w *work) one(ctx context.Context, g *group.Definition, state *consumer) er
 		state.revision = g.Revision
 		return nil
 	}
+	if busy, err := w.adopt(ctx, g, state, exists); busy {
+		return err
+	}
 	if exists && c.Shut && !c.Paused {
 		state.moved = true
 		return w.held.PauseConsumer(ctx, g.Name) // as a whole; then it goes on from there

@@ -166,6 +166,17 @@ func (b *Table) Note(k Key, p group.Progress, members bool, backlog Backlog) {
 	b.merge(s, true)
 }
 
+// AddProgress merges p into a part, and leaves its members and backlog unchanged.
+func (b *Table) AddProgress(k Key, p group.Progress) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	s := Share{Key: k, Progress: p}
+	if known := b.shares[k.Group][k.Part]; known != nil {
+		s.Members, s.Backlog = known.Members, known.backlogFor(p)
+	}
+	b.merge(s, true)
+}
+
 // merge needs the lock.
 func (b *Table) merge(s Share, own bool) {
 	if d := b.definitions[s.Group]; d != nil && d.Deleted {

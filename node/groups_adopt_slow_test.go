@@ -1,0 +1,291 @@
+//go:build slow
+
+package node_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+	"golang.org/x/crypto/bcrypt"
+
+	"geomq/admin"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/group"
+	"geomq/geotest"
+	"geomq/node/groups"
+)
+
+// replaced is a consumer that cannot be converted in place.
+func replaced(name string) jetstream.ConsumerConfig {
+	return jetstream.ConsumerConfig{Durable: name, DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: 1}
+}
+
+func (w *world) mustAdopt(at geo.Region, order admin.AdoptGroupOrder) {
+	w.t.Helper()
+	if _, err := w.adopt(at, order); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func TestSlowAdoptReplacesConsumers(t *testing.T) {
+	t.Parallel()
+	const east, west = "ORDERS@us-east", "ORDERS@eu-west"
+	w := newWorld(t, nil, "us-east", "eu-west")
+	w.sell("us-east", 6)
+	w.sell("eu-west", 6)
+	w.holds("us-east", west, 6)
+
+	// Of a push consumer's messages, 2 is never acknowledged, and 5 only during the conversion.
+	js := w.client("us-east")
+	pushed, err := js.Conn().SubscribeSync("deliver.push")
+	if err == nil {
+		_, err = js.CreatePushConsumer(t.Context(), east, jetstream.ConsumerConfig{Durable: "push", DeliverSubject: "deliver.push"})
+	}
+	for offset := 1; offset <= 6 && err == nil; offset++ {
+		var m *nats.Msg
+		switch m, err = pushed.NextMsg(startPatience); {
+		case err != nil, offset == 2:
+		case offset == 5:
+			time.AfterFunc(2*time.Second, func() { _ = m.Ack() })
+		default:
+			err = m.AckSync()
+		}
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.mustAdopt("us-east", admin.AdoptGroupOrder{Name: "push", New: true})
+	w.receives("us-east", east, "push", 2)
+	if g := w.nodes["us-east"].Definition("push"); len(g.Adopt.Push) != 1 || !strings.Contains(string(g.Client.Config), `"deliver_subject":"deliver.push"`) {
+		t.Errorf("the deliver subject is lost: %+v, %s", g.Adopt, g.Client.Config)
+	}
+
+	none := w.durable("us-east", east, jetstream.ConsumerConfig{Durable: "none", AckPolicy: jetstream.AckNonePolicy})
+	if _, err := none.Next(); err != nil {
+		t.Fatal(err)
+	}
+	w.mustAdopt("us-east", admin.AdoptGroupOrder{Name: "none"})
+	w.receives("us-east", east, "none", 2, 3, 4, 5, 6)
+
+	ackExcept(t, w.durable("us-east", east, jetstream.ConsumerConfig{Durable: "memory", MemoryStorage: true}), 4)
+	w.mustAdopt("us-east", admin.AdoptGroupOrder{Name: "memory"})
+	w.receives("us-east", east, "memory", 5, 6)
+
+	ackExcept(t, w.durable("us-east", west, jetstream.ConsumerConfig{Durable: "replica"}), 5, 2)
+	w.mustAdopt("us-east", admin.AdoptGroupOrder{Name: "replica"})
+	w.receives("us-east", west, "replica", 2, 6)
+
+	for _, cfg := range []jetstream.ConsumerConfig{{Durable: "limited"}, replaced("limited-replaced")} {
+		cfg.MaxDeliver = 1
+		c := w.durable("us-east", east, cfg)
+		ackExcept(t, c, 3, 2)
+		ackExcept(t, c, 1)
+		w.mustAdopt("us-east", admin.AdoptGroupOrder{Name: cfg.Durable})
+		w.receives("us-east", east, cfg.Durable, 5, 6)
+	}
+
+	w.sell("eu-west", 1)
+	w.receives("eu-west", west, "push", 7) // --from now
+}
+
+// The state after a power cut that follows the deletion of the client's consumer: no consumer, and no positions file.
+func TestSlowAdoptedPositionSurvivesLossOfPositionsFile(t *testing.T) {
+	t.Parallel()
+	const east = "ORDERS@us-east"
+	w := newWorld(t, nil, "us-east")
+	w.sell("us-east", 6)
+	ackExcept(t, w.durable("us-east", east, replaced("billing")), 5, 2, 4)
+	w.mustAdopt("us-east", admin.AdoptGroupOrder{Name: "billing"})
+	w.stops["us-east"]()
+	data := w.cfgs["us-east"].Data
+	consumers, _ := filepath.Glob(filepath.Join(data, "*", "*", "*", "streams", east, "obs", "billing"))
+	more, _ := filepath.Glob(filepath.Join(data, "*", "*", "streams", east, "obs", "billing"))
+	if consumers = append(consumers, more...); len(consumers) != 1 {
+		t.Fatalf("the consumer's directories are %q", consumers)
+	}
+	if err := errors.Join(os.RemoveAll(consumers[0]), os.Remove(filepath.Join(data, groups.File))); err != nil {
+		t.Fatal(err)
+	}
+	w.start("us-east")
+	w.await("us-east")
+	w.receives("us-east", east, "billing", 2, 4, 6)
+}
+
+func TestSlowAdoptWithARegionDown(t *testing.T) {
+	t.Parallel()
+	const west = "ORDERS@eu-west"
+	w := newWorld(t, nil, "us-east", "eu-west")
+	w.sell("eu-west", 6)
+	w.holds("us-east", west, 6)
+	ackExcept(t, w.durable("eu-west", west, replaced("billing")), 5, 2)
+	w.durable("us-east", "ORDERS@us-east", jetstream.ConsumerConfig{Durable: "billing"})
+	if _, err := w.adopt("us-east", admin.AdoptGroupOrder{Name: "billing", DryRun: true}); err != nil {
+		t.Fatal(err)
+	}
+
+	// eu-west stops after it has reported its consumer, and before the group is recorded.
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	_, err := w.nodes["us-east"].Orders().AdoptGroup(ctx, admin.AdoptGroupOrder{Name: "billing"}, func(s admin.Step) {
+		if s.Name == "record the group" && s.State == admin.StepPlanned {
+			w.stops["eu-west"]()
+		} else if strings.HasSuffix(s.Name, "in eu-west") {
+			cancel()
+		}
+	})
+	if !errors.Is(err, admin.ErrNotReady) {
+		t.Errorf("an incomplete adoption returned %v", err)
+	}
+	_, err = w.nodes["us-east"].Orders().AdoptGroup(t.Context(), admin.AdoptGroupOrder{Name: "other"}, func(admin.Step) {})
+	if !errors.Is(err, admin.ErrNotReady) || !strings.Contains(err.Error(), "eu-west did not report") {
+		t.Errorf("an adoption without eu-west returned %v", err)
+	}
+	// A change of settings must not cancel the adoption.
+	if err := w.create("us-east", admin.CreateGroupOrder{Name: "billing", Topic: "orders.>", Scope: group.Once}); err != nil {
+		t.Fatal(err)
+	}
+	w.start("eu-west")
+	w.await("eu-west")
+	geotest.Await(t, startPatience, func(ctx context.Context) error {
+		if left, err := w.nodes["eu-west"].Orders().Durables(ctx, admin.DurableQuery{Name: "billing"}); err != nil || len(left) > 0 {
+			return fmt.Errorf("not converted: %+v, %v", left, err)
+		}
+		return nil
+	})
+	w.receives("eu-west", west, "billing", 2, 6)
+}
+
+func TestSlowAdoptKeepsTheProgressOfAnExistingGroup(t *testing.T) {
+	t.Parallel()
+	const east = "ORDERS@us-east"
+	w := newWorld(t, nil, "us-east", "eu-west")
+	w.sell("us-east", 4)
+	w.holds("eu-west", east, 4)
+	ackExcept(t, w.durable("eu-west", east, jetstream.ConsumerConfig{Durable: "billing"}), 2)
+	if err := w.create("us-east", admin.CreateGroupOrder{Name: "billing", Topic: "orders.>", Scope: group.Once, New: true}); err != nil {
+		t.Fatal(err)
+	}
+	w.sell("us-east", 2)
+	w.receives("us-east", east, "billing", 5, 6)
+	geotest.Await(t, startPatience, func(ctx context.Context) error {
+		all, err := w.nodes["us-east"].Orders().Groups(ctx)
+		if err != nil || !slices.ContainsFunc(all[0].Parts, func(p admin.GroupPart) bool { return p.Floor == 6 }) {
+			return fmt.Errorf("the position is not synced: %+v, %v", all, err)
+		}
+		return nil
+	})
+	w.mustAdopt("us-east", admin.AdoptGroupOrder{Name: "billing"})
+	w.receives("us-east", east, "billing", 3, 4)
+}
+
+func TestSlowRestartDoesNotPauseAnUnadoptedConsumer(t *testing.T) {
+	t.Parallel()
+	const east = "ORDERS@us-east"
+	w := newWorld(t, nil, "us-east", "eu-west")
+	w.sell("us-east", 2)
+	w.durable("us-east", east, jetstream.ConsumerConfig{Durable: "billing"})
+	if err := w.create("eu-west", admin.CreateGroupOrder{Name: "billing", Topic: "orders.>", Scope: group.Once}); err != nil {
+		t.Fatal(err)
+	}
+	geotest.Await(t, startPatience, func(context.Context) error {
+		if w.nodes["us-east"].Definition("billing") == nil {
+			return errors.New("us-east does not know the group")
+		}
+		return nil
+	})
+	w.stops["us-east"]()
+	w.start("us-east")
+	w.await("us-east")
+	if c, err := w.client("us-east").Consumer(t.Context(), east, "billing"); err != nil || c.CachedInfo().Paused {
+		t.Fatalf("the consumer is paused or gone: %v", err)
+	}
+	w.receives("us-east", east, "billing", 1, 2)
+}
+
+func TestSlowAdoptInACluster(t *testing.T) {
+	t.Parallel()
+	const east = "ORDERS@us-east"
+	w, brokers := newCluster(t)
+	at := brokers[0]
+	w.sell(at, 6)
+	ackExcept(t, w.durable(at, east, jetstream.ConsumerConfig{Durable: "billing"}), 5, 2, 4)
+	ackExcept(t, w.durable(at, east, replaced("audit")), 4)
+	ackExcept(t, w.durable(at, east, jetstream.ConsumerConfig{Durable: "single", Replicas: 1}), 3)
+	w.durable(at, east, jetstream.ConsumerConfig{Durable: "left"})
+	for name, want := range map[string][]uint64{"billing": {2, 4, 6}, "audit": {5, 6}, "single": {4, 5, 6}} {
+		w.mustAdopt("eu-west", admin.AdoptGroupOrder{Name: name})
+		w.receives(at, east, name, want...)
+	}
+
+	w.stops[brokers[2]]()
+	began := time.Now()
+	if hints := w.adoptHints(at); len(hints) != 1 || !strings.Contains(hints[0], "left") || time.Since(began) > 5*time.Second {
+		t.Errorf("with a broker down, status suggests %q after %s", hints, time.Since(began))
+	}
+}
+
+func TestSlowAdoptedPositionReachesTheNextMaster(t *testing.T) {
+	t.Parallel()
+	const east = "ORDERS@us-east"
+	w := newPairedWorld(t)
+	master, slave := w.master()
+	w.sell(master, 6)
+	ackExcept(t, w.durable(master, east, jetstream.ConsumerConfig{Durable: "billing"}), 5, 2, 4)
+	w.mustAdopt("eu-west-1", admin.AdoptGroupOrder{Name: "billing"})
+	w.inSync(master, slave)
+	w.stops[master]()
+	w.receives(slave, east, "billing", 2, 4, 6)
+}
+
+func TestSlowAdoptATeamsConsumer(t *testing.T) {
+	t.Parallel()
+	const east = "ORDERS@us-east"
+	hash, err := bcrypt.GenerateFromPassword([]byte("secret"), bcrypt.MinCost)
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := filepath.Join(t.TempDir(), "users.yaml")
+	write := func(groups string) {
+		text := fmt.Sprintf("unlisted: allow\nteams:\n  - {name: shop, read: [ORDERS], groups: [%s]}\nusers:\n  - {name: app, team: shop, password: %s}\n", groups, hash)
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("")
+	w := newWorld(t, func(c *configs.Config) { c.UsersFile, c.Gossip.Key = file, "MDEyMzQ1Njc4OWFiY2RlZg==" }, "us-east", "eu-west")
+	w.sell("us-east", 6)
+	login := func() jetstream.JetStream {
+		return dial(t, "nats://"+w.cfgs["us-east"].Listen.NATS, nats.UserInfo("app", "secret"))
+	}
+	c, err := login().CreateConsumer(t.Context(), east, jetstream.ConsumerConfig{Durable: "billing"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ackExcept(t, c, 5, 2)
+	if hints := w.adoptHints("us-east"); len(hints) != 1 || hints[0] != "geomq group adopt billing --log ORDERS --team shop" {
+		t.Errorf("status suggests %q", hints)
+	}
+	order := admin.AdoptGroupOrder{Name: "billing", Team: "shop"}
+	if _, err := w.adopt("us-east", order); !errors.Is(err, admin.ErrRefused) {
+		t.Errorf("without the right to the group: %v", err)
+	}
+	write("billing")
+	geotest.Await(t, startPatience, func(context.Context) error {
+		_, err := w.adopt("us-east", order)
+		return err
+	})
+	if _, err := login().Consumer(t.Context(), east, "billing"); err != nil {
+		t.Errorf("the team cannot bind to the group: %v", err)
+	}
+	w.receives("us-east", east, "billing", 2, 6)
+}
