@@ -65,7 +65,17 @@ func TestSlowAdoptReplacesConsumers(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.mustAdopt("us-east", admin.AdoptGroupOrder{Name: "push", New: true})
-	w.receives("us-east", east, "push", 2)
+	expectPush := func(stream string, offset uint64) {
+		t.Helper()
+		m, err := pushed.NextMsg(30 * time.Second)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if meta, err := m.Metadata(); err != nil || meta.Stream != stream || meta.Sequence.Stream != offset || m.AckSync() != nil {
+			t.Fatalf("the subscriber received %+v, %v; want %s/%d", meta, err, stream, offset)
+		}
+	}
+	expectPush(east, 2)
 	if g := w.nodes["us-east"].Definition("push"); len(g.Adopt.Push) != 1 || !strings.Contains(string(g.Client.Config), `"deliver_subject":"deliver.push"`) {
 		t.Errorf("the deliver subject is lost: %+v, %s", g.Adopt, g.Client.Config)
 	}
@@ -95,7 +105,7 @@ func TestSlowAdoptReplacesConsumers(t *testing.T) {
 	}
 
 	w.sell("eu-west", 1)
-	w.receives("eu-west", west, "push", 7) // --from now
+	expectPush(west, 7) // --from now
 }
 
 // The state after a power cut that follows the deletion of the client's consumer: no consumer, and no positions file.
@@ -171,6 +181,8 @@ func TestSlowAdoptKeepsTheProgressOfAnExistingGroup(t *testing.T) {
 	w := newWorld(t, nil, "us-east", "eu-west")
 	w.sell("us-east", 4)
 	w.holds("eu-west", east, 4)
+	w.sell("eu-west", 1)
+	w.holds("us-east", "ORDERS@eu-west", 1)
 	ackExcept(t, w.durable("eu-west", east, jetstream.ConsumerConfig{Durable: "billing"}), 2)
 	if err := w.create("us-east", admin.CreateGroupOrder{Name: "billing", Topic: "orders.>", Scope: group.Once, New: true}); err != nil {
 		t.Fatal(err)
