@@ -92,7 +92,9 @@ func (c *catalog) Group(name string) *group.Definition {
 
 // The remaining methods take a group or follow a call of Parts, so the jobs exist.
 
-func (c *catalog) Clients(g *group.Definition) []*group.Client { return c.node.groups.Clients(g) }
+func (c *catalog) Clients(g *group.Definition) []*group.Client {
+	return append(c.node.groups.Clients(g), g.AdoptedPush()...)
+}
 func (c *catalog) Idle(g *group.Definition) bool               { return c.node.groups.Idle(g) }
 
 func (c *catalog) Progress(g *group.Definition, log geo.LogName) []broker.GroupProgress {

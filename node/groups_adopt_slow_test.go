@@ -108,6 +108,97 @@ func TestSlowAdoptReplacesConsumers(t *testing.T) {
 	expectPush(west, 7) // --from now
 }
 
+// Applications that use the log's plain name run in both regions, and are not restarted, except those
+// with ack policy none: their pull requests wait in the old consumer, and end when it is deleted.
+func TestSlowAdoptWhileApplicationsRun(t *testing.T) {
+	t.Parallel()
+	regions := []geo.Region{"us-east", "eu-west"}
+	w := newWorld(t, nil, regions...)
+	done := map[string]*work{}
+	var restart []func() jetstream.ConsumeContext
+	for _, name := range []string{"pull", "pull-new", "pull-no-ack", "push"} {
+		did := &work{done: map[string][]geo.Region{}}
+		done[name] = did
+		for _, region := range regions {
+			handle := func(m jetstream.Msg) {
+				if meta, err := m.Metadata(); err == nil {
+					did.mu.Lock()
+					defer did.mu.Unlock()
+					key := fmt.Sprintf("%s/%d", meta.Stream, meta.Sequence.Stream)
+					did.done[key] = append(did.done[key], region)
+				}
+				if name != "pull-no-ack" {
+					_ = m.Ack() // a lost acknowledgement shows as a duplicate
+				}
+			}
+			js, cfg := w.client(region), jetstream.ConsumerConfig{Durable: name, FilterSubject: "orders.>"}
+			switch name {
+			case "pull-new":
+				cfg.DeliverPolicy = jetstream.DeliverNewPolicy
+			case "pull-no-ack":
+				cfg.AckPolicy = jetstream.AckNonePolicy
+			case "push":
+				cfg.DeliverSubject = "deliver." + string(region)
+			}
+			w.durable(region, "ORDERS@"+string(region), cfg)
+			if name == "push" {
+				defer need(need(js.PushConsumer(t.Context(), "ORDERS", name))(t).Consume(handle))(t).Stop()
+				continue
+			}
+			start := func() jetstream.ConsumeContext {
+				return need(need(js.Consumer(t.Context(), "ORDERS", name))(t).Consume(handle))(t)
+			}
+			defer start().Stop()
+			if name == "pull-no-ack" {
+				restart = append(restart, start)
+			}
+		}
+	}
+	stop, published := make(chan struct{}), make(chan int)
+	producers := []jetstream.JetStream{w.client(regions[0]), w.client(regions[1])}
+	go func() {
+		for n := 1; ; n++ {
+			for _, js := range producers {
+				if _, err := js.Publish(t.Context(), "orders.created.1", nil); err != nil {
+					t.Error(err)
+				}
+			}
+			select {
+			case <-stop:
+				published <- n
+				return
+			case <-time.After(5 * time.Millisecond):
+			}
+		}
+	}()
+	for name := range done {
+		if _, err := w.adopt("us-east", admin.AdoptGroupOrder{Name: name}); err != nil {
+			t.Error(err)
+		}
+	}
+	for _, start := range restart {
+		defer start().Stop()
+	}
+	close(stop)
+	n := <-published
+	for name, did := range done {
+		t.Run(name, func(t *testing.T) {
+			geotest.Await(t, 20*time.Second, func(context.Context) error {
+				if did.count() < 2*n {
+					return fmt.Errorf("received %d of %d", did.count(), 2*n)
+				}
+				return nil
+			})
+			did.check(t, regions, n, 1)
+			for key, by := range did.done {
+				if !strings.Contains(key, string(by[0])) {
+					t.Fatalf("%s was processed in %s: the application in its origin stopped receiving", key, by[0])
+				}
+			}
+		})
+	}
+}
+
 // The state after a power cut that follows the deletion of the client's consumer: no consumer, and no positions file.
 func TestSlowAdoptedPositionSurvivesLossOfPositionsFile(t *testing.T) {
 	t.Parallel()

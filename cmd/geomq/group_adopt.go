@@ -22,9 +22,9 @@ func newGroupAdopt(a *app) *cobra.Command {
 		Use:   "adopt NAME",
 		Short: "Convert an application's durable consumer to a group",
 		Long: `adopt converts the durable consumers named NAME on the streams of one log, in
-every region, to the group NAME. The group continues at their positions, receives
-the messages of all regions, and fails over. It takes their settings; if the
-group exists already, it keeps its own.
+every region, to the group NAME. The group continues at their positions,
+receives the messages of all regions, and fails over. It takes their settings;
+if the group exists already, it keeps its own.
 
 Every region that has the log must be up. Streams without such a consumer are
 read from the beginning, unless you give --from now.

@@ -47,7 +47,7 @@ func TestStatusSuggestsAdoptForSingleOriginConsumers(t *testing.T) {
 		{Region: "us-east", Node: "a", Log: "ORDERS", Name: "per-origin"},
 		{Region: "us-east", Node: "b", Log: "ORDERS", Name: "per-origin", Replica: true},
 	}}
-	want := []string{"consumer billing in eu-west and us-east receives only its own region's messages; to receive all: geomq group adopt billing --log ORDERS"}
+	want := []string{"consumer billing in eu-west, us-east receives only its own region's messages; to receive all: geomq group adopt billing --log ORDERS"}
 	if got := adoptLines(st); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}

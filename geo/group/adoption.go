@@ -22,10 +22,21 @@ type Adoption struct {
 	Push []*Client `json:"push,omitempty"`
 }
 
+// AdoptedPush returns the configurations of the adopted push consumers, except the one that became d.Client.
+func (d *Definition) AdoptedPush() []*Client {
+	if d.Adopt == nil {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(d.Adopt.Push), func(c *Client) bool { return d.Client != nil && c.Created == d.Client.Created })
+}
+
 // SetDelivery sets the delivery settings from those of a JetStream consumer, clamped to the limits of a group.
 // As in JetStream, zero selects the default and a negative limit means unlimited.
 func (d *Definition) SetDelivery(ackWait time.Duration, backoff []time.Duration, maxDeliver, maxAckPending int) {
 	d.AckWait = min(max(cmp.Or(ackWait, DefaultAckWait), time.Second), 24*time.Hour)
+	if len(backoff) == 0 && ackWait > 0 && ackWait < d.AckWait {
+		backoff = []time.Duration{ackWait} // one backoff step has the same effect, and may be shorter
+	}
 	d.Backoff = slices.Clone(backoff[:min(len(backoff), maxBackoff)])
 	for i, wait := range d.Backoff {
 		d.Backoff[i] = min(max(wait, 100*time.Millisecond), 24*time.Hour)
