@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/access"
+	"geomq/broker/consumers"
 	"geomq/broker/datafolder"
 	"geomq/broker/gate"
 	"geomq/broker/leafs"
@@ -118,6 +119,11 @@ func (b *Broker) TakeTurns(groups ...string) error { return b.gate.TakeTurns(gro
 
 // ProtectGroup keeps clients from reconfiguring the consumers of a group; see Config.IsGroup.
 func (b *Broker) ProtectGroup(name string) error { return b.gate.Protect(name) }
+
+// LocalDurables lists the clients' durable consumers that this broker hosts on logs. It asks no other broker.
+func (b *Broker) LocalDurables() ([]consumers.DurableName, error) {
+	return consumers.LocalDurables(b.server())
+}
 
 // isGroup is Config.IsGroup, which may be nil.
 func (b *Broker) isGroup(stream, name string) bool {

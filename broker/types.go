@@ -42,6 +42,8 @@ type (
 	ConsumerConfig = consumers.Config
 	// Consumer is what JetStream says of a group's consumer.
 	Consumer = consumers.Consumer
+	// Durable is a durable consumer that a client has created on a log.
+	Durable = consumers.Durable
 	// Marks are kept with a consumer; they mean something to who sets them.
 	Marks = consumers.Marks
 	// Acked is what a consumer's members have done.

@@ -55,7 +55,7 @@ func (s statusNode) show(to *admin.Status, held []broker.Held) {
 		to.Drains = []admin.Drain{{Region: n.cfg.Region, Node: n.cfg.Node, Since: since}}
 	}
 	to.Own, to.Unlisted = n.own.Show(), s.unlisted()
-	to.Leafs, to.Durables = n.leafs.Show(), n.groups.DurableNames()
+	to.Leafs, to.Durables = n.leafs.Show(), groupCatalog{n}.adopter().DurableNames()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	to.Buckets = n.buckets.Show(ctx)

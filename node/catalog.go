@@ -95,7 +95,7 @@ func (c *catalog) Group(name string) *group.Definition {
 func (c *catalog) Clients(g *group.Definition) []*group.Client {
 	return append(c.node.groups.Clients(g), g.AdoptedPush()...)
 }
-func (c *catalog) Idle(g *group.Definition) bool               { return c.node.groups.Idle(g) }
+func (c *catalog) Idle(g *group.Definition) bool { return c.node.groups.Idle(g) }
 
 func (c *catalog) Progress(g *group.Definition, log geo.LogName) []broker.GroupProgress {
 	return c.node.groups.Progress(g, log)

@@ -6,6 +6,7 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/node/groups"
 	"geomq/node/logs"
 	"geomq/node/steps"
 )
@@ -36,6 +37,10 @@ func (n groupCatalog) groupNames() (names []string) {
 		}
 	}
 	return names
+}
+
+func (n groupCatalog) adopter() groups.Adopter {
+	return groups.Adopter{Orders: groups.Orders{Keeper: n.groups}}
 }
 
 // GroupsOf implements groups.Teams.

@@ -51,7 +51,7 @@ import (
 func (n *Node) backend() backend {
 	return backend{
 		n.status, events.Archive{Recent: n.recent, Log: n.log, Record: n.events.Record},
-		groups.Orders{Keeper: n.groups}, buckets.Orders{Keeper: n.buckets}, later.Orders{Keeper: n.later}, queues.Orders{Keeper: n.queues}, replicaOperations{replicas.Orders{Keeper: n.replicas}, n}, retired.Orders{Keeper: n.retired}, n.lead,
+		groupCatalog{n}.adopter(), buckets.Orders{Keeper: n.buckets}, later.Orders{Keeper: n.later}, queues.Orders{Keeper: n.queues}, replicaOperations{replicas.Orders{Keeper: n.replicas}, n}, retired.Orders{Keeper: n.retired}, n.lead,
 		n.handover, regions.Operations{Orders: n.regions.Orders(), Features: &n.features}, later.Lifecycle{Keeper: n.later}, n.ledger, n.newLimits(), taking.Orders{Keeper: n.taking},
 		backups.Saver{Config: n.now, Version: n.opts.Version, Secret: n.secret, Broker: n.broker, Lead: n.lead}, reacher{n}, tracer{n},
 	}
@@ -367,7 +367,7 @@ func (n *Node) newFollower(region geo.Region) *events.Follower {
 			case r.Kind == control.GroupDefined:
 				n.groups.Define(r)
 			case r.Kind == control.GroupAdopted:
-				n.groups.NoteAdopted(r)
+				groupCatalog{n}.adopter().NoteAdopted(r)
 			case r.Kind == control.LogDeleted:
 				n.groups.NotePurge(r)
 			case r.Kind == control.AlertTold:

@@ -25,9 +25,12 @@ type adoptionState struct {
 	pausedAt time.Time // when this node paused the client's consumer
 }
 
+// conversion is the part of a log's work loop that adopts clients' consumers.
+type conversion struct{ *work }
+
 // adopt takes the next step in converting a client's durable consumer, and reports whether the conversion is still in
 // progress. exists says whether the group's consumer does. Each step can be repeated after a crash.
-func (w *work) adopt(ctx context.Context, g *group.Definition, state *consumer, exists bool) (busy bool, err error) {
+func (w conversion) adopt(ctx context.Context, g *group.Definition, state *consumer, exists bool) (busy bool, err error) {
 	a := g.Adopt
 	if a == nil || a.Log != w.ID.Log || exists && (a.Team == "" || state.adoption.finished == g.Revision) {
 		return false, nil
@@ -64,7 +67,7 @@ func (w *work) adopt(ctx context.Context, g *group.Definition, state *consumer, 
 	if err := w.recordAdopted(ctx, g, done); err != nil {
 		return true, err
 	}
-	state.moved = true
+	state.moved, state.members = true, time.Now()
 	if !old.InPlace {
 		state.leaves = exists // the group's consumer must be given the new position
 		return true, w.held.RemoveConsumer(ctx, old.Settings.Name)
@@ -107,7 +110,7 @@ type adoptedPosition struct {
 
 // recordAdopted adds done to the group's position and writes it to the control log. The positions file is not enough:
 // it is neither flushed nor replicated, and the client's consumer is about to be deleted.
-func (w *work) recordAdopted(ctx context.Context, g *group.Definition, done group.Position) error {
+func (w conversion) recordAdopted(ctx context.Context, g *group.Definition, done group.Position) error {
 	share := w.share(g)
 	adopted := adoptedPosition{share.Key, group.Progress{Life: share.Life, Turn: share.Turn, Done: share.Done.Union(done)}}
 	payload, err := json.Marshal(adopted)
@@ -128,14 +131,15 @@ func (w *work) recordAdopted(ctx context.Context, g *group.Definition, done grou
 	case <-ctx.Done():
 		return fmt.Errorf("record the position of the adopted consumer: %w", context.Cause(ctx))
 	}
-	w.keeper.Positions.AddProgress(adopted.Key, adopted.Progress)
+	// The consumer's clients count as members at once, or the work would move to a region that converted earlier.
+	w.keeper.Positions.Note(adopted.Key, share.Merge(adopted.Progress), true, share.Backlog)
 	w.keeper.save()
 	w.Logger.Info(r.Text)
 	return nil
 }
 
 // NoteAdopted merges the position in a control.GroupAdopted record.
-func (k *Keeper) NoteAdopted(r control.Record) {
+func (k Adopter) NoteAdopted(r control.Record) {
 	var adopted adoptedPosition
 	if err := json.Unmarshal([]byte(r.Payload), &adopted); err != nil {
 		k.Log.Warn("ignored the position of an adopted consumer", "key", r.Key, "error", err)

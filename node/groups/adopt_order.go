@@ -26,10 +26,13 @@ const (
 	adoptTimeout = 30 * time.Second
 )
 
-var _ admin.GroupAdopter = Orders{}
+// Adopter converts clients' durable consumers to groups.
+type Adopter struct{ Orders }
+
+var _ admin.GroupAdopter = Adopter{}
 
 // Durables implements admin.GroupAdopter.
-func (o Orders) Durables(ctx context.Context, q admin.DurableQuery) (found []admin.Durable, err error) {
+func (o Adopter) Durables(ctx context.Context, q admin.DurableQuery) (found []admin.Durable, err error) {
 	if err := o.Lead.Elsewhere(); err != nil {
 		return nil, err
 	}
@@ -59,7 +62,7 @@ func (o Orders) Durables(ctx context.Context, q admin.DurableQuery) (found []adm
 }
 
 // survey returns the matching consumers of regions, in their order, and the errors of the regions that did not answer.
-func (o Orders) survey(ctx context.Context, regions []geo.Region, q admin.DurableQuery) ([]admin.Durable, map[geo.Region]error) {
+func (o Adopter) survey(ctx context.Context, regions []geo.Region, q admin.DurableQuery) ([]admin.Durable, map[geo.Region]error) {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	found, errs := make([][]admin.Durable, len(regions)), make([]error, len(regions))
@@ -77,7 +80,7 @@ func (o Orders) survey(ctx context.Context, regions []geo.Region, q admin.Durabl
 	return slices.Concat(found...), failed
 }
 
-func (o Orders) durablesIn(ctx context.Context, region geo.Region, q admin.DurableQuery) ([]admin.Durable, error) {
+func (o Adopter) durablesIn(ctx context.Context, region geo.Region, q admin.DurableQuery) ([]admin.Durable, error) {
 	if region == o.Config.Region {
 		return o.Durables(ctx, q)
 	}
@@ -95,7 +98,7 @@ func logOf(d admin.Durable) geo.CommitLog {
 }
 
 // findDurables returns the consumers that order selects and a stream of their log. Both are nil if there are none.
-func (o Orders) findDurables(ctx context.Context, order admin.AdoptGroupOrder) (found []admin.Durable, log *logs.Log, err error) {
+func (o Adopter) findDurables(ctx context.Context, order admin.AdoptGroupOrder) (found []admin.Durable, log *logs.Log, err error) {
 	found, failed := o.survey(ctx, o.Config.Regions, admin.DurableQuery{Name: order.Name, Team: order.Team, Log: order.Log})
 	var names []string
 	for _, d := range found {
@@ -124,7 +127,7 @@ func (o Orders) findDurables(ctx context.Context, order admin.AdoptGroupOrder) (
 }
 
 // AdoptGroup implements admin.GroupAdopter. It records a group.Adoption, on which each region's work loop acts.
-func (o Orders) AdoptGroup(ctx context.Context, order admin.AdoptGroupOrder, report admin.Report) (admin.Outcome, error) {
+func (o Adopter) AdoptGroup(ctx context.Context, order admin.AdoptGroupOrder, report admin.Report) (admin.Outcome, error) {
 	if err := o.Lead.Elsewhere(); err != nil {
 		return admin.Outcome{}, err
 	}
@@ -172,7 +175,7 @@ func (o Orders) AdoptGroup(ctx context.Context, order admin.AdoptGroupOrder, rep
 
 // adoptingDefinition returns the group that replaces found. An existing group keeps its settings; a new one takes those of
 // the newest consumer.
-func (o Orders) adoptingDefinition(ctx context.Context, order admin.AdoptGroupOrder, known *group.Definition, log *logs.Log, found []admin.Durable) (*group.Definition, error) {
+func (o Adopter) adoptingDefinition(ctx context.Context, order admin.AdoptGroupOrder, known *group.Definition, log *logs.Log, found []admin.Durable) (*group.Definition, error) {
 	clientOf := func(d admin.Durable) *group.Client {
 		return &group.Client{Stream: string(log.ID.Log), Consumer: order.Name, Config: d.Config, Created: d.Created.UnixNano()}
 	}
@@ -238,7 +241,7 @@ func rewindStarts(g *group.Definition, found []admin.Durable) {
 }
 
 // carryProgress keeps what the group has processed itself on the parts that rewindStarts restarted.
-func (o Orders) carryProgress(known, g *group.Definition) {
+func (o Adopter) carryProgress(known, g *group.Definition) {
 	for _, share := range o.Positions.Shares(g.Name) {
 		if before, now := known.Start(share.Part), g.Start(share.Part); share.Life == before.Life && now.Life > before.Life {
 			done := share.Done.Without(group.UpTo(before.Floor)).Union(group.UpTo(now.Floor))
@@ -279,7 +282,7 @@ func adoptionText(order admin.AdoptGroupOrder, g *group.Definition, exists bool,
 }
 
 // awaitAdoption returns when none of found is left in its region.
-func (o Orders) awaitAdoption(ctx context.Context, s steps.Steps, g *group.Definition, found []admin.Durable) error {
+func (o Adopter) awaitAdoption(ctx context.Context, s steps.Steps, g *group.Definition, found []admin.Durable) error {
 	ctx, cancel := context.WithTimeout(ctx, adoptTimeout)
 	defer cancel()
 	q := admin.DurableQuery{Name: g.Name, Team: g.Adopt.Team, Log: g.Adopt.Log}

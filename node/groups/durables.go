@@ -29,7 +29,7 @@ type durableCache struct {
 }
 
 // DurableNames returns the clients' durable consumers that this node hosts on logs with several origins.
-func (k *Keeper) DurableNames() []admin.DurableName {
+func (k Adopter) DurableNames() []admin.DurableName {
 	c := &k.durables
 	c.mu.Lock()
 	if c.listing == nil && time.Since(c.listedAt) > durablesTTL {
@@ -59,7 +59,7 @@ func (k *Keeper) DurableNames() []admin.DurableName {
 	})
 }
 
-func (k *Keeper) listDurables() (names []admin.DurableName) {
+func (k Adopter) listDurables() (names []admin.DurableName) {
 	replicas := slices.DeleteFunc(slices.Clone(k.Logs()), func(d *logs.Log) bool { return d.IsOwn() || d.ID.Control() || d.ID.Compacted() })
 	if len(replicas) == 0 || k.Lead.Elsewhere() != nil {
 		return nil

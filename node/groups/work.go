@@ -262,7 +262,7 @@ func (w *work) one(ctx context.Context, g *group.Definition, state *consumer) er
 		state.revision = g.Revision
 		return nil
 	}
-	if busy, err := w.adopt(ctx, g, state, exists); busy {
+	if busy, err := (conversion{w}).adopt(ctx, g, state, exists); busy {
 		return err
 	}
 	if exists && c.Shut && !c.Paused {
