@@ -62,6 +62,8 @@ type Broker struct {
 	courier     atomic.Pointer[Courier] // see Courier
 	stopVirtual func()                  // nil until the first server runs
 
+	redirects teams.Redirects // for the logs that are broadcast
+
 	closing sync.Once
 }
 
@@ -120,7 +122,7 @@ func (b *Broker) embedded() embedded.Config {
 			use()
 			b.isolation.Started()
 		})
-		return errors.Join(err, b.teams.Install(s))
+		return errors.Join(err, b.teams.Install(s), b.redirects.Apply(b.teams))
 	}
 	return c
 }

@@ -289,6 +289,8 @@ type Log struct {
 	Later time.Duration
 	// View merges all origins into NAME@all, each key once, in every region.
 	View bool
+	// Broadcast delivers the new entries of all origins to core NATS subscribers. Logs derived from this one do not inherit it.
+	Broadcast bool
 	// SlaveReads lets clients read the log at a region's slaves, too.
 	SlaveReads      bool
 	MaxUnreplicated MaxUnreplicated

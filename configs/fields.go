@@ -164,6 +164,7 @@ func (l *Log) fields() section {
 		{"dedupe_window", positiveSpanOf(&l.DedupeWindow), "2m, or retention.max_age if less", "How long message ids are remembered, 100ms to 24h."},
 		{"later", positiveSpanOf(&l.Later), "none", "How long producers may have a message wait before it comes, 1s to 366d; allows transactions, too."},
 		{"view", flagOf(&l.View), "", "Whether each region has NAME@all, too: the entries of all origins, each key once."},
+		{"broadcast", optionalFlagOf(&l.Broadcast), "false", "Whether core NATS subscribers receive the new messages of all regions, at most once. Messages older than 5s are skipped."},
 		{"slave_reads", flagOf(&l.SlaveReads), "", "For mode async: whether clients may read the log at slaves, too, which are a little behind."},
 		{"max_unreplicated", l.MaxUnreplicated.fields(), "", ""},
 		{"queues", wholeOf(&l.Queues), "1", "How many queues each region has of the log, 64 at most; entries of one key stay in order."},

@@ -181,6 +181,7 @@ func drawLog(t *rapid.T, c *Config, letter string) Log {
 			l.Key.Header = rapid.StringMatching(`[!-9;-~]{0,64}`).Draw(t, "header")
 		}
 	}
+	l.Broadcast = rapid.Bool().Draw(t, "broadcast")
 	if rapid.Bool().Draw(t, "aliases") {
 		l.Aliases = []Alias{{Name: "1" + letter}, {Name: rapid.StringMatching(`[2-9#:{é-]{1,5}`).Draw(t, "alias") + letter, Topics: l.Topics[:1]}}
 	}

@@ -38,6 +38,7 @@ var agreed = map[string]agreement{
 	"failover.failback":               {free: true},
 	"failover.home_after":             {free: true},
 	"logs[].aliases":                  {free: true},
+	"logs[].broadcast":                {free: true},
 	"logs[].view":                     {free: true},
 	"logs[].retention.max_age":        {free: true},
 	"logs[].retention.max_bytes":      {free: true},
@@ -100,6 +101,8 @@ func (s section) settings(path string) (all []Setting) {
 			}
 		case aliases:
 			all = append(all, Setting{Path: at, Value: v.String()})
+		case optionalFlag:
+			all = append(all, Setting{Path: at, Value: v.flag.encode().Value})
 		case backends:
 			all = append(all, Setting{Path: at, Value: fmt.Sprint(*v.at)}) // with passwords: to compare, not to show
 		default:

@@ -152,6 +152,7 @@ func (d *duty) work(ctx context.Context) {
 	defer beside.Wait()
 	beside.Go(func() { d.copy.Scrub(ctx) })
 	beside.Go(func() { d.node.lead.While(ctx, func(ctx context.Context) { d.node.groups.Work(ctx, d.Log) }) })
+	beside.Go(func() { d.node.lead.While(ctx, func(ctx context.Context) { d.node.broadcast.Work(ctx, d.Log) }) })
 	if !d.IsOrigin() {
 		if d.IsOwn() {
 			beside.Go(func() { d.node.master.Settle(ctx, d.Log) })

@@ -15,7 +15,7 @@ import (
 // infrastructure lists the packages below node that keep no state for applications on top of logs, or are part
 // of a feature in their parent directory.
 var infrastructure = strings.Fields(`
-	alerts backups confirms controllog copies deletions dev directory doctor ends entries events fetches gate
+	alerts backups broadcast confirms controllog copies deletions dev directory doctor ends entries events fetches gate
 	groups/positions groups/repeats handover identity lead leafs lifecycle logs marks master master/election natslink
 	opening peers queues reach regions regions/places regions/votes replicas replicas/tuning requests retired rivals
 	space status steps taking unreplicated`)

@@ -27,6 +27,7 @@ import (
 	"geomq/mirror"
 	"geomq/mirror/scrub"
 	"geomq/node/alerts"
+	"geomq/node/broadcast"
 	"geomq/node/buckets"
 	"geomq/node/controllog"
 	"geomq/node/copies"
@@ -106,6 +107,7 @@ type Node struct {
 	queues    *queues.Keeper
 	replicas  *replicas.Keeper
 	views     *view.Keeper
+	broadcast *broadcast.Service
 	taking    *taking.Keeper
 	ledger    entries.Ledger
 	status    *status.Keeper
@@ -252,7 +254,8 @@ func (n *Node) Run(ctx context.Context) error {
 	n.group.Go(func() { n.alerts.Run(links) })
 	n.group.Go(func() { n.definitions.Run(links) })
 	n.group.Go(func() { n.own.Run(links) })
-	n.group.Go(func() { n.users.Watch(links, n.broker.SetUsers) })
+	n.group.Go(func() { n.users.Watch(links, n.setUsers) })
+	n.group.Go(func() { n.broadcast.Run(links) })
 	n.group.Go(func() { n.leafs.Run(links) })
 	n.group.Go(func() { changes{n}.follow(links) })
 	var err error
@@ -370,6 +373,7 @@ func (n *Node) openJobs(ctx context.Context, shut []geo.Topic) (err error) {
 	}
 	n.queues, n.ledger = n.newQueues(), n.newLedger()
 	n.replicas, n.retired, n.views, n.taking = n.newReplicas(), n.newRetired(shut), n.newViews(), n.newTaking()
+	n.broadcast = broadcast.New(n.broker, n.settings, n.log)
 	registerFeatures(n)
 	held, err := n.queues.Start(ctx)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/geo/users"
 	"geomq/node/logs"
 )
 
@@ -82,6 +83,11 @@ func (n changes) goBy(ctx context.Context, was, now *configs.Config) error {
 		errs = append(errs, n.changeLog(ctx, dead.Name))
 	}
 	return errors.Join(errs...)
+}
+
+// setUsers applies a changed users file.
+func (n *Node) setUsers(directory *users.Directory) error {
+	return errors.Join(n.broker.SetUsers(directory), n.broadcast.SyncTeams())
 }
 
 // beginLog has the node work on a log that its file did not name when it was started. A region's queues may be there

@@ -25,6 +25,7 @@
 //	syncing a new block's directory    dirsync.go      chaos.TestSlowNewBlockFilesSurviveAPowerCut
 //	message ids for deduplication      ids.go          TestTheServersFunctionsAreKnown, TestTheServersIDsAreThere
 //	the subscribers of a subject       listeners.go    TestTheServersListenersAreFound
+//	subscriptions of connections       subscribers.go  TestSubscribersExcludeStreams
 //	removing imports                   imports.go      TestTheServersFunctionsAreKnown
 //	delivering filtered entries        courier.go      TestTheServersFunctionsAreKnown
 //	the reason for refusing a client   refusal.go      TestTheServersFunctionsAreKnown

@@ -28,7 +28,7 @@ func taken(running, file *configs.Config) *configs.Config {
 	for _, log := range file.Logs {
 		if at := slices.IndexFunc(next.Logs, func(l configs.Log) bool { return l.Name == log.Name }); at >= 0 {
 			was := &next.Logs[at]
-			was.Retention, was.DedupeWindow, was.View = log.Retention, log.DedupeWindow, log.View
+			was.Retention, was.DedupeWindow, was.View, was.Broadcast = log.Retention, log.DedupeWindow, log.View, log.Broadcast
 			continue
 		}
 		more := next

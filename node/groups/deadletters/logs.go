@@ -88,7 +88,7 @@ func logOf(cfg *configs.Config, log *configs.Log) (dead configs.Log, configured 
 	}
 	dead = *log
 	dead.Name, dead.Topics, dead.Key, dead.View, dead.Later, dead.MaxUnreplicated.Entries = name, []geo.Topic{topicOf(log.Name)}, configs.Key{}, false, 0, 0
-	dead.Aliases = nil
+	dead.Aliases, dead.Broadcast = nil, false
 	if log.Mode != configs.ModeMultiMaster { // there is no such log of one queue
 		dead.Queues = 1
 	}

@@ -1,0 +1,23 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"geomq/geo"
+)
+
+// AskAge asks the origin of log, on behalf of region self, for the age of the entry at offset. The origin measures it by its
+// own clock, so the result does not depend on clock skew. It is accurate to within half the round trip.
+func AskAge(ctx context.Context, a Asker, log geo.CommitLog, self geo.Region, offset geo.Offset) (time.Duration, error) {
+	behind := offset - 1
+	s, took, err := askHolder(ctx, a, log.Origin, log, Ask{Log: log.Stream(), To: self, Behind: &behind})
+	if err != nil {
+		return 0, err
+	}
+	if s.Age == nil || s.Extent.First > offset { // else Age is that of a later entry
+		return 0, fmt.Errorf("%s does not know the age of offset %d of %s", log.Origin, offset, log)
+	}
+	return *s.Age + took/2, nil
+}
