@@ -131,22 +131,25 @@ func expectStored(t testing.TB, js jetstream.JetStream, origin geo.Region, want 
 	}
 }
 
-// TestBroadcastReachesEachSubscriberOnce has one queue in us-east and four in eu-west.
-func TestBroadcastReachesEachSubscriberOnce(t *testing.T) {
-	t.Parallel()
-	file := filepath.Join(t.TempDir(), "users.yaml")
+// writeBroadcastUsers writes a users file with the team shop, a team without rights and a read-only user.
+func writeBroadcastUsers(t *testing.T, file, shopRights string) {
+	t.Helper()
 	hash, err := bcrypt.GenerateFromPassword([]byte("secret"), bcrypt.MinCost)
 	if err != nil {
 		t.Fatal(err)
 	}
-	writeUsers := func(shopRights string) {
-		text := fmt.Sprintf("users:\n- {name: shop, team: shop, password: %[1]s}\n- {name: other, team: other, password: %[1]s}\n"+
-			"- {name: audit, rights: read, password: %[1]s}\nteams:\n- {name: shop, %[2]s}\n- {name: other}\n", hash, shopRights)
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+	text := fmt.Sprintf("users:\n- {name: shop, team: shop, password: %[1]s}\n- {name: other, team: other, password: %[1]s}\n"+
+		"- {name: audit, rights: read, password: %[1]s}\nteams:\n- {name: shop, %[2]s}\n- {name: other}\n", hash, shopRights)
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
 	}
-	writeUsers("read: [ORDERS], publish: [orders.*.*]")
+}
+
+// TestBroadcastReachesEachSubscriberOnce has one queue in us-east and four in eu-west.
+func TestBroadcastReachesEachSubscriberOnce(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "users.yaml")
+	writeBroadcastUsers(t, file, "read: [ORDERS], publish: [orders.*.*]")
 	w := newWorld(t, func(c *configs.Config) {
 		c.UsersFile, c.Gossip.Key = file, "MDEyMzQ1Njc4OWFiY2RlZg=="
 		if withBroadcast(c); c.Region == "eu-west" {
@@ -196,7 +199,7 @@ func TestBroadcastReachesEachSubscriberOnce(t *testing.T) {
 	}
 
 	// The redirect of a team's messages does not outlive its right to publish.
-	writeUsers("read: [ORDERS]")
+	writeBroadcastUsers(t, file, "read: [ORDERS]")
 	geotest.Await(t, startPatience, func(ctx context.Context) error {
 		js := as("shop", "us-east")
 		defer js.Conn().Close()

@@ -22,7 +22,13 @@ const (
 	warnAfter = 5 * time.Second
 	// reportInterval is how long skipped entries are counted before they are logged.
 	reportInterval = 5 * time.Second
+	// burst is the number of entries from which a Replay may have switched to polling the store.
+	burst = 100
+	// idleAfter is how long a log must have no new entries to count as idle.
+	idleAfter = time.Second
 )
+
+var errIdle = errors.New("the log is idle")
 
 // relay reads one CommitLog and publishes its new entries. One goroutine owns it.
 type relay struct {
@@ -95,38 +101,53 @@ func (r *relay) session(ctx context.Context) (opened bool, err error) {
 	if r.next == 0 || r.term != out.Term() || r.next > extent.Last+1 {
 		r.next, r.term = extent.Last+1, out.Term()
 	}
-	reader, err := stored.Replay(ctx, r.next, readWindow)
-	if err != nil {
-		return false, err
-	}
-	defer reader.Close()
-	r.log.Logger.Info("broadcast started", "next_offset", r.next)
 	for {
-		entries, err := r.read(ctx, reader)
+		reader, err := stored.Replay(ctx, r.next, readWindow)
 		if err != nil {
+			return opened, err
+		}
+		if !opened {
+			r.log.Logger.Info("broadcast started", "next_offset", r.next)
+		}
+		opened, err = true, r.forward(ctx, reader, out)
+		if reader.Close(); err != nil {
 			return true, err
-		}
-		if len(entries) > 0 {
-			r.next = entries[len(entries)-1].Offset + 1
-			if err := r.publish(ctx, out, entries); err != nil {
-				return true, err
-			}
-		}
-		if !r.reportAt.IsZero() && !time.Now().Before(r.reportAt) {
-			r.reportSkipped()
 		}
 	}
 }
 
-// read blocks until there are entries. It returns none when skipped entries are due to be logged.
-func (r *relay) read(ctx context.Context, reader *broker.Replay) ([]entry.Entry, error) {
-	if r.reportAt.IsZero() {
+// forward publishes the entries of reader. It returns nil when the log has become idle after a burst, so that the reader is
+// replaced: after a burst a Replay polls the store for as long as the producers of any log are busy, whereas a new one waits.
+func (r *relay) forward(ctx context.Context, reader *broker.Replay, out *broker.Broadcaster) error {
+	for total := 0; ; {
+		entries, err := next(ctx, reader, total >= burst || r.filter.skipped > 0)
+		if err != nil {
+			return err
+		}
+		if len(entries) > 0 {
+			total, r.next = total+len(entries), entries[len(entries)-1].Offset+1
+			if err := r.publish(ctx, out, entries); err != nil {
+				return err
+			}
+		}
+		if r.filter.skipped > 0 && !time.Now().Before(r.reportAt) {
+			r.reportSkipped()
+		}
+		if len(entries) == 0 && total >= burst {
+			return nil
+		}
+	}
+}
+
+// next blocks until there are entries. If limited is set, it returns none after idleAfter.
+func next(ctx context.Context, reader *broker.Replay, limited bool) ([]entry.Entry, error) {
+	if !limited {
 		return reader.Next(ctx)
 	}
-	limited, cancel := context.WithDeadline(ctx, r.reportAt)
+	ctx, cancel := context.WithTimeoutCause(ctx, idleAfter, errIdle)
 	defer cancel()
-	entries, err := reader.Next(limited)
-	if errors.Is(err, context.DeadlineExceeded) && limited.Err() != nil && ctx.Err() == nil {
+	entries, err := reader.Next(ctx)
+	if errors.Is(err, errIdle) {
 		return nil, nil
 	}
 	return entries, err
