@@ -3,7 +3,7 @@
 //	go test -timeout 30m .
 //
 // They ask a service for servers. Here that service starts a region of geomq for each, with one node or
-// several, in processes of their own. differs.txt names the tests that don't pass, each with the reason.
+// several, in processes of their own. differs.txt and virtual.txt name the tests that don't pass, each with the reason.
 // The module is one of its own, so that geomq doesn't depend on what only these tests need.
 package natsgo
 
@@ -26,6 +26,7 @@ var errConfigured = errors.New("geomq's nodes have no file of nats-server's conf
 type regions struct {
 	program string // geomq
 	folder  string
+	logs    string // of each node, in YAML
 	ports   ports
 
 	mu      sync.Mutex // guards what follows
@@ -85,7 +86,7 @@ func hasFiles(nodes []*backend.NodePlan) bool {
 // lay gives each node of a plan its ports and folder.
 func (r *regions) lay(plan *backend.InstancePlan) (nodes []*node) {
 	for _, planned := range plan.Nodes {
-		n := &node{program: r.program, name: planned.Name, folder: filepath.Join(r.folder, plan.ID, planned.Dir), plan: planned}
+		n := &node{program: r.program, logs: r.logs, name: planned.Name, folder: filepath.Join(r.folder, plan.ID, planned.Dir), plan: planned}
 		for _, l := range planned.Listeners {
 			if l.Name == "client" {
 				n.nats = l.Endpoint

@@ -18,7 +18,7 @@ import (
 
 // node is a process of geomq.
 type node struct {
-	program, name, folder        string
+	program, name, folder, logs  string
 	plan                         *backend.NodePlan
 	nats, cluster, gossip, admin backend.Endpoint
 
@@ -39,7 +39,7 @@ func (n *node) write(all []*node) error {
 		}
 		fmt.Fprintf(&b, "gossip: {join: [%q]}\nbroker: {brokers: %d, routes: [%s]}\n", all[0].gossip, len(all), strings.Join(routes, ", "))
 	}
-	b.WriteString("logs: [{name: SHOP, topics: [shop.of.geomq.>]}]\n")
+	fmt.Fprintf(&b, "logs: %s\n", n.logs)
 	if err := os.MkdirAll(n.folder, 0o700); err != nil {
 		return err
 	}

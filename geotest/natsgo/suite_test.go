@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -24,7 +25,30 @@ const listening = "^Test(JetStream_)?((Create|CreateOrUpdate|Update)Consumer|Del
 // TestTheSuiteOfNatsGo runs nats.go's own tests of streams, consumers, buckets, object stores and services.
 // Whatever fails there has its reason in differs.txt, or gave the server a configuration.
 func TestTheSuiteOfNatsGo(t *testing.T) {
-	r := &regions{program: build(t), folder: t.TempDir(), nodes: map[string][]*node{}, refused: map[string]bool{}}
+	runSuite(t, source(t), "[{name: SHOP, topics: [shop.of.geomq.>]}]", "", "differs.txt")
+}
+
+// TestConsumerTestsOnAVirtualStream runs nats.go's consumer tests where the stream that they declare is a log.
+func TestConsumerTestsOnAVirtualStream(t *testing.T) {
+	folder := source(t)
+	var names []string
+	for _, file := range []string{"consumer", "pull", "push", "ordered", "message", "stream", "jetstream"} {
+		text, err := os.ReadFile(filepath.Join(folder, "jetstream", "test", file+"_test.go"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, match := range regexp.MustCompile(`(?m)^func (Test\w+)`).FindAllStringSubmatch(string(text), -1) {
+			if !strings.HasSuffix(file, "stream") || strings.Contains(match[1], "Consumer") {
+				names = append(names, match[1])
+			}
+		}
+	}
+	runSuite(t, folder, "[{name: foo, topics: [FOO.*, FOO, test], aliases: [test, TEST]}]", "^("+strings.Join(names, "|")+")$", "virtual.txt")
+}
+
+// runSuite runs the tests that match pattern against nodes with these logs. Exactly those listed in a file must fail.
+func runSuite(t *testing.T, folder, logs, pattern, file string) {
+	r := &regions{program: build(t), folder: t.TempDir(), logs: logs, nodes: map[string][]*node{}, refused: map[string]bool{}}
 	factory := func(context.Context, backend.Options) (backend.Backend, error) { return r, nil }
 	service, err := ntf.New(t.Context(), ntf.Options{Backends: map[string]backend.Factory{"geomq": factory}, Backend: "geomq"})
 	if err != nil {
@@ -32,8 +56,8 @@ func TestTheSuiteOfNatsGo(t *testing.T) {
 	}
 	defer service.Close()
 
-	passed, failed := run(t, source(t), service.ClientURL())
-	differs := reasons(t)
+	passed, failed := run(t, folder, service.ClientURL(), cmp.Or(os.Getenv("GEOMQ_NATSGO_RUN"), pattern))
+	differs := reasons(t, file)
 	for _, name := range slices.Sorted(maps.Keys(failed)) {
 		if differs[name] == "" && !r.refused[name] {
 			t.Errorf("%s fails:\n%s", name, failed[name])
@@ -41,7 +65,7 @@ func TestTheSuiteOfNatsGo(t *testing.T) {
 	}
 	for name := range differs {
 		if passed[name] {
-			t.Errorf("%s passes by now: take it out of differs.txt", name)
+			t.Errorf("%s passes by now: take it out of %s", name, file)
 		}
 	}
 	t.Logf("%d tests pass; of %d others %d give the server a configuration", len(passed), len(failed), len(r.refused))
@@ -72,9 +96,9 @@ func source(t *testing.T) string {
 }
 
 // run has the tests in a folder ask the service at url for servers, and returns what the failed ones said.
-func run(t *testing.T, folder, url string) (passed map[string]bool, failed map[string]string) {
+func run(t *testing.T, folder, url, pattern string) (passed map[string]bool, failed map[string]string) {
 	running := exec.CommandContext(t.Context(), "go", "test", "-modfile=go_test.mod", "-tags=internal_testing", "-vet=off", "-count=1", "-timeout="+cmp.Or(os.Getenv("GEOMQ_NATSGO_TIMEOUT"), "25m"), "-json", "-p=1",
-		"-run", os.Getenv("GEOMQ_NATSGO_RUN"), "-skip", listening, "./jetstream/test", "./micro/test")
+		"-run", pattern, "-skip", listening, "./jetstream/test", "./micro/test")
 	running.Dir, running.Env = folder, append(os.Environ(), "TESTER_NATS_URL="+url, "GITHUB_ACTIONS=")
 	running.Stderr = os.Stderr
 	out, err := running.StdoutPipe()
@@ -112,9 +136,9 @@ func run(t *testing.T, folder, url string) (passed map[string]bool, failed map[s
 	return passed, failed
 }
 
-// reasons are those in differs.txt: a test's name, a colon, and why it differs.
-func reasons(t *testing.T) map[string]string {
-	text, err := os.ReadFile("differs.txt")
+// reasons are those in a file: a test's name, a colon, and why it differs.
+func reasons(t *testing.T, file string) map[string]string {
+	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
