@@ -22,12 +22,6 @@ const broadcastWindow = 1 << 20
 // errNotLeader means that another broker leads the stream, or has led it in the meantime.
 var errNotLeader = errors.New("this broker does not lead the stream")
 
-// SetBroadcast prepares the accounts of teams for the broadcast of these logs, and of no others. It must be called again
-// after SetUsers.
-func (b *Broker) SetBroadcast(logs map[geo.LogName]geo.Topics) error {
-	return b.redirects.Set(b.teams, logs)
-}
-
 // Broadcaster publishes the entries of one CommitLog to core NATS subscribers. It is not safe for concurrent use.
 //
 // The local origin log captures the same subjects, and so may streams at leaf nodes. Each message therefore carries a
@@ -50,9 +44,9 @@ type Broadcaster struct {
 	header, subject []byte // reused buffers
 }
 
-// Broadcaster returns a Broadcaster for a CommitLog whose stream this broker leads. With teamsOnly it leaves out the
+// NewBroadcaster returns a Broadcaster for a CommitLog whose stream this broker leads. With teamsOnly it leaves out the
 // subscribers in the logs' own account. The caller must close it.
-func (b *Broker) Broadcaster(id geo.CommitLog, teamsOnly bool) (_ *Broadcaster, err error) {
+func NewBroadcaster(b *Broker, id geo.CommitLog, teamsOnly bool) (_ *Broadcaster, err error) {
 	c := &Broadcaster{broker: b, stream: id.Stream(), teamsOnly: teamsOnly}
 	c.guard = []byte(entry.HeaderStart + server.JSExpectedStream + ": broadcast." + c.stream + "\r\n")
 	if c.term, err = c.leaderTerm(); err != nil {

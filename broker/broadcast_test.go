@@ -49,7 +49,7 @@ func TestBroadcastEntersNoStream(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	out, err := west.Broadcaster(orders, false)
+	out, err := NewBroadcaster(west, orders, false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,7 +95,7 @@ func TestBroadcastKeepsOrderAcrossFlowControlWindows(t *testing.T) {
 	if err != nil || nc.Flush() != nil {
 		t.Fatal(err)
 	}
-	out, err := b.Broadcaster(orders, false)
+	out, err := NewBroadcaster(b, orders, false)
 	if err != nil {
 		t.Fatal(err)
 	}

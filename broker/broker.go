@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"sync"
-	"sync/atomic"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -59,8 +58,8 @@ type Broker struct {
 	own     *own.Streams    // of clients; since the first server runs
 	buckets buckets.Buckets // that all regions have; since then, too
 
-	courier     atomic.Pointer[Courier] // see Courier
-	stopVirtual func()                  // nil until the first server runs
+	courier     courierCache
+	stopVirtual func() // nil until the first server runs
 
 	redirects teams.Redirects // for the logs that are broadcast
 
@@ -133,7 +132,7 @@ func (b *Broker) start(ctx context.Context) error {
 	}
 	b.api = b.engine.API()
 	b.holdings = inventory.Of(b.cfg.Name, b.api, &b.spoilt, b.reports)
-	virtual := b.serveVirtual()
+	virtual := serveVirtual(b)
 	b.own = own.New(b.api, b.infos.For, b.cfg.NoOwn, virtual)
 	b.own.Take(b.cfg.Shut)
 	b.buckets = buckets.Buckets{API: b.api, Remove: b.removeBeside}

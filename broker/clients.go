@@ -120,6 +120,9 @@ func (b *Broker) TakeTurns(groups ...string) error { return b.gate.TakeTurns(gro
 // ProtectGroup keeps clients from reconfiguring the consumers of a group; see Config.IsGroup.
 func (b *Broker) ProtectGroup(name string) error { return b.gate.Protect(name) }
 
+// UnprotectGroup undoes ProtectGroup.
+func (b *Broker) UnprotectGroup(name string) { b.gate.Unprotect(name) }
+
 // LocalDurables lists the clients' durable consumers that this broker hosts on logs. It asks no other broker.
 func (b *Broker) LocalDurables() ([]consumers.DurableName, error) {
 	return consumers.LocalDurables(b.server())
@@ -148,6 +151,11 @@ func (b *Broker) Clients() (names []string) {
 
 // Reads tells whether a stream of a log may be read by who listens at inbox.
 func (b *Broker) Reads(inbox, stream string) bool { return b.teams.Reads(inbox, stream) }
+
+// Courier returns a Courier on the first of the streams that this broker has, or on any stream if there are none.
+func (b *Broker) Courier(streams []string) (*Courier, error) {
+	return b.courier.get(b.server(), streams)
+}
 
 // About has clients that ask for a stream's info find in its metadata what of says of the
 // stream by then; nothing is added where that is nothing.
@@ -291,4 +299,10 @@ func (b *Broker) Visitors() []Visitor {
 		return nil
 	}
 	return b.logins.Seen()
+}
+
+// SetBroadcast prepares the accounts of teams for the broadcast of these logs, and of no others. It must be called again
+// after SetUsers.
+func (b *Broker) SetBroadcast(logs map[geo.LogName]geo.Topics) error {
+	return b.redirects.Set(b.teams, logs)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -50,18 +51,20 @@ func (c *Courier) Bring(inbox string, m *nats.Msg) {
 	c.Send(inbox, m.Subject, m.Reply, header, m.Data)
 }
 
-// Courier returns a Courier on the first of the streams that this broker has. With no streams it uses any, and returns the
-// same Courier for as long as that works.
-func (b *Broker) Courier(streams []string) (*Courier, error) {
+// courierCache finds a Courier, and returns the same one for as long as it works.
+type courierCache struct{ current atomic.Pointer[Courier] }
+
+// get returns a Courier on the first of the streams that the server has, or on any stream if there are none.
+func (cc *courierCache) get(s *server.Server, streams []string) (*Courier, error) {
 	if len(streams) > 0 {
-		return b.newCourier(streams)
+		return newCourier(s, streams)
 	}
-	if c := b.courier.Load(); c != nil {
-		if post, err := b.sendQueue(c.stream); err == nil && post == c.post {
+	if c := cc.current.Load(); c != nil {
+		if post, err := sendQueue(s, c.stream); err == nil && post == c.post {
 			return c, nil
 		}
 	}
-	streams, err := private.Names(b.server(), datafolder.AppAccount)
+	streams, err := private.Names(s, datafolder.AppAccount)
 	if err != nil {
 		return nil, err
 	}
@@ -70,13 +73,13 @@ func (b *Broker) Courier(streams []string) (*Courier, error) {
 		return slices.IndexFunc([]string{"GEOMQ@", "GEOMQ", "@", ""}, func(part string) bool { return strings.Contains(name, part) })
 	}
 	slices.SortFunc(streams, func(a, b string) int { return cmp.Compare(rank(a), rank(b)) })
-	c, err := b.newCourier(streams)
-	b.courier.Store(c)
+	c, err := newCourier(s, streams)
+	cc.current.Store(c)
 	return c, err
 }
 
-func (b *Broker) newCourier(streams []string) (*Courier, error) {
-	app, err := b.server().LookupAccount(datafolder.AppAccount)
+func newCourier(s *server.Server, streams []string) (*Courier, error) {
+	app, err := s.LookupAccount(datafolder.AppAccount)
 	if err != nil {
 		return nil, err
 	}
@@ -84,15 +87,15 @@ func (b *Broker) newCourier(streams []string) (*Courier, error) {
 	err = errors.New("it has no stream")
 	for _, name := range streams {
 		var post private.Courier
-		if post, err = b.sendQueue(name); err == nil {
+		if post, err = sendQueue(s, name); err == nil {
 			return &Courier{app, listeners, name, post}, nil
 		}
 	}
 	return nil, fmt.Errorf("this broker cannot deliver messages to clients: %w", err)
 }
 
-func (b *Broker) sendQueue(name string) (private.Courier, error) {
-	stream, err := private.StreamOf(b.server(), datafolder.AppAccount, name)
+func sendQueue(s *server.Server, name string) (private.Courier, error) {
+	stream, err := private.StreamOf(s, datafolder.AppAccount, name)
 	if err != nil {
 		return private.Courier{}, err
 	}

@@ -18,7 +18,7 @@ type (
 )
 
 // serveVirtual starts to serve the virtual streams.
-func (b *Broker) serveVirtual() *virtual.Server {
+func serveVirtual(b *Broker) *virtual.Server {
 	s := virtual.New(virtual.Config{
 		Name: b.cfg.Name, MaxPayload: b.cfg.MaxPayload, API: b.api, Broker: virtualBroker{b}, Catalog: b.cfg.Catalog, Log: b.cfg.Log,
 	})

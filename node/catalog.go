@@ -92,22 +92,22 @@ func (c *catalog) Group(name string) *group.Definition {
 
 // The remaining methods take a group or follow a call of Parts, so the jobs exist.
 
-func (c *catalog) Clients(g *group.Definition) []*group.Client {
-	return append(c.node.groups.Clients(g), g.AdoptedPush()...)
-}
-func (c *catalog) Idle(g *group.Definition) bool { return c.node.groups.Idle(g) }
+func (c *catalog) groups() groups.Applications { return groups.Applications{Keeper: c.node.groups} }
+
+func (c *catalog) Clients(g *group.Definition) []*group.Client { return c.groups().Clients(g) }
+func (c *catalog) Idle(g *group.Definition) bool               { return c.groups().Idle(g) }
+func (c *catalog) Silent() []geo.Region                        { return c.node.regions.Silent() }
 
 func (c *catalog) Progress(g *group.Definition, log geo.LogName) []broker.GroupProgress {
-	return c.node.groups.Progress(g, log)
+	return c.groups().Progress(g, log)
 }
 
-func (c *catalog) PutGroup(ctx context.Context, g *group.Definition, floors map[geo.CommitLog]geo.Offset) error {
-	return permanent(groups.Orders{Keeper: c.node.groups}.PutForClient(ctx, g, floors))
+func (c *catalog) PutGroup(ctx context.Context, old, g *group.Definition, floors map[geo.CommitLog]geo.Offset) error {
+	return permanent(c.groups().Put(ctx, old, g, floors))
 }
 
 func (c *catalog) DeleteGroup(ctx context.Context, name string) error {
-	_, err := groups.Orders{Keeper: c.node.groups}.DeleteGroup(ctx, admin.DeleteGroupOrder{Name: name}, func(admin.Step) {})
-	return permanent(err)
+	return permanent(c.groups().Delete(ctx, name))
 }
 
 // permanent marks the errors after which a client should not retry.

@@ -254,7 +254,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.group.Go(func() { n.alerts.Run(links) })
 	n.group.Go(func() { n.definitions.Run(links) })
 	n.group.Go(func() { n.own.Run(links) })
-	n.group.Go(func() { n.users.Watch(links, n.setUsers) })
+	n.group.Go(func() { n.users.Watch(links, changes{n}.setUsers) })
 	n.group.Go(func() { n.broadcast.Run(links) })
 	n.group.Go(func() { n.leafs.Run(links) })
 	n.group.Go(func() { changes{n}.follow(links) })

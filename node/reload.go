@@ -86,7 +86,7 @@ func (n changes) goBy(ctx context.Context, was, now *configs.Config) error {
 }
 
 // setUsers applies a changed users file.
-func (n *Node) setUsers(directory *users.Directory) error {
+func (n changes) setUsers(directory *users.Directory) error {
 	return errors.Join(n.broker.SetUsers(directory), n.broadcast.SyncTeams())
 }
 

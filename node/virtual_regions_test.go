@@ -62,6 +62,9 @@ func TestTeamsConsumeWithinTheirRights(t *testing.T) {
 		t.Errorf("deleting another team's group: %v", err)
 	}
 	cfg := jetstream.ConsumerConfig{Durable: "audited"}
+	need(w.client("eu-west").CreateConsumer(ctx, "ORDERS@eu-west", cfg))(t) // an administrator's, with the name of the team's group
+	wantError(t, audit.DeleteConsumer(ctx, "ORDERS", "audited"), "create_groups: true")
+	need(0, w.client("eu-west").DeleteConsumer(ctx, "ORDERS", "audited"))(t)
 	need(w.client("eu-west").CreateConsumer(ctx, "ORDERS", cfg))(t)
 	fetchN(t, need(audit.CreateOrUpdateConsumer(ctx, "ORDERS", cfg))(t), 1) // binding needs no right
 	wantError(t, audit.DeleteConsumer(ctx, "ORDERS", "audited"), "create_groups: true")

@@ -194,7 +194,7 @@ func TestVirtualStream(t *testing.T) {
 	w := newWorld(t, func(c *configs.Config) {
 		c.Logs = []configs.Log{{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}, Retention: configs.Retention{MaxAge: time.Hour}, Aliases: []configs.Alias{
 			{Name: "orders"}, {Name: "orders_paid", Topics: []geo.Topic{"orders.paid"}},
-		}}, {Name: "BILLS", Topics: []geo.Topic{"bills.>", "refunds.*"}}}
+		}}, {Name: "BILLS", Topics: []geo.Topic{"bills.>", "refunds.*"}}, {Name: "PRICES", Topics: []geo.Topic{"prices.*"}}}
 	}, "us-east", "eu-west")
 	w.publishRange("us-east", "orders.created", 1, 3)
 	w.publishRange("eu-west", "orders.created", 1, 2)
@@ -213,6 +213,8 @@ func TestVirtualStream(t *testing.T) {
 		"push race":    virtualPushCreatedInTwoRegions,
 		"resume":       virtualResume,
 		"limits":       virtualRequestLimits,
+		"snapshot":     virtualLastPerSubject,
+		"heartbeat":    virtualHeartbeatAfterResubscribing,
 		"native":       virtualNativeConsumer,
 		"dead letters": virtualDeadLetters,
 		"policies":     func(t *testing.T, _ *world, js jetstream.JetStream) { virtualDeliverPolicies(t, js, middle) },
@@ -273,12 +275,12 @@ func virtualDeclaration(t *testing.T, _ *world, js jetstream.JetStream) {
 
 func virtualRefusals(t *testing.T, _ *world, js jetstream.JetStream) {
 	for want, cfg := range map[string]jetstream.ConsumerConfig{
-		"ack policies explicit and none":  {Durable: "refused", AckPolicy: jetstream.AckAllPolicy},
-		"replay_policy original":          {ReplayPolicy: jetstream.ReplayOriginalPolicy},
-		"start at a time":                 {Durable: "refused", DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: 3},
-		"matches none of the subjects":    {Durable: "refused", FilterSubject: "bills.1"},
-		"allowed are letters, digits":     {Durable: "refused:1"},
-		"last_per_subject for durable co": {Durable: "refused", DeliverPolicy: jetstream.DeliverLastPerSubjectPolicy, FilterSubject: "orders.*"},
+		"ack policies explicit and none": {Durable: "refused", AckPolicy: jetstream.AckAllPolicy},
+		"replay_policy original":         {ReplayPolicy: jetstream.ReplayOriginalPolicy},
+		"start at a time":                {Durable: "refused", DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: 3},
+		"matches none of the subjects":   {Durable: "refused", FilterSubject: "bills.1"},
+		"allowed are letters, digits":    {Durable: "refused:1"},
+		"last_per_subject for consumers": {Durable: "refused", DeliverPolicy: jetstream.DeliverLastPerSubjectPolicy, FilterSubject: "orders.*"},
 	} {
 		_, err := js.CreateConsumer(t.Context(), "ORDERS", cfg)
 		wantError(t, err, want)
@@ -428,6 +430,8 @@ func virtualOperatorSettings(t *testing.T, w *world, js jetstream.JetStream) {
 
 	need(0, w.create("eu-west", admin.CreateGroupOrder{Name: "provided", Topic: "orders.paid", Scope: group.Once}))(t)
 	need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "provided", FilterSubjects: []string{"orders.paid"}}))(t)
+	_, err = js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "provided", HeadersOnly: true})
+	wantError(t, err, "headers_only false")
 }
 
 func virtualSameNameOnTwoStreams(t *testing.T, w *world, js jetstream.JetStream) {
@@ -510,6 +514,10 @@ func virtualRequestLimits(t *testing.T, _ *world, js jetstream.JetStream) {
 	}
 	_, err := drain(c.Fetch(21))
 	wantError(t, err, "Exceeded MaxRequestBatch")
+	refusal := need(js.Conn().Request("$JS.API.CONSUMER.MSG.NEXT.ORDERS.limited", []byte("21"), startPatience))(t)
+	if refusal.Header.Get("Nats-Pending-Messages") != "" {
+		t.Errorf("nats.js would take this refusal for a normal end: %v", refusal.Header)
+	}
 	need(c.Fetch(1, jetstream.FetchMaxWait(startPatience)))(t)
 	_, err = drain(c.Fetch(1))
 	wantError(t, err, "Exceeded MaxWaiting")
@@ -544,5 +552,39 @@ func virtualDeadLetters(t *testing.T, w *world, js jetstream.JetStream) {
 		}
 	case <-time.After(startPatience):
 		t.Error("the retry was not delivered")
+	}
+}
+
+// The messages exceed the bytes of one pull, at which JetStream would drop one.
+func virtualLastPerSubject(t *testing.T, w *world, js jetstream.JetStream) {
+	const subjects = 30
+	for i := range 2 * subjects {
+		need(js.Publish(t.Context(), fmt.Sprint("prices.", i%subjects), make([]byte, 64<<10)))(t)
+	}
+	c := need(js.OrderedConsumer(t.Context(), "PRICES", jetstream.OrderedConsumerConfig{DeliverPolicy: jetstream.DeliverLastPerSubjectPolicy}))(t)
+	seen := map[string]bool{}
+	for m := range need(c.FetchNoWait(100))(t).Messages() {
+		seen[m.Subject()] = true
+	}
+	if len(seen) != subjects {
+		t.Errorf("received %d of %d subjects", len(seen), subjects)
+	}
+}
+
+// A subscriber learns from the heartbeat that it has lost messages while it was disconnected.
+func virtualHeartbeatAfterResubscribing(t *testing.T, _ *world, js jetstream.JetStream) {
+	cfg := &nats.ConsumerConfig{DeliverSubject: nats.NewInbox(), Heartbeat: 100 * time.Millisecond, AckPolicy: nats.AckNonePolicy, InactiveThreshold: startPatience}
+	need(legacy(t, js).AddConsumer("ORDERS", cfg))(t)
+	for range 2 {
+		sub := need(js.Conn().SubscribeSync(cfg.DeliverSubject))(t)
+		m := need(sub.NextMsg(startPatience))(t)
+		for m.Reply != "" {
+			m = need(sub.NextMsg(startPatience))(t)
+		}
+		if got := m.Header.Get("Nats-Last-Consumer"); got != "8" {
+			t.Errorf("the heartbeat reports the consumer sequence %s, want 8", got)
+		}
+		need(0, sub.Unsubscribe())(t)
+		time.Sleep(time.Second) // the broker drops the subscription in the background, with no visible effect
 	}
 }

@@ -11,17 +11,6 @@ import (
 	"geomq/geo"
 )
 
-// ReaderPrefixes returns a subject prefix for each team that may read a stream. A message that is published below such a
-// prefix in the logs' account is delivered to the team's subscribers without the prefix.
-func (t *Teams) ReaderPrefixes(stream string) (prefixes []string) {
-	for _, team := range *t.known.Load() {
-		if team.reads(stream) {
-			prefixes = append(prefixes, team.inbox())
-		}
-	}
-	return prefixes
-}
-
 // redirectPrefix precedes a redirected subject in a team's account.
 const redirectPrefix = "GEOMQ.IN."
 

@@ -89,3 +89,14 @@ func (t *Teams) whyDenied(team rights, subject string) string {
 	}
 	return "team " + team.Name + " may not publish to " + subject + "; add the topic to the team's publish list in the users file"
 }
+
+// ReaderPrefixes returns a subject prefix for each team that may read a stream. A message that is published below such a
+// prefix in the logs' account is delivered to the team's subscribers without the prefix.
+func (t *Teams) ReaderPrefixes(stream string) (prefixes []string) {
+	for _, team := range *t.known.Load() {
+		if team.reads(stream) {
+			prefixes = append(prefixes, team.inbox())
+		}
+	}
+	return prefixes
+}

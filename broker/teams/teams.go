@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -14,6 +15,7 @@ import (
 
 	"geomq/broker/access"
 	"geomq/broker/own"
+	"geomq/broker/virtual"
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/geo/refusals"
@@ -178,6 +180,13 @@ func (t *Teams) subjectsOf(streams []string) map[string]bool {
 		for _, name := range team.Groups {
 			wanted[team.outbox()+group.FetchSubject(name)] = true
 		}
+		for _, stream := range streams { // a group's retries reach its members through a virtual stream
+			if id, err := geo.ParseCommitLog(stream); err == nil && !team.reads(stream) && team.Reads(geo.LogName(strings.TrimSuffix(string(id.Log), "-DLQ"))) {
+				for _, name := range team.Groups {
+					wanted[team.outbox()+acks+stream+"."+name+".>"] = true
+				}
+			}
+		}
 		for _, stream := range t.readable(team, streams) {
 			for _, subject := range t.relayed(stream) {
 				wanted[team.outbox()+subject] = true
@@ -208,4 +217,36 @@ func (t *Teams) subscribe(wanted map[string]bool) error {
 		return nil
 	}
 	return t.conn.Flush()
+}
+
+// caller returns the caller for a request of one of the team's users.
+func (r rights) caller(asker server.ClientInfo) virtual.Caller {
+	c := own.CallerOf(asker)
+	c.Account, c.Team, c.Inbox = Account(r.Name), &r.Team, r.inbox()
+	return c
+}
+
+// Callers returns a caller for each team.
+func (t *Teams) Callers() (callers []virtual.Caller) {
+	for _, team := range *t.known.Load() {
+		callers = append(callers, team.caller(server.ClientInfo{}))
+	}
+	return callers
+}
+
+// Expose sets the virtual streams for which pull requests are relayed, by team name.
+func (t *Teams) Expose(names map[string][]string) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.virtual = names
+	failed := []error{t.listen()}
+	for name, account := range t.made {
+		failed = append(failed, account.remap(t.mappings(name)))
+	}
+	return errors.Join(failed...)
+}
+
+// readable returns the streams that a team may read: those among streams, and its virtual streams. It requires mu.
+func (t *Teams) readable(team rights, streams []string) []string {
+	return append(slices.DeleteFunc(slices.Clone(streams), func(stream string) bool { return !team.reads(stream) }), t.virtual[team.Name]...)
 }

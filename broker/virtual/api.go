@@ -33,19 +33,19 @@ type apiRequest struct {
 func (s *Server) handler(verb string) func(context.Context, *apiRequest) (any, error) {
 	switch verb {
 	case "STREAM.INFO":
-		return s.getStream
+		return s.streams.getStream
 	case "STREAM.CREATE", "STREAM.UPDATE":
-		return s.declareStream
+		return s.streams.declareStream
 	case "STREAM.MSG.GET":
-		return s.getMessage
+		return s.streams.getMessage
 	case "CONSUMER.CREATE", "CONSUMER.DURABLE.CREATE":
-		return s.createConsumer
+		return s.consumers.createConsumer
 	case "CONSUMER.INFO":
-		return s.getConsumer
+		return s.consumers.getConsumer
 	case "CONSUMER.DELETE":
-		return s.deleteConsumer
+		return s.consumers.deleteConsumer
 	case "CONSUMER.LIST", "CONSUMER.NAMES":
-		return s.listConsumers
+		return s.consumers.listConsumers
 	case "STREAM.DELETE":
 		return unsupported("use geomq log retire")
 	case "STREAM.PURGE":
@@ -93,6 +93,11 @@ func (s *Server) Answer(c Caller, endpoint string, body []byte) (response []byte
 		}
 	}
 	return s.execute(ctx, r), true
+}
+
+// AddToList adds the virtual streams to the response to a STREAM.NAMES or STREAM.LIST request.
+func (s *Server) AddToList(c Caller, endpoint string, request, response []byte) []byte {
+	return s.streams.addToList(c, endpoint, request, response)
 }
 
 func (s *Server) execute(ctx context.Context, r *apiRequest) []byte {
@@ -157,9 +162,13 @@ func (s *Server) servePeers(conn *wire.Conn) error {
 	_, pulls := conn.Subscribe(pullSubject(s.id, "*", "*"), func(m *wire.Msg) {
 		tokens := strings.Split(string(m.Subject), ".")
 		stream, _ := s.stream(tokens[len(tokens)-2])
-		if one := s.session(&stream, tokens[len(tokens)-1]); one != nil && s.checkInbox(string(m.Reply)) == nil {
-			one.pull(string(m.Reply), m.Body)
+		if s.checkInbox(string(m.Reply)) != nil {
+			return
 		}
+		if one := s.session(&stream, tokens[len(tokens)-1]); one != nil && one.ephemeral != nil && one.pull(string(m.Reply), m.Body) {
+			return
+		}
+		_ = conn.Publish(string(m.Reply), "", statusHeader(statusNoResponders), nil) // the client times out
 	})
 	return errors.Join(requests, pulls)
 }

@@ -39,6 +39,14 @@ func (c *Caller) visible(stored string) (string, bool) {
 	return c.Team.VisibleConsumer(stored)
 }
 
+// checkName returns an error if a name is reserved for one of the team's groups, and the team may not change that group.
+func (c *Caller) checkName(name string) error {
+	if c.stored(name) != name {
+		return nil
+	}
+	return c.checkChange(name)
+}
+
 // checkChange returns an error unless the caller may create, update and delete the group.
 func (c *Caller) checkChange(name string) error {
 	switch {

@@ -52,6 +52,8 @@ type Catalog interface {
 	Streams() []Stream
 	// Parts returns the CommitLogs of a log, this region's first. It returns none while the node is starting.
 	Parts(geo.LogName) []geo.CommitLog
+	// Silent returns the regions that are unreachable.
+	Silent() []geo.Region
 	// Leader returns the name of the broker that changes groups and serves their push subscribers in this region, or "".
 	Leader() string
 
@@ -65,8 +67,9 @@ type Catalog interface {
 	Progress(*group.Definition, geo.LogName) []Progress
 	// Idle reports whether all regions are reachable and none has members of the group.
 	Idle(*group.Definition) bool
-	// PutGroup creates or updates a group. A new group starts after the offsets in floors.
-	PutGroup(ctx context.Context, g *group.Definition, floors map[geo.CommitLog]geo.Offset) error
+	// PutGroup creates or updates a group. A new group starts after the offsets in floors. It returns
+	// group.ErrChanged if the group's definition is no longer old, which is nil for a new group.
+	PutGroup(ctx context.Context, old, g *group.Definition, floors map[geo.CommitLog]geo.Offset) error
 	// DeleteGroup deletes a group in all regions.
 	DeleteGroup(ctx context.Context, name string) error
 }

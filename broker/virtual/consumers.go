@@ -16,9 +16,14 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/consumers"
+	"geomq/broker/datafolder"
+	"geomq/broker/jsapi"
 	"geomq/geo"
 	"geomq/geo/group"
 )
+
+// consumerAPI serves the requests about consumers.
+type consumerAPI struct{ *Server }
 
 // target is what a consumer name refers to. At most one field is set; none if there is no such consumer.
 type target struct {
@@ -34,7 +39,7 @@ type target struct {
 const groupLookupTimeout = 500 * time.Millisecond
 
 // resolve finds the consumer with that stored name.
-func (s *Server) resolve(ctx context.Context, stream *Stream, name string) (target, error) {
+func (s consumerAPI) resolve(ctx context.Context, stream *Stream, name string) (target, error) {
 	if one := s.session(stream, name); one != nil && one.ephemeral != nil {
 		return target{local: one}, nil
 	}
@@ -42,7 +47,7 @@ func (s *Server) resolve(ctx context.Context, stream *Stream, name string) (targ
 	if err != nil {
 		return target{}, err
 	}
-	g := s.groupOf(stream, name)
+	g := s.groups.groupOf(stream, name)
 	if g != nil {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, groupLookupTimeout)
@@ -60,23 +65,14 @@ func (s *Server) resolve(ctx context.Context, stream *Stream, name string) (targ
 		return target{owner: owner}, nil
 	case owner == "" && !consumers.OfGroup(info.Config) && !stream.Partial:
 		return target{native: info}, nil
-	case g == nil && consumers.OfGroup(info.Config) && !s.isKnown(name):
+	case g == nil && consumers.OfGroup(info.Config) && !s.groups.isKnown(name):
 		return target{}, fmt.Errorf("this broker has not read the definition of group %s yet", name)
 	}
-	return target{group: s.groupOf(stream, name)}, nil
-}
-
-func (s *Server) backingInfo(ctx context.Context, part, name string) (*server.ConsumerInfo, error) {
-	var response server.JSApiConsumerInfoResponse
-	err := s.cfg.API.Read(ctx, "CONSUMER.INFO."+part+"."+name, nil, &response)
-	if err == nil && (response.ConsumerInfo == nil || response.Config == nil) {
-		err = fmt.Errorf("%s returned no consumer info", part)
-	}
-	return response.ConsumerInfo, err
+	return target{group: s.groups.groupOf(stream, name)}, nil
 }
 
 // resolveFor is like resolve for the consumer that a request names. It checks that a team may use the group.
-func (s *Server) resolveFor(ctx context.Context, r *apiRequest) (target, error) {
+func (s consumerAPI) resolveFor(ctx context.Context, r *apiRequest) (target, error) {
 	t, err := s.resolve(ctx, &r.Stream, r.Caller.stored(r.Consumer))
 	if t.group != nil && r.Caller.stored(t.group.Name) != t.group.Name {
 		return target{}, r.Caller.checkChange(t.group.Name)
@@ -85,7 +81,7 @@ func (s *Server) resolveFor(ctx context.Context, r *apiRequest) (target, error) 
 }
 
 // toOwner forwards a request to the broker that has an ephemeral consumer. The consumer ends with that broker.
-func (s *Server) toOwner(ctx context.Context, owner string, r *apiRequest) (any, error) {
+func (s consumerAPI) toOwner(ctx context.Context, owner string, r *apiRequest) (any, error) {
 	response, err := s.forward(ctx, owner, r)
 	if errors.Is(err, nats.ErrNoResponders) {
 		return nil, server.NewJSConsumerNotFoundError()
@@ -93,7 +89,7 @@ func (s *Server) toOwner(ctx context.Context, owner string, r *apiRequest) (any,
 	return response, err
 }
 
-func (s *Server) getConsumer(ctx context.Context, r *apiRequest) (any, error) {
+func (s consumerAPI) getConsumer(ctx context.Context, r *apiRequest) (any, error) {
 	t, err := s.resolveFor(ctx, r)
 	if err != nil {
 		return nil, err
@@ -106,12 +102,12 @@ func (s *Server) getConsumer(ctx context.Context, r *apiRequest) (any, error) {
 }
 
 // consumerInfo returns the info of a consumer as the caller sees it.
-func (s *Server) consumerInfo(ctx context.Context, r *apiRequest, t target) (info *server.ConsumerInfo, err error) {
+func (s consumerAPI) consumerInfo(ctx context.Context, r *apiRequest, t target) (info *server.ConsumerInfo, err error) {
 	switch {
 	case t.group != nil:
-		info = s.groupInfo(ctx, &r.Stream, t.group, r.Caller.stored(r.Consumer))
+		info = s.groups.groupInfo(ctx, &r.Stream, t.group, r.Caller.stored(r.Consumer))
 	case t.local != nil:
-		info, err = s.ephemeralInfo(ctx, t.local)
+		info, err = s.ephemerals.ephemeralInfo(ctx, t.local)
 	case t.native != nil:
 		info = t.native
 	default:
@@ -129,7 +125,7 @@ func (s *Server) consumerInfo(ctx context.Context, r *apiRequest, t target) (inf
 	return info, nil
 }
 
-func (s *Server) createConsumer(ctx context.Context, r *apiRequest) (any, error) {
+func (s consumerAPI) createConsumer(ctx context.Context, r *apiRequest) (any, error) {
 	var request server.CreateConsumerRequest
 	if err := r.decode(&request); err != nil {
 		return nil, err
@@ -142,6 +138,9 @@ func (s *Server) createConsumer(ctx context.Context, r *apiRequest) (any, error)
 	unlock := sync.OnceFunc(s.locks.Lock(cfg.Name))
 	defer unlock()
 	t, err := s.resolveFor(ctx, r)
+	if err == nil && t.group == nil {
+		err = r.Caller.checkName(r.Consumer)
+	}
 	switch {
 	case err != nil:
 	case t.owner != "":
@@ -154,12 +153,15 @@ func (s *Server) createConsumer(ctx context.Context, r *apiRequest) (any, error)
 	case t == target{} && request.Action == server.ActionUpdate:
 		err = server.NewJSConsumerDoesNotExistError()
 	case t.group != nil || t.local == nil && cfg.Durable != "":
-		if t.group, err = s.putGroup(ctx, r, t.group, &request); err == errNotLeader {
+		if t.group, err = s.groups.putGroup(ctx, r, t.group, &request); err == errNotLeader {
 			unlock()
-			return s.toLeader(ctx, r)
+			return s.groups.toLeader(ctx, r)
+		} else if errors.Is(err, group.ErrChanged) && ctx.Err() == nil {
+			unlock()
+			return s.createConsumer(ctx, r)
 		}
 	default:
-		t.local, err = s.putEphemeral(ctx, r, t.local, &request)
+		t.local, err = s.ephemerals.putEphemeral(ctx, r, t.local, &request)
 	}
 	if err != nil {
 		return nil, err
@@ -175,7 +177,7 @@ func (s *Server) createConsumer(ctx context.Context, r *apiRequest) (any, error)
 }
 
 // prepare checks the names and the deliver subject of a consumer, and translates them to the logs' account.
-func (s *Server) prepare(r *apiRequest, cfg *server.ConsumerConfig) error {
+func (s consumerAPI) prepare(r *apiRequest, cfg *server.ConsumerConfig) error {
 	if cmp.Or(cfg.Durable, r.Consumer) != r.Consumer || cmp.Or(cfg.Name, r.Consumer) != r.Consumer {
 		return server.NewJSConsumerCreateDurableAndNameMismatchError()
 	}
@@ -195,10 +197,13 @@ func (s *Server) prepare(r *apiRequest, cfg *server.ConsumerConfig) error {
 	return s.checkInbox(cfg.DeliverSubject)
 }
 
-func (s *Server) deleteConsumer(ctx context.Context, r *apiRequest) (any, error) {
+func (s consumerAPI) deleteConsumer(ctx context.Context, r *apiRequest) (any, error) {
 	unlock := sync.OnceFunc(s.locks.Lock(r.Caller.stored(r.Consumer)))
 	defer unlock()
 	t, err := s.resolveFor(ctx, r)
+	if err == nil && t.group == nil && t != (target{}) {
+		err = r.Caller.checkName(r.Consumer)
+	}
 	switch {
 	case err != nil:
 	case t.owner != "":
@@ -206,11 +211,11 @@ func (s *Server) deleteConsumer(ctx context.Context, r *apiRequest) (any, error)
 	case t.native != nil:
 		err = s.cfg.API.Call(ctx, "CONSUMER.DELETE."+t.native.Stream+"."+t.native.Name, nil, nil)
 	case t.local != nil:
-		s.deleteBacking(ctx, t.local.name, t.local.close(statusConsumerDeleted))
+		s.ephemerals.deleteBacking(ctx, t.local.name, t.local.close(statusConsumerDeleted))
 	case t.group != nil:
-		if err = s.deleteGroup(ctx, r, t.group); err == errNotLeader {
+		if err = s.groups.deleteGroup(ctx, r, t.group); err == errNotLeader {
 			unlock()
-			return s.toLeader(ctx, r)
+			return s.groups.toLeader(ctx, r)
 		}
 	default:
 		err = server.NewJSConsumerNotFoundError()
@@ -222,7 +227,7 @@ func (s *Server) deleteConsumer(ctx context.Context, r *apiRequest) (any, error)
 const listPage = 64
 
 // listConsumers serves CONSUMER.NAMES and CONSUMER.LIST.
-func (s *Server) listConsumers(ctx context.Context, r *apiRequest) (any, error) {
+func (s consumerAPI) listConsumers(ctx context.Context, r *apiRequest) (any, error) {
 	var request server.JSApiConsumersRequest
 	if err := r.decode(&request); err != nil {
 		return nil, err
@@ -255,12 +260,12 @@ func (s *Server) listConsumers(ctx context.Context, r *apiRequest) (any, error) 
 
 // consumerNames returns the sorted names of the consumers that the caller sees: groups, ephemeral consumers of the
 // stream, and durable consumers on this region's own part.
-func (s *Server) consumerNames(ctx context.Context, r *apiRequest) ([]string, error) {
+func (s consumerAPI) consumerNames(ctx context.Context, r *apiRequest) ([]string, error) {
 	parts, err := s.parts(&r.Stream)
 	if err != nil {
 		return nil, err
 	}
-	stored := s.groupsOf(&r.Stream)
+	stored := s.groups.groupsOf(&r.Stream)
 	for offset, total := 0, 1; offset < total; {
 		var page server.JSApiConsumerListResponse
 		if err := s.cfg.API.Call(ctx, "CONSUMER.LIST."+parts[0].Stream(), server.ApiPagedRequest{Offset: offset}, &page); err != nil {
@@ -284,4 +289,41 @@ func (s *Server) consumerNames(ctx context.Context, r *apiRequest) ([]string, er
 
 func isNativeDurable(cfg *server.ConsumerConfig, part geo.CommitLog) bool {
 	return cfg.Durable != "" && !consumers.OfGroup(cfg) && part.Queue == geo.SoleQueue
+}
+
+// refreshDurable finds out what a session's name refers to. After an error its requests keep waiting, and tick retries.
+func (s consumerAPI) refreshDurable(ctx context.Context, one *session) {
+	var t target
+	shadowed, err := s.shadowed(ctx, datafolder.AppAccount, one.stream.Name)
+	if err == nil {
+		t, err = s.resolve(ctx, &one.stream, one.name)
+	}
+	one.mu.Lock()
+	defer one.mu.Unlock()
+	if one.suspect = one.suspect || err != nil; err != nil || one.closed {
+		return
+	}
+	wasResolved := one.resolved
+	one.resolved, one.forward = true, nil
+	switch {
+	case shadowed:
+		one.closeLocked(statusLeadershipChange) // clients pull again, and Pull now knows better
+	case t.group != nil:
+		one.setGroup(t.group)
+	case t.owner != "" && one.courier.Hears(pullSubject(t.owner, one.stream.Name, one.name)):
+		one.forward = one.forwardTo(pullSubject(t.owner, one.stream.Name, one.name))
+	case t.native != nil && canRelay(t.native.Config):
+		part, _ := geo.ParseCommitLog(t.native.Stream)
+		one.setParts([]geo.CommitLog{part}, one.name)
+	case t.native != nil:
+		one.forward = one.forwardTo(jsapi.Prefix + jsapi.NextEndpoint + t.native.Stream + "." + one.name)
+	case wasResolved && len(one.sources) > 0:
+		one.closeLocked(statusConsumerDeleted)
+	default:
+		one.closeLocked(statusNoResponders)
+	}
+	for _, r := range slices.Clone(one.waiting) {
+		one.admit(r)
+	}
+	one.advance()
 }

@@ -7,15 +7,19 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
+	"unique"
 
 	"geomq/geo"
 )
 
 const (
 	// cursorHistory is how many deliveries a cursor can undo at least. It exceeds what flow control lets a client buffer.
-	cursorHistory = 10_000
+	cursorHistory = 5000
 	// maxCursors is how many cursors a broker keeps, including those of deleted consumers.
 	maxCursors = 2 * maxEphemerals
+	// cursorTimeout is how long the cursor of a deleted consumer is kept.
+	cursorTimeout = 15 * time.Minute
 )
 
 // cursor tracks the position of a consumer without acknowledgements. An ordered consumer is recreated by its client at the
@@ -25,6 +29,7 @@ type cursor struct {
 	name, connection, scope string
 
 	mu       sync.Mutex
+	closed   time.Time // zero while the consumer exists
 	position position
 	sequence uint64 // of position
 	history  []step // oldest first
@@ -32,7 +37,7 @@ type cursor struct {
 
 // step records the offset that a part had before a delivery.
 type step struct {
-	part   *geo.CommitLog
+	part   unique.Handle[geo.CommitLog]
 	before geo.Offset
 }
 
@@ -44,15 +49,15 @@ func (c *cursor) sequenceOf(part geo.CommitLog, offset geo.Offset) uint64 {
 }
 
 // advance moves the cursor to a delivered message.
-func (c *cursor) advance(part *geo.CommitLog, offset geo.Offset) {
+func (c *cursor) advance(part geo.CommitLog, offset geo.Offset) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.history) == 2*cursorHistory {
 		c.history = slices.Delete(c.history, 0, cursorHistory)
 	}
-	before := c.position[*part]
-	c.history = append(c.history, step{part, before})
-	c.position[*part], c.sequence = offset, c.sequence+uint64(offset-before)
+	before := c.position[part]
+	c.history = append(c.history, step{unique.Make(part), before})
+	c.position[part], c.sequence = offset, c.sequence+uint64(offset-before)
 }
 
 // at returns the position that the cursor had at a sequence, or nil.
@@ -62,8 +67,8 @@ func (c *cursor) at(sequence uint64) position {
 	p, current := maps.Clone(c.position), c.sequence
 	for i := len(c.history) - 1; i >= 0 && current > sequence; i-- {
 		undo := c.history[i]
-		current -= uint64(p[*undo.part] - undo.before)
-		p[*undo.part] = undo.before
+		current -= uint64(p[undo.part.Value()] - undo.before)
+		p[undo.part.Value()] = undo.before
 	}
 	if current != sequence {
 		return nil
@@ -75,6 +80,18 @@ func (c *cursor) current() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.sequence
+}
+
+func (c *cursor) close() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closed = time.Now()
+}
+
+func (c *cursor) expired() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return !c.closed.IsZero() && time.Since(c.closed) > cursorTimeout
 }
 
 // cursorCache holds the newest cursors of a broker.
@@ -92,6 +109,12 @@ func (cc *cursorCache) add(c *cursor) {
 	if len(cc.cursors) > maxCursors {
 		cc.cursors = slices.Delete(cc.cursors, 0, 1)
 	}
+}
+
+func (cc *cursorCache) removeExpired() {
+	cc.mu.Lock()
+	defer cc.mu.Unlock()
+	cc.cursors = slices.DeleteFunc(cc.cursors, (*cursor).expired)
 }
 
 // resume returns the position at which next continues an earlier consumer, or nil if that is unknown.

@@ -94,11 +94,11 @@ func (s *session) deliver(src *source, m *message) bool {
 		s.courier.Send(r.inbox, string(m.subject), reply, m.header, m.body)
 		s.delivered++
 		if s.merges() {
-			s.ephemeral.cursor.advance(&src.part, geo.Offset(m.Stream))
+			s.ephemeral.cursor.advance(src.part, geo.Offset(m.Stream))
 		} else if s.group != nil && s.cfg.AckPolicy == server.AckNone {
 			_ = s.conn.Publish(string(m.reply), "", nil, nil) // a group always needs acknowledgements; without this one it redelivers
 		}
-		r.lastStream, r.lastConsumer = stream, consumer
+		s.last = sequences{consumer, stream}
 		s.charge(r, size)
 		return true
 	}
@@ -179,9 +179,10 @@ func (s *session) confirm(m *wire.Msg) {
 // surplusTimeout is how long a message that needs an acknowledgement is kept after its client has left.
 const surplusTimeout = 500 * time.Millisecond
 
-// returnSurplus gives the messages buffered before a deadline back to their consumers.
+// returnSurplus gives the messages buffered before a deadline back to their consumers. An ephemeral consumer
+// has no other session that could deliver them, so it keeps them.
 func (s *session) returnSurplus(src *source, deadline time.Time) {
-	if s.merges() || len(src.queue) == 0 || src.queue[0].received.After(deadline) {
+	if s.ephemeral != nil || len(src.queue) == 0 || src.queue[0].received.After(deadline) {
 		return
 	}
 	surplus, g, conn := src.queue, s.group, s.srv.cfg.API.Conn

@@ -12,24 +12,28 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/consumers"
 	"geomq/broker/jsapi"
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/geo/sleep"
 )
 
+// durables maps durable consumers to consumer groups.
+type durables struct{ *Server }
+
 // errNotLeader means that another broker of the cluster has to make the change. If several did, the same revision
 // of a group could get different contents.
 var errNotLeader = errors.New("not the leader")
 
-func (s *Server) isLeader() bool { return s.cfg.Catalog.Leader() == s.cfg.Name }
+func (s durables) isLeader() bool { return s.cfg.Catalog.Leader() == s.cfg.Name }
 
-func (s *Server) mayChangeGroups(r *apiRequest) bool {
+func (s durables) mayChangeGroups(r *apiRequest) bool {
 	return s.cfg.API.Alone || r.ToLeader || s.isLeader()
 }
 
 // toLeader forwards a request to the leader, and waits for an election if necessary.
-func (s *Server) toLeader(ctx context.Context, r *apiRequest) (any, error) {
+func (s durables) toLeader(ctx context.Context, r *apiRequest) (any, error) {
 	for r.ToLeader = true; ; {
 		if leader := s.cfg.Catalog.Leader(); leader != "" {
 			if response, err := s.forward(ctx, brokerID(leader), r); !errors.Is(err, nats.ErrNoResponders) {
@@ -64,7 +68,7 @@ func consumerName(stream *Stream, g *group.Definition) string {
 }
 
 // groupOf returns the group behind a durable consumer, or nil.
-func (s *Server) groupOf(stream *Stream, consumer string) *group.Definition {
+func (s durables) groupOf(stream *Stream, consumer string) *group.Definition {
 	for _, name := range groupNames(stream, consumer) {
 		if g := s.cfg.Catalog.Group(name); consumerName(stream, g) == consumer {
 			return g
@@ -74,7 +78,7 @@ func (s *Server) groupOf(stream *Stream, consumer string) *group.Definition {
 }
 
 // groupsOf returns the consumer names of a stream's groups.
-func (s *Server) groupsOf(stream *Stream) (names []string) {
+func (s durables) groupsOf(stream *Stream) (names []string) {
 	for _, g := range s.cfg.Catalog.Groups() {
 		if name := consumerName(stream, g); name != "" {
 			names = append(names, name)
@@ -84,7 +88,7 @@ func (s *Server) groupsOf(stream *Stream) (names []string) {
 }
 
 // isKnown reports whether this broker knows a group of that name, even a deleted one.
-func (s *Server) isKnown(name string) bool {
+func (s durables) isKnown(name string) bool {
 	return slices.ContainsFunc(s.cfg.Catalog.Groups(), func(g *group.Definition) bool { return g.Name == name })
 }
 
@@ -118,22 +122,27 @@ func configOf(stream *Stream, g *group.Definition) server.ConsumerConfig {
 }
 
 // putGroup creates or updates the group behind a durable consumer. existing may be nil.
-func (s *Server) putGroup(ctx context.Context, r *apiRequest, existing *group.Definition, request *server.CreateConsumerRequest) (*group.Definition, error) {
+func (s durables) putGroup(ctx context.Context, r *apiRequest, existing *group.Definition, request *server.CreateConsumerRequest) (*group.Definition, error) {
 	cfg := &request.Config
 	topics, err := normalize(&r.Stream, cfg)
 	if err != nil {
 		return nil, err
 	}
-	g := newGroup(&r.Stream, cfg, topics)
+	var name string
 	if existing == nil {
-		g.Name, err = s.nameGroup(&r.Stream, r.Consumer)
+		name, err = s.nameGroup(&r.Stream, r.Consumer)
 	} else {
 		var unchanged bool
 		if unchanged, err = s.compare(&r.Stream, existing, request, topics); unchanged {
 			return existing, nil
 		}
-		g.Name = existing.Name
+		if name = existing.Name; existing.Managed() {
+			old := configOf(&r.Stream, existing)
+			old.DeliverSubject, old.DeliverGroup, old.Heartbeat, old.FlowControl, old.MaxWaiting = cfg.DeliverSubject, cfg.DeliverGroup, cfg.Heartbeat, cfg.FlowControl, 0
+			cfg = &old
+		}
 	}
+	g := newGroup(name, &r.Stream, cfg, topics)
 	if err := cmp.Or(err, r.Caller.checkChange(g.Name)); err != nil {
 		return nil, err
 	}
@@ -149,7 +158,7 @@ func (s *Server) putGroup(ctx context.Context, r *apiRequest, existing *group.De
 			return nil, err
 		}
 	}
-	if err := s.cfg.Catalog.PutGroup(ctx, g, floors); err != nil {
+	if err := s.cfg.Catalog.PutGroup(ctx, existing, g, floors); err != nil {
 		return nil, err
 	}
 	s.wakeUp()
@@ -159,10 +168,10 @@ func (s *Server) putGroup(ctx context.Context, r *apiRequest, existing *group.De
 // minBackoff is the shortest redelivery delay of a group.
 const minBackoff = 100 * time.Millisecond
 
-// newGroup returns the definition for a consumer, without a name.
-func newGroup(stream *Stream, cfg *server.ConsumerConfig, topics geo.Topics) *group.Definition {
+// newGroup returns the definition for a consumer.
+func newGroup(name string, stream *Stream, cfg *server.ConsumerConfig, topics geo.Topics) *group.Definition {
 	g := &group.Definition{
-		Scope: group.Once, AckWait: cmp.Or(cfg.AckWait, group.DefaultAckWait), MaxDeliver: max(cfg.MaxDeliver, 0), MaxAckPending: cfg.MaxAckPending,
+		Name: name, Scope: group.Once, AckWait: cmp.Or(cfg.AckWait, group.DefaultAckWait), MaxDeliver: max(cfg.MaxDeliver, 0), MaxAckPending: cfg.MaxAckPending,
 		Client: &group.Client{Stream: stream.namespace(), Consumer: cfg.Name, Config: marshal(cfg), Created: time.Now().UnixNano()},
 	}
 	g.SetFilter(topics)
@@ -183,7 +192,7 @@ func newGroup(stream *Stream, cfg *server.ConsumerConfig, topics geo.Topics) *gr
 }
 
 // nameGroup returns the name for a new group.
-func (s *Server) nameGroup(stream *Stream, consumer string) (string, error) {
+func (s durables) nameGroup(stream *Stream, consumer string) (string, error) {
 	live := 0
 	for _, g := range s.cfg.Catalog.Groups() {
 		if !g.Deleted {
@@ -205,7 +214,7 @@ func (s *Server) nameGroup(stream *Stream, consumer string) (string, error) {
 }
 
 // compare reports whether a group already serves a request. It returns an error if the group cannot be updated to do so.
-func (s *Server) compare(stream *Stream, g *group.Definition, request *server.CreateConsumerRequest, topics geo.Topics) (unchanged bool, err error) {
+func (s durables) compare(stream *Stream, g *group.Definition, request *server.CreateConsumerRequest, topics geo.Topics) (unchanged bool, err error) {
 	old, cfg := configOf(stream, g), &request.Config
 	moved := old.DeliverSubject != "" && old.DeliverSubject != cfg.DeliverSubject
 	if courier, err := s.cfg.Broker.Courier(); moved && err == nil && courier.Bound(old.DeliverSubject, old.DeliverGroup) {
@@ -220,14 +229,15 @@ func (s *Server) compare(stream *Stream, g *group.Definition, request *server.Cr
 		}
 		return false, checkUpdate(&old, cfg)
 	}
-	// The operator's settings and position stay. Only the form of delivery is the application's choice.
+	// The operator's settings and position stay. The application may only add push delivery, or change its subject.
 	consumed := stream.Topics.Intersect(g.Filter())
 	switch {
 	case len(jsapi.Filters(cfg)) > 0 && !slices.Equal(consumed, topics):
 		return false, refused("an operator has configured the consumer group %s for %s, not %s; request that filter, or use another name", g.Name, consumed, topics)
-	case cfg.AckPolicy != old.AckPolicy:
-		return false, refused("an operator has configured the consumer group %s with the ack policy %s; request that, or use another name", g.Name, old.AckPolicy)
-	case cfg.DeliverSubject == old.DeliverSubject && cfg.DeliverGroup == old.DeliverGroup && cfg.Heartbeat == old.Heartbeat && cfg.HeadersOnly == old.HeadersOnly:
+	case cfg.AckPolicy != old.AckPolicy || cfg.HeadersOnly != old.HeadersOnly || cfg.DeliverSubject == "" && old.DeliverSubject != "":
+		return false, refused("an operator has configured the consumer group %s with ack_policy %s, headers_only %t and deliver_subject %q; request that, or use another name",
+			g.Name, old.AckPolicy, old.HeadersOnly, old.DeliverSubject)
+	case cfg.DeliverSubject == old.DeliverSubject && cfg.DeliverGroup == old.DeliverGroup && cfg.Heartbeat == old.Heartbeat:
 		return true, nil
 	case g.Client != nil && g.Client.Stream != stream.namespace():
 		return false, refused("the consumer group %s is in use on %s; on %s it can only be a pull consumer", g.Name, g.Client.Stream, stream.Name)
@@ -235,7 +245,7 @@ func (s *Server) compare(stream *Stream, g *group.Definition, request *server.Cr
 	return false, nil
 }
 
-func (s *Server) deleteGroup(ctx context.Context, r *apiRequest, g *group.Definition) error {
+func (s durables) deleteGroup(ctx context.Context, r *apiRequest, g *group.Definition) error {
 	if g.Managed() {
 		return forbidden("an operator manages the consumer group %s: use geomq group delete %[1]s", g.Name)
 	}
@@ -255,7 +265,7 @@ func (s *Server) deleteGroup(ctx context.Context, r *apiRequest, g *group.Defini
 }
 
 // groupInfo returns the info of a durable consumer. Its counts are sums over the parts, whichever region works on them.
-func (s *Server) groupInfo(ctx context.Context, stream *Stream, g *group.Definition, name string) *server.ConsumerInfo {
+func (s durables) groupInfo(ctx context.Context, stream *Stream, g *group.Definition, name string) *server.ConsumerInfo {
 	cfg := configOf(stream, g)
 	metadata := map[string]string{"geomq.group": g.Name}
 	maps.Copy(metadata, cfg.Metadata)
@@ -287,7 +297,7 @@ func (s *Server) groupInfo(ctx context.Context, stream *Stream, g *group.Definit
 }
 
 // remoteInfo returns the counts of a part on which another region works, from the position that it has reported.
-func (s *Server) remoteInfo(stream *Stream, g *group.Definition, p Progress) *server.ConsumerInfo {
+func (s durables) remoteInfo(stream *Stream, g *group.Definition, p Progress) *server.ConsumerInfo {
 	last := max(p.Done.Last(), p.Done.Floor())
 	info := &server.ConsumerInfo{NumPending: p.Left}
 	info.Delivered.Stream, info.AckFloor.Stream = uint64(last), uint64(p.Done.Floor())
@@ -311,4 +321,24 @@ func addSequences(total, part *server.SequenceInfo) {
 	if part.Last != nil && (total.Last == nil || part.Last.After(*total.Last)) {
 		total.Last = part.Last
 	}
+}
+
+// startOfGroup returns the position of a new group. It fails if a client's consumer has the group's name on any part.
+func (s durables) startOfGroup(ctx context.Context, stream *Stream, cfg *server.ConsumerConfig, topics geo.Topics) (position, error) {
+	parts, err := s.readableParts(stream)
+	if err != nil {
+		return nil, err
+	}
+	short, cancel := context.WithTimeout(ctx, groupLookupTimeout)
+	defer cancel()
+	err = errors.Join(parallel(len(parts), func(i int) error {
+		if info, err := s.backingInfo(short, parts[i].Stream(), cfg.Name); err == nil && !consumers.OfGroup(info.Config) {
+			return refused("%s already has a consumer %s; use another name, or convert it: geomq group adopt %[2]s", parts[i], cfg.Name)
+		}
+		return nil
+	})...)
+	if err != nil {
+		return nil, err
+	}
+	return s.start(ctx, stream, parts, cfg, topics)
 }

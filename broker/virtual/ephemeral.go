@@ -18,6 +18,9 @@ const metaOwner, metaStream = "geomq.owner", "geomq.stream"
 // backingThreshold is the inactive threshold of those consumers. It removes them if their broker fails.
 const backingThreshold = time.Minute
 
+// ephemerals creates and deletes ephemeral consumers.
+type ephemerals struct{ *Server }
+
 // ephemeral describes an ephemeral consumer. Its fields do not change after creation.
 type ephemeral struct {
 	cfg     server.ConsumerConfig
@@ -28,7 +31,7 @@ type ephemeral struct {
 }
 
 // putEphemeral creates an ephemeral consumer, or returns the existing one if it has the requested configuration.
-func (s *Server) putEphemeral(ctx context.Context, r *apiRequest, existing *session, request *server.CreateConsumerRequest) (*session, error) {
+func (s ephemerals) putEphemeral(ctx context.Context, r *apiRequest, existing *session, request *server.CreateConsumerRequest) (*session, error) {
 	e := &ephemeral{cfg: request.Config, created: time.Now().UTC()}
 	var err error
 	if e.topics, err = normalize(&r.Stream, &e.cfg); err != nil {
@@ -65,25 +68,25 @@ func (s *Server) putEphemeral(ctx context.Context, r *apiRequest, existing *sess
 }
 
 // reserveEphemeral counts a consumer against the limit while it is being created.
-func (s *Server) reserveEphemeral() error {
+func (s ephemerals) reserveEphemeral() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.ephemerals >= maxEphemerals {
+	if s.numEphemerals >= maxEphemerals {
 		limit := refused("broker %s has %d ephemeral consumers on logs, its limit; delete some, or use durable consumers", s.cfg.Name, maxEphemerals)
 		limit.ErrCode = uint16(server.JSMaximumConsumersLimitErr)
 		return limit
 	}
-	s.ephemerals++
+	s.numEphemerals++
 	return nil
 }
 
-func (s *Server) releaseEphemeral() {
+func (s ephemerals) releaseEphemeral() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.ephemerals--
+	s.numEphemerals--
 }
 
-func (s *Server) countEphemerals(stream *Stream) (n int) {
+func (s ephemerals) countEphemerals(stream *Stream) (n int) {
 	for _, one := range s.allSessions() {
 		if one.ephemeral != nil && one.stream.namespace() == stream.namespace() {
 			n++
@@ -92,7 +95,7 @@ func (s *Server) countEphemerals(stream *Stream) (n int) {
 	return n
 }
 
-func (s *Server) startOfEphemeral(ctx context.Context, stream *Stream, parts []geo.CommitLog, e *ephemeral) (position, error) {
+func (s ephemerals) startOfEphemeral(ctx context.Context, stream *Stream, parts []geo.CommitLog, e *ephemeral) (position, error) {
 	if e.cursor == nil || e.cfg.OptStartSeq <= 1 || len(parts) == 1 {
 		return s.start(ctx, stream, parts, &e.cfg, e.topics)
 	}
@@ -103,7 +106,7 @@ func (s *Server) startOfEphemeral(ctx context.Context, stream *Stream, parts []g
 }
 
 // openEphemeral creates the backing consumers and the session.
-func (s *Server) openEphemeral(ctx context.Context, stream *Stream, parts []geo.CommitLog, e *ephemeral, start position) (*session, error) {
+func (s ephemerals) openEphemeral(ctx context.Context, stream *Stream, parts []geo.CommitLog, e *ephemeral, start position) (*session, error) {
 	infos := make([]*server.ConsumerInfo, len(parts))
 	err := errors.Join(parallel(len(parts), func(i int) (err error) {
 		infos[i], err = s.createBacking(ctx, stream, parts[i], e, start[parts[i]])
@@ -112,12 +115,16 @@ func (s *Server) openEphemeral(ctx context.Context, stream *Stream, parts []geo.
 	var sources []*source
 	for i, info := range infos {
 		if info != nil {
-			sources = append(sources, &source{part: parts[i], pending: info.NumPending, ready: info.NumPending > 0})
-			start[parts[i]] = max(start[parts[i]], geo.Offset(info.Delivered.Stream))
+			sources = append(sources, newSource(parts[i], info))
 		}
 	}
 	if e.cursor != nil {
 		e.cursor.position, e.cursor.sequence = start, start.sequence()
+		for i, info := range infos {
+			if info != nil && geo.Offset(info.Delivered.Stream) > start[parts[i]] { // older messages have expired
+				e.cursor.advance(parts[i], geo.Offset(info.Delivered.Stream))
+			}
+		}
 	}
 	var one *session
 	if err == nil {
@@ -134,8 +141,16 @@ func (s *Server) openEphemeral(ctx context.Context, stream *Stream, parts []geo.
 	return one, nil
 }
 
+func newSource(part geo.CommitLog, info *server.ConsumerInfo) *source {
+	src := &source{part: part, pending: info.NumPending, ready: info.NumPending > 0}
+	if info.Config.DeliverPolicy == server.DeliverLastPerSubject {
+		src.snapshot = info.NumPending
+	}
+	return src
+}
+
 // createBacking creates the consumer on one part. It returns nil if this region has no replica of the part yet.
-func (s *Server) createBacking(ctx context.Context, stream *Stream, part geo.CommitLog, e *ephemeral, floor geo.Offset) (*server.ConsumerInfo, error) {
+func (s ephemerals) createBacking(ctx context.Context, stream *Stream, part geo.CommitLog, e *ephemeral, floor geo.Offset) (*server.ConsumerInfo, error) {
 	cfg := server.ConsumerConfig{
 		Name: e.cfg.Name, FilterSubjects: e.topics.Strings(), AckPolicy: e.cfg.AckPolicy,
 		InactiveThreshold: backingThreshold, MemoryStorage: true, Replicas: 1,
@@ -165,12 +180,12 @@ func (s *Server) createBacking(ctx context.Context, stream *Stream, part geo.Com
 }
 
 // deleteOrphan deletes a backing consumer that an earlier consumer of the same name has left behind.
-func (s *Server) deleteOrphan(ctx context.Context, part geo.CommitLog, name string, stream *Stream) bool {
+func (s ephemerals) deleteOrphan(ctx context.Context, part geo.CommitLog, name string, stream *Stream) bool {
 	info, err := s.backingInfo(ctx, part.Stream(), name)
 	return err == nil && info.Config.Metadata[metaStream] == stream.namespace() && s.cfg.API.Call(ctx, "CONSUMER.DELETE."+part.Stream()+"."+name, nil, nil) == nil
 }
 
-func (s *Server) deleteBacking(ctx context.Context, name string, sources []*source) {
+func (s ephemerals) deleteBacking(ctx context.Context, name string, sources []*source) {
 	ctx, cancel := context.WithTimeout(ctx, partTimeout)
 	defer cancel()
 	parallel(len(sources), func(i int) error { // on failure, backingThreshold removes the consumer
@@ -179,7 +194,7 @@ func (s *Server) deleteBacking(ctx context.Context, name string, sources []*sour
 }
 
 // ephemeralInfo returns the info of an ephemeral consumer. If a backing consumer is gone, so is the consumer.
-func (s *Server) ephemeralInfo(ctx context.Context, one *session) (*server.ConsumerInfo, error) {
+func (s ephemerals) ephemeralInfo(ctx context.Context, one *session) (*server.ConsumerInfo, error) {
 	e, parts := one.ephemeral, one.parts()
 	infos := make([]*server.ConsumerInfo, len(parts))
 	err := errors.Join(parallel(len(parts), func(i int) (err error) {
@@ -187,7 +202,9 @@ func (s *Server) ephemeralInfo(ctx context.Context, one *session) (*server.Consu
 		return err
 	})...)
 	if isAbsent(err) {
-		one.close(statusConsumerDeleted)
+		one.mu.Lock()
+		defer one.mu.Unlock()
+		one.abort()
 		return nil, server.NewJSConsumerNotFoundError()
 	}
 	if err != nil {
@@ -209,18 +226,16 @@ func (s *Server) ephemeralInfo(ctx context.Context, one *session) (*server.Consu
 }
 
 // refreshEphemeral checks that the backing consumers still exist, and creates them on parts that are new.
-func (s *Server) refreshEphemeral(ctx context.Context, one *session, suspect bool) {
+func (s ephemerals) refreshEphemeral(ctx context.Context, one *session, suspect bool) {
 	if suspect {
 		short, cancel := context.WithTimeout(ctx, partTimeout)
 		_, err := s.ephemeralInfo(short, one)
-		if cancel(); err != nil {
-			one.close(statusConsumerDeleted) // its broker may be gone; an ordered consumer is recreated by its client
-			return
-		}
+		cancel()
+		one.noteHealth(err)
 	}
 	for _, part := range one.missingParts() {
 		if info, _ := s.createBacking(ctx, &one.stream, part, one.ephemeral, one.ephemeral.floor(part)); info != nil {
-			one.addSources([]*source{{part: part, pending: info.NumPending, ready: info.NumPending > 0}})
+			one.addSources([]*source{newSource(part, info)})
 		}
 	}
 }
@@ -233,4 +248,28 @@ func (e *ephemeral) floor(part geo.CommitLog) geo.Offset {
 	e.cursor.mu.Lock()
 	defer e.cursor.mu.Unlock()
 	return e.cursor.position[part]
+}
+
+// unavailableTimeout is how long a backing consumer may be unavailable. It has one copy, so its broker may be gone for good.
+const unavailableTimeout = 5 * time.Second
+
+// noteHealth takes the result of a check of an ephemeral consumer, and deletes it if it has been failing for too long.
+func (s *session) noteHealth(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.suspect = s.suspect || err != nil; err == nil {
+		s.failingSince = time.Time{}
+	} else if s.failingSince.IsZero() {
+		s.failingSince = s.refreshAt
+	} else if time.Since(s.failingSince) > unavailableTimeout {
+		s.abort()
+	}
+}
+
+// cleanUp deletes the backing consumers of a closed session, unless the name is in use again.
+func (s ephemerals) cleanUp(one *session) {
+	defer s.locks.Lock(one.name)()
+	if next := s.session(&one.stream, one.name); (next == nil || next.ephemeral == nil) && s.cfg.Catalog.Group(one.name) == nil {
+		s.deleteBacking(context.Background(), one.name, one.close(""))
+	}
 }

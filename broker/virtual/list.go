@@ -15,9 +15,9 @@ import (
 // subject, and compare it with the stream in publish acknowledgements.
 const importerName = "geomq import"
 
-// AddToList adds the virtual streams to a page of STREAM.NAMES or STREAM.LIST. They follow the last real stream. In a
+// addToList adds the virtual streams to a page of STREAM.NAMES or STREAM.LIST. They follow the last real stream. In a
 // lookup by subject, a log's virtual stream replaces its parts.
-func (s *Server) AddToList(c Caller, endpoint string, body, response []byte) []byte {
+func (s streamAPI) addToList(c Caller, endpoint string, body, response []byte) []byte {
 	var request server.JSApiStreamNamesRequest
 	var page streamPage
 	r := &apiRequest{Body: body, Stream: Stream{Name: "the list of streams"}}

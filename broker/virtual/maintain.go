@@ -3,12 +3,10 @@ package virtual
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/datafolder"
 	"geomq/broker/jsapi"
 	"geomq/broker/wire"
 	"geomq/geo"
@@ -52,16 +50,21 @@ func (s *session) tickDurable(now time.Time) {
 		return
 	}
 	if s.group != nil {
-		g := s.srv.groupOf(&s.stream, s.name)
+		g := s.srv.groups.groupOf(&s.stream, s.name)
 		if g == nil {
 			s.closeLocked(statusConsumerDeleted)
 			return
 		}
 		s.setGroup(g)
 	}
-	if !s.resolved || s.suspect && s.group == nil || s.forward != nil && now.Sub(s.refreshAt) > lingerTimeout {
+	if !s.resolved || s.suspect && s.group == nil || s.mayHaveChanged() && now.Sub(s.refreshAt) > lingerTimeout {
 		s.refresh(now)
 	}
+}
+
+// mayHaveChanged reports whether the consumer could have been replaced without any failure of a source.
+func (s *session) mayHaveChanged() bool {
+	return s.forward != nil || s.group == nil && s.srv.cfg.Catalog.Group(s.name) != nil
 }
 
 func (s *session) tickEphemeral(now time.Time) {
@@ -77,12 +80,15 @@ func (s *session) tickEphemeral(now time.Time) {
 		threshold = max(threshold, cfg.AckWait) // the client may be processing messages
 	}
 	if len(s.waiting) == 0 && now.Sub(s.lastActive) > threshold {
-		s.closeLocked("")
-		go s.srv.deleteInactive(s)
+		s.abort()
 		return
 	}
 	for _, src := range s.sources {
-		if now.Sub(src.usedAt) > maxWatch+replyTimeout { // keep the backing consumer active
+		switch { // keep the backing consumer active
+		case now.Sub(src.usedAt) <= maxWatch+replyTimeout:
+		case src.inSnapshot():
+			s.sendPull(src, 1, 0, now)
+		default:
 			s.sendCheck(src, now)
 		}
 	}
@@ -91,11 +97,11 @@ func (s *session) tickEphemeral(now time.Time) {
 	}
 }
 
-// deleteInactive deletes the backing consumers of a closed session, unless the name is in use again.
-func (s *Server) deleteInactive(one *session) {
-	defer s.locks.Lock(one.name)()
-	if next := s.session(&one.stream, one.name); (next == nil || next.ephemeral == nil) && s.cfg.Catalog.Group(one.name) == nil {
-		s.deleteBacking(context.Background(), one.name, one.close(""))
+// abort deletes an ephemeral consumer. An ordered consumer is then recreated by its client.
+func (s *session) abort() {
+	if !s.closed {
+		s.closeLocked(statusConsumerDeleted)
+		go s.srv.ephemerals.cleanUp(s)
 	}
 }
 
@@ -110,9 +116,9 @@ func (s *session) refresh(now time.Time) {
 		ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 		defer cancel()
 		if s.ephemeral != nil {
-			s.srv.refreshEphemeral(ctx, s, suspect)
+			s.srv.ephemerals.refreshEphemeral(ctx, s, suspect)
 		} else {
-			s.srv.refreshDurable(ctx, s)
+			s.srv.consumers.refreshDurable(ctx, s)
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -120,61 +126,14 @@ func (s *session) refresh(now time.Time) {
 	}()
 }
 
-// refreshDurable finds out what a session's name refers to. After an error its requests keep waiting, and tick retries.
-func (s *Server) refreshDurable(ctx context.Context, one *session) {
-	var t target
-	shadowed, err := s.shadowed(ctx, datafolder.AppAccount, one.stream.Name)
-	if err == nil {
-		t, err = s.resolve(ctx, &one.stream, one.name)
-	}
-	one.mu.Lock()
-	defer one.mu.Unlock()
-	if one.suspect = one.suspect || err != nil; err != nil || one.closed {
-		return
-	}
-	wasResolved := one.resolved
-	one.resolved, one.forward = true, nil
-	switch {
-	case shadowed:
-		one.closeLocked(statusLeadershipChange) // clients pull again, and Pull now knows better
-	case t.group != nil:
-		one.setGroup(t.group)
-	case t.owner != "" && one.courier.Hears(pullSubject(t.owner, one.stream.Name, one.name)):
-		one.forward = one.forwardTo(pullSubject(t.owner, one.stream.Name, one.name))
-	case t.native != nil && canRelay(t.native.Config):
-		part, _ := geo.ParseCommitLog(t.native.Stream)
-		one.setParts([]geo.CommitLog{part}, one.name)
-	case t.native != nil:
-		one.forward = one.forwardTo(jsapi.Prefix + jsapi.NextEndpoint + t.native.Stream + "." + one.name)
-	case wasResolved && len(one.sources) > 0:
-		one.closeLocked(statusConsumerDeleted)
-	default:
-		one.closeLocked(statusNoResponders)
-	}
-	for _, r := range slices.Clone(one.waiting) {
-		one.admit(r)
-	}
-	one.advance()
-}
-
 // canRelay reports whether a session can serve a native consumer. Its clients then keep receiving when it becomes a group.
 func canRelay(cfg *server.ConsumerConfig) bool {
-	return cfg.DeliverSubject == "" && cfg.AckPolicy == server.AckExplicit && cfg.PriorityPolicy == server.PriorityNone &&
+	return cfg.DeliverSubject == "" && cfg.AckPolicy == server.AckExplicit && cfg.PriorityPolicy == server.PriorityNone && cfg.MaxDeliver <= 0 &&
 		cfg.MaxRequestBatch == 0 && cfg.MaxRequestExpires == 0 && cfg.MaxRequestMaxBytes == 0
 }
 
 func (s *session) forwardTo(subject string) func(*request) {
 	return func(r *request) { _ = s.conn.Publish(subject, r.inbox, nil, r.body) } // the client retries
-}
-
-// mayPull reports whether the client at an inbox may consume a group.
-func (s *Server) mayPull(inbox string, g *group.Definition, log geo.LogName) bool {
-	if !strings.HasPrefix(inbox, teamInboxes) {
-		return true
-	}
-	return slices.ContainsFunc(s.cfg.Broker.Teams(), func(c Caller) bool {
-		return strings.HasPrefix(inbox, c.Inbox) && slices.Contains(c.Team.Groups, g.Name) && c.reads(log)
-	})
 }
 
 // setGroup updates the session to a group's definition and parts.
@@ -183,7 +142,7 @@ func (s *session) setGroup(g *group.Definition) {
 		s.group, s.cfg = g, configOf(&s.stream, g)
 	}
 	for _, r := range slices.Clone(s.waiting) {
-		if r.push != nil && (!s.srv.isLeader() || !slices.Contains(s.srv.cfg.Catalog.Clients(g), r.client) || !s.srv.mayPull(r.inbox, g, s.stream.Log)) {
+		if r.push != nil && (!s.srv.groups.isLeader() || !slices.Contains(s.srv.cfg.Catalog.Clients(g), r.client) || !s.srv.mayPull(r.inbox, g, s.stream.Log)) {
 			s.finish(r, "") // groupMonitor adds it again if it is still valid
 		}
 	}

@@ -21,7 +21,7 @@ type groupMonitor struct {
 func (m *groupMonitor) tick(ctx context.Context) (busy bool) {
 	catalog, configs, active := m.srv.cfg.Catalog, m.configs, m.active
 	m.configs, m.active = map[*group.Client]*server.ConsumerConfig{}, map[*group.Definition]time.Time{}
-	if !m.srv.isLeader() {
+	if !m.srv.groups.isLeader() {
 		return false
 	}
 	for _, g := range catalog.Groups() {

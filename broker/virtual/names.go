@@ -8,6 +8,8 @@ import (
 
 	"geomq/broker/datafolder"
 	"geomq/broker/jsapi"
+	"geomq/geo"
+	"geomq/geo/group"
 	"geomq/geo/sleep"
 )
 
@@ -117,4 +119,14 @@ func (s *Server) checkInbox(subject string) error {
 		}
 	}
 	return nil
+}
+
+// mayPull reports whether the client at an inbox may consume a group.
+func (s *Server) mayPull(inbox string, g *group.Definition, log geo.LogName) bool {
+	if !strings.HasPrefix(inbox, teamInboxes) {
+		return true
+	}
+	return slices.ContainsFunc(s.cfg.Broker.Teams(), func(c Caller) bool {
+		return strings.HasPrefix(inbox, c.Inbox) && slices.Contains(c.Team.Groups, g.Name) && c.reads(log)
+	})
 }

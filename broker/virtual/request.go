@@ -30,7 +30,7 @@ const (
 	noWaitTimeout = 2 * time.Second
 	// flowWindow is the number of bytes after which a push subscriber is asked for confirmation. Delivery stops at twice as many.
 	// Each message counts at least flowMinSize.
-	flowWindow, flowMinSize = 1 << 20, 256
+	flowWindow, flowMinSize = 1 << 20, 512
 )
 
 // request is a client's demand for messages: a pull request, or a subscription to a push consumer.
@@ -51,9 +51,10 @@ type request struct {
 	// flowSubject is where the client confirms flowBytes of the unconfirmed bytes. It is empty if no confirmation is due.
 	flowSubject            string
 	unconfirmed, flowBytes int
-	// lastConsumer and lastStream are the sequences of the last delivery, which heartbeats repeat.
-	lastConsumer, lastStream uint64
 }
+
+// sequences are those of a delivery.
+type sequences struct{ consumer, stream uint64 }
 
 // parsePull parses a pull request: empty, a batch size, or JSON.
 func parsePull(inbox string, body []byte, now time.Time) *request {
@@ -118,14 +119,15 @@ func (r *request) endsWhenDrained() bool {
 
 // finalStatus returns the header that ends the request.
 func (r *request) finalStatus(status string) []byte {
-	if status == statusNoResponders || status == statusNoMessages {
-		return statusHeader(status)
+	if status != statusTimeout && status != statusTooLarge && status != statusBatchCompleted {
+		return statusHeader(status) // with the remainder, nats.js would take it for a normal end and pull again
 	}
 	return statusHeader(fmt.Sprintf("%s\r\n%s: %d\r\n%s: %d", status, server.JSPullRequestPendingMsgs, r.messages, server.JSPullRequestPendingBytes, r.bytes))
 }
 
-func (r *request) heartbeat() []byte {
-	status := fmt.Sprintf("100 Idle Heartbeat\r\n%s: %d\r\n%s: %d", server.JSLastConsumerSeq, r.lastConsumer, server.JSLastStreamSeq, r.lastStream)
+// heartbeat returns an idle heartbeat. Clients compare its sequences with the last message that they have received.
+func (r *request) heartbeat(last sequences) []byte {
+	status := fmt.Sprintf("100 Idle Heartbeat\r\n%s: %d\r\n%s: %d", server.JSLastConsumerSeq, last.consumer, server.JSLastStreamSeq, last.stream)
 	if r.flowSubject != "" {
 		status += "\r\n" + server.JSConsumerStalled + ": " + r.flowSubject
 	}

@@ -29,18 +29,23 @@ const (
 
 // Server serves the virtual streams at one broker.
 type Server struct {
-	cfg     Config
+	*partReader
+	streams    streamAPI
+	consumers  consumerAPI
+	groups     durables
+	ephemerals ephemerals
+
 	id      string // identifies the broker in subjects
 	locks   jsapi.Locks
 	cursors cursorCache
 	waiting atomic.Int64  // pull requests in all sessions
 	wake    chan struct{} // requests maintenance now
 
-	mu         sync.Mutex // guards the following fields; never held while locking a session
-	conn       *wire.Conn // nil while disconnected
-	sessions   map[sessionKey]*session
-	ephemerals int
-	shadows    map[shadowKey]bool // the latest results of shadowed
+	mu            sync.Mutex // guards the following fields; never held while locking a session
+	conn          *wire.Conn // nil while disconnected
+	sessions      map[sessionKey]*session
+	numEphemerals int
+	shadows       map[shadowKey]bool // the latest results of shadowed
 }
 
 // sessionKey identifies a consumer by the namespace of its stream and its stored name.
@@ -48,10 +53,12 @@ type sessionKey struct{ stream, name string }
 
 // New returns a Server. It answers API requests at once, and delivers messages while Run is running.
 func New(cfg Config) *Server {
-	return &Server{
-		cfg: cfg, id: brokerID(cfg.Name), wake: make(chan struct{}, 1),
+	s := &Server{
+		partReader: &partReader{cfg}, id: brokerID(cfg.Name), wake: make(chan struct{}, 1),
 		sessions: map[sessionKey]*session{}, shadows: map[shadowKey]bool{},
 	}
+	s.streams, s.consumers, s.groups, s.ephemerals = streamAPI{s}, consumerAPI{s}, durables{s}, ephemerals{s}
+	return s
 }
 
 func brokerID(name string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(name)))[:16] }
@@ -81,6 +88,12 @@ func (s *Server) setConn(conn *wire.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.conn = conn
+}
+
+func (s *Server) connection() *wire.Conn {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.conn
 }
 
 func (s *Server) allSessions() []*session {
@@ -116,6 +129,7 @@ func (s *Server) serve(ctx context.Context, conn *wire.Conn) error {
 			}
 			intercepted[stream.Name] = true
 		}
+		s.cursors.removeExpired()
 		busy := groups.tick(ctx)
 		for _, one := range s.allSessions() {
 			one.tick()
@@ -173,6 +187,9 @@ func (s *Server) Pull(streamName, consumer, reply string, body []byte) bool {
 	}
 	for { // a session may close between the lookup and the call
 		one, err := s.openSession(stream, consumer, nil)
+		if conn := s.connection(); err != nil && conn != nil {
+			_ = conn.Publish(reply, "", statusHeader(statusNoResponders), nil) // the client times out
+		}
 		if err != nil || one.pull(reply, body) {
 			return true
 		}
@@ -213,7 +230,7 @@ func (s *Server) openSession(stream Stream, name string, e *ephemeral) (*session
 	case s.sessions[key] != nil:
 		return nil, fmt.Errorf("consumer %s is in use", name)
 	case e != nil:
-		s.ephemerals++
+		s.numEphemerals++
 	}
 	one := &session{srv: s, conn: s.conn, courier: courier, stream: stream, name: name, ephemeral: e, lastActive: time.Now()}
 	if s.sessions[key] = one; len(s.sessions) == 1 {
@@ -234,6 +251,6 @@ func (s *Server) removeSession(one *session) {
 	defer s.mu.Unlock()
 	delete(s.sessions, sessionKey{one.stream.namespace(), one.name})
 	if one.ephemeral != nil {
-		s.ephemerals--
+		s.numEphemerals--
 	}
 }

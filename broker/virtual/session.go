@@ -31,8 +31,8 @@ type session struct {
 	cfg      server.ConsumerConfig
 	group    *group.Definition // nil for other consumers
 	// suspect is set if a source has failed. refreshAt is when the next refresh may start; one runs at a time.
-	suspect, refreshing bool
-	refreshAt           time.Time
+	suspect, refreshing     bool
+	refreshAt, failingSince time.Time
 
 	sources  []*source
 	buffered int // messages in the queues of sources
@@ -40,7 +40,8 @@ type session struct {
 	flow     *wire.Sub
 
 	delivered, lastID uint64
-	turn              int // index of the source that is asked first
+	last              sequences // of the last delivery
+	turn              int       // index of the source that is asked first
 	lastActive        time.Time
 	timer             *time.Timer
 	scratch           []byte
@@ -165,7 +166,7 @@ func (s *session) serveDeadlines(now time.Time) {
 		case !r.expires.IsZero() && !now.Before(r.expires):
 			s.finish(r, statusTimeout)
 		case !r.heartbeatAt.IsZero() && !now.Before(r.heartbeatAt):
-			s.courier.Send(r.inbox, "", "", r.heartbeat(), nil)
+			s.courier.Send(r.inbox, "", "", r.heartbeat(s.last), nil)
 			r.heartbeatAt = now.Add(r.options.Heartbeat)
 		}
 	}
@@ -206,7 +207,7 @@ func (s *session) pullFromSources(now time.Time) {
 	for i := range s.sources {
 		index := (first + i) % len(s.sources)
 		switch src := s.sources[index]; {
-		case !src.ready || src.pull.active():
+		case !src.ready || src.pull.active() || now.Before(src.retryAt):
 		case s.merges():
 			if messages > 0 && len(src.queue) == 0 {
 				s.sendPull(src, messages, 0, now)
@@ -305,6 +306,9 @@ func (s *session) closeLocked(status string) {
 	}
 	if s.timer != nil {
 		s.timer.Stop()
+	}
+	if s.merges() {
+		s.ephemeral.cursor.close()
 	}
 	s.srv.removeSession(s)
 }

@@ -56,8 +56,8 @@ func checkSupported(stream *Stream, cfg *server.ConsumerConfig) *server.ApiError
 		feature = "pause_until"
 	case cfg.PriorityPolicy != server.PriorityNone || len(cfg.PriorityGroups) > 0:
 		feature = "priority groups"
-	case cfg.Durable != "" && cfg.DeliverPolicy == server.DeliverLastPerSubject:
-		feature = "last_per_subject for durable consumers"
+	case cfg.DeliverPolicy == server.DeliverLastPerSubject && (cfg.Durable != "" || cfg.AckPolicy != server.AckNone):
+		feature = "last_per_subject for consumers that are durable or acknowledge messages"
 	default:
 		return nil
 	}

@@ -31,6 +31,7 @@ const (
 	retryInterval = 100 * time.Millisecond
 	// maxBatch and maxBatchBytes bound one pull.
 	maxBatch, maxBatchBytes = 1000, 512 << 10
+	snapshotBatch           = 16
 )
 
 // source is the backing consumer on one part. It is guarded by the mutex of its session.
@@ -45,6 +46,9 @@ type source struct {
 	pending  uint64 // its backlog at the last delivery
 	received uint64 // consumer sequence of the last delivery
 	queue    []*message
+	// snapshot is the number of initial deliveries of last_per_subject. JetStream drops such a message if it exceeds
+	// a request's byte limit, so there must be no probe and no limit until all have arrived.
+	snapshot uint64
 
 	// watch is a probe that waits, check a probe that returns at once, and pull a request for messages.
 	watch, check, pull call
@@ -52,6 +56,8 @@ type source struct {
 	// emptyAt is when the last request was sent that found no message, and usedAt when any was.
 	emptyAt, usedAt, retryAt time.Time
 }
+
+func (src *source) inSnapshot() bool { return src.received < src.snapshot }
 
 // call is a request to a source. The zero value means that none is in flight.
 type call struct {
@@ -97,6 +103,9 @@ func (s *session) sendPull(src *source, messages, clientBytes int, now time.Time
 	if clientLimit {
 		request.MaxBytes = clientBytes
 	}
+	if src.inSnapshot() {
+		request.Batch, request.MaxBytes = min(request.Batch, snapshotBatch), 0
+	}
 	if s.merges() {
 		request.Expires = 0 // nothing blocks a consumer without acknowledgements
 	}
@@ -118,7 +127,7 @@ func (s *session) receive(src *source, m *wire.Msg) {
 		return
 	}
 	if s.merges() && d.Consumer != src.received+1 { // a message was lost between two brokers, and will not be redelivered
-		s.closeLocked(statusConsumerDeleted)
+		s.abort()
 		return
 	}
 	src.received, src.pending, src.watchFor = d.Consumer, d.Pending, 0
@@ -165,7 +174,7 @@ func (s *session) receiveStatus(src *source, m *wire.Msg) {
 	case code == 408 && isPull:
 		src.ready = false
 	case code == 404 || code == 408:
-		src.ready, src.pending, src.emptyAt = false, 0, ended.sent
+		src.ready, src.pending, src.snapshot, src.emptyAt = false, 0, 0, ended.sent
 	default: // no consumer, a new leader, or too many waiting requests
 		s.fail(src, time.Now())
 	}
@@ -173,7 +182,7 @@ func (s *session) receiveStatus(src *source, m *wire.Msg) {
 
 // fail schedules a retry, and a check whether the consumer still exists.
 func (s *session) fail(src *source, now time.Time) {
-	src.ready, src.watchFor, src.emptyAt, src.retryAt, s.suspect = false, 0, now, now.Add(retryInterval), true
+	src.ready, src.watchFor, src.emptyAt, src.retryAt, s.suspect = src.inSnapshot(), 0, now, now.Add(retryInterval), true
 }
 
 // expireCalls abandons the calls that have not been answered.

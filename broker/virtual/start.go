@@ -2,12 +2,11 @@ package virtual
 
 import (
 	"context"
-	"errors"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/consumers"
 	"geomq/broker/jsapi"
 	"geomq/geo"
 )
@@ -23,28 +22,8 @@ func (p position) sequence() (sum uint64) {
 	return sum
 }
 
-// startOfGroup returns the position of a new group. It fails if a client's consumer has the group's name on any part.
-func (s *Server) startOfGroup(ctx context.Context, stream *Stream, cfg *server.ConsumerConfig, topics geo.Topics) (position, error) {
-	parts, err := s.readableParts(stream)
-	if err != nil {
-		return nil, err
-	}
-	short, cancel := context.WithTimeout(ctx, groupLookupTimeout)
-	defer cancel()
-	err = errors.Join(parallel(len(parts), func(i int) error {
-		if info, err := s.backingInfo(short, parts[i].Stream(), cfg.Name); err == nil && !consumers.OfGroup(info.Config) {
-			return refused("%s already has a consumer %s; use another name, or convert it: geomq group adopt %[2]s", parts[i], cfg.Name)
-		}
-		return nil
-	})...)
-	if err != nil {
-		return nil, err
-	}
-	return s.start(ctx, stream, parts, cfg, topics)
-}
-
 // start returns the position at which a consumer's deliver policy begins.
-func (s *Server) start(ctx context.Context, stream *Stream, parts []geo.CommitLog, cfg *server.ConsumerConfig, topics geo.Topics) (position, error) {
+func (s *partReader) start(ctx context.Context, stream *Stream, parts []geo.CommitLog, cfg *server.ConsumerConfig, topics geo.Topics) (position, error) {
 	switch cfg.DeliverPolicy {
 	case server.DeliverNew:
 		return s.ends(ctx, parts)
@@ -65,7 +44,7 @@ func (s *Server) start(ctx context.Context, stream *Stream, parts []geo.CommitLo
 }
 
 // ends returns the position after the newest message of each part.
-func (s *Server) ends(ctx context.Context, parts []geo.CommitLog) (position, error) {
+func (s *partReader) ends(ctx context.Context, parts []geo.CommitLog) (position, error) {
 	ends := position{}
 	for _, part := range parts {
 		info, err := s.cfg.API.Current(ctx, part.Stream())
@@ -79,7 +58,7 @@ func (s *Server) ends(ctx context.Context, parts []geo.CommitLog) (position, err
 }
 
 // beforeLast returns the position before the newest matching message.
-func (s *Server) beforeLast(ctx context.Context, parts []geo.CommitLog, topics geo.Topics) (position, error) {
+func (s *partReader) beforeLast(ctx context.Context, parts []geo.CommitLog, topics geo.Topics) (position, error) {
 	p, err := s.ends(ctx, parts)
 	if err != nil {
 		return nil, err
@@ -96,7 +75,7 @@ func (s *Server) beforeLast(ctx context.Context, parts []geo.CommitLog, topics g
 }
 
 // beforeTime returns the position before the first message that each origin stored at t or later.
-func (s *Server) beforeTime(ctx context.Context, parts []geo.CommitLog, t time.Time) (position, error) {
+func (s *partReader) beforeTime(ctx context.Context, parts []geo.CommitLog, t time.Time) (position, error) {
 	p, err := s.ends(ctx, parts)
 	for part, end := range p {
 		m, err := s.message(ctx, part, server.JSApiMsgGetRequest{StartTime: &t, NextFor: ">", NoHeaders: true})
@@ -110,16 +89,29 @@ func (s *Server) beforeTime(ctx context.Context, parts []geo.CommitLog, t time.T
 	return p, err
 }
 
-// resumeOverlap is how far back a consumer resumes at least if its exact position is unknown.
+// resumeOverlap covers replication lag and clock skew when a consumer resumes whose exact position is unknown.
 const resumeOverlap = 30 * time.Second
 
 // conservativeStart returns a position that is not after any position with that sequence, so that resuming there skips nothing.
 //
 // If the parts end at a total of n offsets beyond the sequence, the consumer is at most n offsets behind on each. That
 // bound is too low if the consumer has received messages that this region lacks, as from a region that has just
-// failed; resumeOverlap covers that case.
-func (s *Server) conservativeStart(ctx context.Context, parts []geo.CommitLog, sequence uint64) (position, error) {
-	recent, err := s.beforeTime(ctx, parts, time.Now().Add(-resumeOverlap))
+// failed. Messages are merged by time, so it has then also received what the other parts stored well before those.
+func (s *partReader) conservativeStart(ctx context.Context, parts []geo.CommitLog, sequence uint64) (position, error) {
+	complete, silent := time.Now(), s.cfg.Catalog.Silent() // this region has all messages until then
+	for _, part := range parts {
+		info, err := s.cfg.API.Current(ctx, part.Stream())
+		if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
+			return position{}, nil // its share of the sequence is unknown
+		}
+		if err != nil {
+			return nil, err
+		}
+		if last := info.State.LastTime; slices.Contains(silent, part.Origin) && info.State.LastSeq > 0 && last.Before(complete) {
+			complete = last
+		}
+	}
+	recent, err := s.beforeTime(ctx, parts, complete.Add(-resumeOverlap))
 	if err != nil {
 		return nil, err
 	}

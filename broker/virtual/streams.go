@@ -5,51 +5,18 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/datafolder"
 	"geomq/broker/jsapi"
-	"geomq/broker/private"
 	"geomq/geo"
 )
 
-// partTimeout bounds a query to one part, so that a part on a failed broker does not fail the whole request.
-const partTimeout = 2 * time.Second
+// streamAPI serves the requests about streams.
+type streamAPI struct{ *Server }
 
-// parallel calls f for each index below n concurrently, and returns the errors by index.
-func parallel(n int, f func(i int) error) []error {
-	errs := make([]error, n)
-	var wg sync.WaitGroup
-	for i := range n {
-		wg.Go(func() { errs[i] = f(i) })
-	}
-	wg.Wait()
-	return errs
-}
-
-func (s *Server) parts(stream *Stream) ([]geo.CommitLog, error) {
-	parts := s.cfg.Catalog.Parts(stream.Log)
-	if len(parts) == 0 {
-		return nil, errStarting
-	}
-	return parts, nil
-}
-
-// readableParts is like parts, but fails at a broker where clients may not read the log.
-func (s *Server) readableParts(stream *Stream) ([]geo.CommitLog, error) {
-	parts, err := s.parts(stream)
-	for _, part := range parts {
-		if reason := s.cfg.Broker.Withheld(part.Stream()); reason != "" {
-			return nil, forbidden("%s", reason)
-		}
-	}
-	return parts, err
-}
-
-func (s *Server) getStream(ctx context.Context, r *apiRequest) (any, error) {
+func (s streamAPI) getStream(ctx context.Context, r *apiRequest) (any, error) {
 	var request server.JSApiStreamInfoRequest
 	if err := r.decode(&request); err != nil {
 		return nil, err
@@ -71,7 +38,7 @@ func (s *Server) getStream(ctx context.Context, r *apiRequest) (any, error) {
 }
 
 // streamInfo combines the infos of a stream's parts, which get returns. Parts that do not answer are named in the metadata.
-func (s *Server) streamInfo(ctx context.Context, stream *Stream, get func(context.Context, string) (*server.StreamInfo, error)) (*server.StreamInfo, error) {
+func (s streamAPI) streamInfo(ctx context.Context, stream *Stream, get func(context.Context, string) (*server.StreamInfo, error)) (*server.StreamInfo, error) {
 	parts, err := s.parts(stream)
 	if err != nil {
 		return nil, err
@@ -106,7 +73,7 @@ func (s *Server) streamInfo(ctx context.Context, stream *Stream, get func(contex
 	if total.State.LastSeq > 0 {
 		total.State.FirstSeq++
 	}
-	total.State.Consumers = len(s.groupsOf(stream)) + s.countEphemerals(stream)
+	total.State.Consumers = len(s.groups.groupsOf(stream)) + s.ephemerals.countEphemerals(stream)
 	if len(unavailable) > 0 {
 		total.Config.Metadata["geomq.unavailable"] = strings.Join(unavailable, " ")
 	}
@@ -137,22 +104,6 @@ func addState(total, part *server.StreamState, topics geo.Topics) {
 	total.NumSubjects = max(total.NumSubjects, part.NumSubjects, len(total.Subjects)) // a lower bound
 }
 
-// count returns the number of matching messages after an offset. It returns false if this broker has no copy of the part.
-func (s *Server) count(part geo.CommitLog, topics geo.Topics, after geo.Offset) (total uint64, ok bool) {
-	store, err := private.StoreOf(s.cfg.API.Server(), datafolder.AppAccount, part.Stream())
-	if err != nil {
-		return 0, false
-	}
-	for _, topic := range topics {
-		n, _, err := store.NumPending(uint64(after)+1, string(topic), false)
-		if err != nil {
-			return 0, false
-		}
-		total += n
-	}
-	return total, true
-}
-
 func (s *Stream) config() server.StreamConfig {
 	return server.StreamConfig{
 		Name: s.Name, Description: "all origins and queues of the geomq log " + string(s.Log), Subjects: s.Topics.Strings(),
@@ -164,7 +115,7 @@ func (s *Stream) config() server.StreamConfig {
 }
 
 // declareStream serves a create or an update. It changes nothing, and succeeds if the log behaves as requested.
-func (s *Server) declareStream(ctx context.Context, r *apiRequest) (any, error) {
+func (s streamAPI) declareStream(ctx context.Context, r *apiRequest) (any, error) {
 	var want server.StreamConfigRequest
 	if err := r.decode(&want); err != nil {
 		return nil, err
@@ -217,4 +168,28 @@ func (s *Stream) differences(want *server.StreamConfig, maxPayload int64) (found
 		}
 	}
 	return found
+}
+
+func (s streamAPI) getMessage(ctx context.Context, r *apiRequest) (any, error) {
+	var request server.JSApiMsgGetRequest
+	if err := r.decode(&request); err != nil {
+		return nil, err
+	}
+	parts, err := s.readableParts(&r.Stream)
+	if err != nil {
+		return nil, err
+	}
+	if len(parts) > 1 && request.LastFor == "" {
+		return nil, refused("%s merges %d streams, so a sequence does not identify a message; get it from the stream that its publish acknowledgement names, such as %s",
+			r.Stream.Name, len(parts), parts[0])
+	}
+	m, _, err := s.newest(ctx, parts, request)
+	if err != nil {
+		return nil, err
+	}
+	if m == nil || !r.Stream.Topics.Matches(m.Subject) {
+		return nil, server.NewJSNoMessageFoundError()
+	}
+	m.Header, m.Data = published(geo.Offset(m.Sequence), m.Header, m.Data)
+	return server.JSApiMsgGetResponse{ApiResponse: server.ApiResponse{Type: server.JSApiMsgGetResponseType}, Message: m}, nil
 }

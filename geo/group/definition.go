@@ -109,12 +109,10 @@ func (d *Definition) GivesUp(log geo.LogName, topics []geo.Topic) bool {
 	return slices.Contains(d.GaveUp, log) || d.MaxDeliver > 0 && d.Consumes(topics)
 }
 
-// Newer reports whether d replaces e. Of two concurrent definitions, an operator's wins over an application's.
+// Newer reports whether d replaces e.
 func (d *Definition) Newer(e *Definition) bool {
-	if d.Revision == e.Revision && d.Managed() != e.Managed() {
-		return d.Managed()
-	}
-	return cmp.Or(cmp.Compare(d.Revision, e.Revision), cmp.Compare(d.Region, e.Region)) > 0
+	order := cmp.Or(cmp.Compare(d.Revision, e.Revision), cmp.Compare(d.Region, e.Region))
+	return order > 0 || order == 0 && d.Client != nil && e.Client == nil // an older version has saved e without that field
 }
 
 // Decode reads a Definition as JSON has it. The error wraps ErrDefinition.

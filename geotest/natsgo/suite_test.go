@@ -43,7 +43,7 @@ func TestConsumerTestsOnAVirtualStream(t *testing.T) {
 			}
 		}
 	}
-	runSuite(t, folder, "[{name: foo, topics: [FOO.*, FOO, test], aliases: [test, TEST]}]", "^("+strings.Join(names, "|")+")$", "virtual.txt")
+	runSuite(t, folder, "[{name: foo, topics: [FOO.*, FOO, test], aliases: [test, TEST, cluster]}]", "^("+strings.Join(names, "|")+")$", "virtual.txt")
 }
 
 // runSuite runs the tests that match pattern against nodes with these logs. Exactly those listed in a file must fail.

@@ -89,7 +89,7 @@ func (r *relay) session(ctx context.Context) (opened bool, err error) {
 		return false, err
 	}
 	// Leadership is established before the end is read, so that no earlier leader publishes an entry behind that end.
-	out, err := r.broker.Broadcaster(r.log.ID, r.teamsOnly)
+	out, err := broker.NewBroadcaster(r.broker, r.log.ID, r.teamsOnly)
 	if err != nil {
 		return false, err
 	}

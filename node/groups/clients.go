@@ -17,9 +17,20 @@ import (
 	"geomq/node/steps"
 )
 
-// PutForClient creates or updates a group for an application, and returns when its consumers exist in this region. A new
+// Applications manages the groups that applications use as durable consumers of virtual streams.
+type Applications struct{ *Keeper }
+
+// Delete deletes an application's group.
+func (k Applications) Delete(ctx context.Context, name string) error {
+	_, err := Orders{Keeper: k.Keeper, ForClient: true}.DeleteGroup(ctx, admin.DeleteGroupOrder{Name: name}, func(admin.Step) {})
+	return err
+}
+
+// Put creates or updates a group for an application, and returns when its consumers exist in this region. A new
 // group starts after the offsets in floors. Of a group that an operator manages, only the delivery settings in g.Client change.
-func (o Orders) PutForClient(ctx context.Context, g *group.Definition, floors map[geo.CommitLog]geo.Offset) error {
+// It returns group.ErrChanged if the group's definition is no longer old, which is nil for a new group.
+func (k Applications) Put(ctx context.Context, old, g *group.Definition, floors map[geo.CommitLog]geo.Offset) error {
+	o := Orders{Keeper: k.Keeper, ForClient: true}
 	if err := o.Lead.Elsewhere(); err != nil {
 		return err
 	}
@@ -29,8 +40,10 @@ func (o Orders) PutForClient(ctx context.Context, g *group.Definition, floors ma
 		return fmt.Errorf("%w: %s is still asking other regions for their groups; retry", admin.ErrNotReady, o.Config.Region)
 	}
 	known := o.Positions.Definition(g.Name)
-	switch {
-	case known == nil || known.Deleted:
+	switch absent := known == nil || known.Deleted; {
+	case absent && old != nil || !absent && known != old:
+		return group.ErrChanged
+	case absent:
 		g.Life, g.Starts = revisionBehind(known), nil
 		for id, floor := range floors {
 			if g.Starts == nil {
@@ -63,9 +76,12 @@ func (o Orders) PutForClient(ctx context.Context, g *group.Definition, floors ma
 
 // noteClient remembers the delivery settings of a definition, even if a newer one replaces it. Applications that create
 // the same push consumer in two regions at once subscribe to different subjects, and both must be served.
-func (k *Keeper) noteClient(g *group.Definition) {
+func (k Applications) noteClient(g *group.Definition) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	if g.Deleted && g == k.Positions.Definition(g.Name) {
+		delete(k.clients, g.Name)
+	}
 	if g.Client == nil || g.Deleted {
 		return
 	}
@@ -78,7 +94,7 @@ func (k *Keeper) noteClient(g *group.Definition) {
 }
 
 // Clients returns the consumer configurations that applications have requested for g: the latest of each region.
-func (k *Keeper) Clients(g *group.Definition) (all []*group.Client) {
+func (k Applications) Clients(g *group.Definition) (all []*group.Client) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if g.Client != nil {
@@ -89,11 +105,11 @@ func (k *Keeper) Clients(g *group.Definition) (all []*group.Client) {
 			all = append(all, d.Client)
 		}
 	}
-	return all
+	return append(all, g.AdoptedPush()...)
 }
 
 // Progress returns g's position on the CommitLogs of a log, and on those of its dead-letter log that hold retries for g.
-func (k *Keeper) Progress(g *group.Definition, log geo.LogName) (all []broker.GroupProgress) {
+func (k Applications) Progress(g *group.Definition, log geo.LogName) (all []broker.GroupProgress) {
 	for _, d := range k.activeLogs(g) {
 		if d.ID.Log == log || !serves(d, g) && deadletters.Source(d.ID.Log) == log {
 			part := g.PartOf(d.ID, k.Config.Region)
@@ -105,6 +121,6 @@ func (k *Keeper) Progress(g *group.Definition, log geo.LogName) (all []broker.Gr
 }
 
 // Idle reports whether all regions are reachable and none has members of g.
-func (k *Keeper) Idle(g *group.Definition) bool {
+func (k Applications) Idle(g *group.Definition) bool {
 	return len(k.Regions.Silent()) == 0 && !slices.ContainsFunc(k.shares(g.Name), func(s positions.Share) bool { return len(s.Members) > 0 })
 }

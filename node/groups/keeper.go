@@ -126,13 +126,15 @@ func (k *Keeper) Undone(log *logs.Log) string {
 
 // define takes in a definition, and the node begins with logs for dead letters that it needs.
 func (k *Keeper) define(g *group.Definition) {
-	k.noteClient(g)
 	k.Positions.Define(g)
+	Applications{k}.noteClient(g)
 	// Every broker protects the group from its own clients, also if it leads none of the logs.
 	if on := k.logsOf(g); len(on) > 0 && !g.Deleted {
 		if err := on[0].Store.Broker.ProtectGroup(g.Name); err != nil {
 			k.Log.Error("clients can reconfigure a consumer group", "group", g.Name, "error", err)
 		}
+	} else if len(on) > 0 && g == k.Positions.Definition(g.Name) {
+		on[0].Store.Broker.UnprotectGroup(g.Name)
 	}
 	for _, dead := range k.Dead.Made.Provide([]*group.Definition{g}) {
 		k.Begin(dead)

@@ -24,15 +24,19 @@ import (
 // others come when they have read of the group.
 const madePatience = 10 * time.Second
 
-// takeoverRevisions is added to the revision when an operator takes over an application's group, so that the
-// operator's definition also replaces updates that the application has made in a region that is cut off.
-const takeoverRevisions = 1000
+// operatorRevisions is added to the revision of an operator's change, so that it also replaces the changes that
+// applications make meanwhile in a region that is cut off.
+const operatorRevisions = 1000
 
 // madePause is how often it looks.
 const madePause = 50 * time.Millisecond
 
 // Orders are what persons order about consumer groups. It implements admin.GroupKeeper.
-type Orders struct{ *Keeper }
+type Orders struct {
+	*Keeper
+	// ForClient is set if an application, not an operator, makes the changes.
+	ForClient bool
+}
 
 var _ admin.GroupKeeper = Orders{}
 
@@ -179,8 +183,8 @@ func (o Orders) record(ctx context.Context, s steps.Steps, known, g *group.Defin
 	if known != nil && known.Life == g.Life && g.Adopt == nil {
 		g.Adopt = known.Adopt // a region may not have acted on it yet
 	}
-	if known != nil && !known.Managed() && g.Managed() {
-		g.Revision += takeoverRevisions
+	if !o.ForClient {
+		g.Revision += operatorRevisions
 	}
 	same := known != nil && sameSettings(known, g)
 	note := "for every region to read"
