@@ -143,7 +143,7 @@ func (b *Broker) start(ctx context.Context) error {
 		if err := b.reports.Exchange(b.api); err != nil {
 			return fmt.Errorf("%w: hear what other brokers lead: %w", ErrStart, err)
 		}
-	} else if err := b.members.Serve(b.api.Conn, virtual); err != nil {
+	} else if err := b.members.Serve(b.api.Conn, virtual.Serves); err != nil {
 		return fmt.Errorf("%w: serve members of groups: %w", ErrStart, err)
 	}
 	if err := b.engine.Ready(ctx); err != nil {

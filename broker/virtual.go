@@ -47,11 +47,11 @@ func (v virtualBroker) Courier() (virtual.Courier, error) {
 	return c, nil
 }
 
-func (v virtualBroker) Intercept(name string) (pullPrefix string, err error) {
-	if pullPrefix = jsapi.Prefix + jsapi.NextEndpoint; v.b.cfg.clustered() {
-		pullPrefix = v.b.gate.PullPrefix()
+func (v virtualBroker) Intercept(name string) (pullPrefixes []string, err error) {
+	if pullPrefixes = []string{jsapi.Prefix + jsapi.NextEndpoint, members.Subject}; v.b.cfg.clustered() {
+		pullPrefixes = []string{v.b.gate.PullPrefix()}
 	}
-	return pullPrefix, v.b.gate.Intercept(name)
+	return pullPrefixes, v.b.gate.Intercept(name)
 }
 
 func (v virtualBroker) Holds(stream, consumer string) bool {

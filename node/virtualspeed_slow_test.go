@@ -27,9 +27,10 @@ func BenchmarkVirtualStream(b *testing.B) {
 		b.Fatal("the plain server did not start")
 	}
 	sides := [2]jetstream.JetStream{dial(b, plain.ClientURL()), w.client("us-east")}
+	events := geotest.Events(b, backlog)
 	for _, js := range sides {
 		need(js.CreateStream(b.Context(), jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}}))(b)
-		for i, e := range geotest.Events(b, backlog) {
+		for i, e := range events {
 			need(js.PublishAsync(fmt.Sprint("orders.backlog.", i%100), e.Body, jetstream.WithStallWait(startPatience)))(b)
 		}
 		<-js.PublishAsyncComplete()

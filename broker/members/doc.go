@@ -2,7 +2,7 @@
 //
 //	waiting := members.New(cfg)
 //	waiting.Lead(app)        // requests for entries come here
-//	waiting.Serve(conn, v)   // and are answered
+//	waiting.Serve(conn, f)   // and are answered
 //	waiting.Admit(members.Consumer{Stream: "ORDERS@us-east", Name: "billing"})
 //
 // Members of a group ask its consumer for entries, and the request waits in the

@@ -37,9 +37,9 @@ type Config struct {
 
 // Waiting keeps members of groups waiting.
 type Waiting struct {
-	cfg     Config
-	conn    *nats.Conn // the agent's, which hands requests on; set by Serve
-	virtual Puller
+	cfg       Config
+	conn      *nats.Conn // the agent's, which hands requests on; set by Serve
+	isVirtual func(stream string) bool
 
 	mu       sync.Mutex      // guards what follows
 	groups   map[string]bool // names of consumers that take turns
@@ -98,15 +98,9 @@ func (w *Waiting) Used() bool {
 	return len(w.groups) > 0
 }
 
-// Puller serves the pull requests of some streams.
-type Puller interface {
-	// Pull serves a request without blocking. It returns false if the stream is not one of the Puller's.
-	Pull(stream, consumer, reply string, body []byte) bool
-}
-
-// Serve takes requests until the agent's connection is closed. It offers each to virtual first.
-func (w *Waiting) Serve(conn *nats.Conn, virtual Puller) error {
-	w.conn, w.virtual = conn, virtual
+// Serve takes requests until the agent's connection is closed. It ignores those for virtual streams, which have their own subscriber.
+func (w *Waiting) Serve(conn *nats.Conn, isVirtual func(stream string) bool) error {
+	w.conn, w.isVirtual = conn, isVirtual
 	_, err := conn.Subscribe(Subject+"*.*", w.take)
 	return err
 }
@@ -114,7 +108,7 @@ func (w *Waiting) Serve(conn *nats.Conn, virtual Puller) error {
 // take keeps a request or hands it on.
 func (w *Waiting) take(m *nats.Msg) {
 	stream, consumer, _ := strings.Cut(strings.TrimPrefix(m.Subject, Subject), ".")
-	if w.virtual.Pull(stream, consumer, m.Reply, m.Data) {
+	if w.isVirtual(stream) {
 		return
 	}
 	v := &request{Consumer: Consumer{stream, consumer}, msg: m}

@@ -27,7 +27,8 @@
 //	the subscribers of a subject       listeners.go    TestTheServersListenersAreFound
 //	subscriptions of connections       subscribers.go  TestSubscribersExcludeStreams
 //	removing imports                   imports.go      TestTheServersFunctionsAreKnown
-//	delivering filtered entries        courier.go      TestTheServersFunctionsAreKnown
+//	delivering messages to clients     courier.go      TestTheServersFunctionsAreKnown
+//	receiving messages in process      subscribe.go    TestTheServersFunctionsAreKnown, TestSubscribeReceivesMessagesInProcess
 //	the reason for refusing a client   refusal.go      TestTheServersFunctionsAreKnown
 //	election timeouts                  election.go     TestTheServersElectionTimesAreThere
 //	a consumer's state, o.dat          acked.go        TestTheServersConsumersAreRead

@@ -65,3 +65,16 @@ func sendPost(queue, message unsafe.Pointer)
 //
 //go:linkname sendErr github.com/nats-io/nats-server/v2/server.(*client).sendErr
 func sendErr(client unsafe.Pointer, text string)
+
+// subscribeInternal adds a subscription that calls handler, whose first two arguments are the subscription and the publisher.
+//
+//go:linkname subscribeInternal github.com/nats-io/nats-server/v2/server.(*Account).subscribeInternal
+func subscribeInternal(account *server.Account, subject string, handler func(_, _ unsafe.Pointer, _ *server.Account, _, _ string, _ []byte)) (unsafe.Pointer, error)
+
+//go:linkname unsubscribeInternal github.com/nats-io/nats-server/v2/server.(*Account).unsubscribeInternal
+func unsubscribeInternal(account *server.Account, subscription unsafe.Pointer)
+
+// msgParts splits the message that a client is publishing.
+//
+//go:linkname msgParts github.com/nats-io/nats-server/v2/server.(*client).msgParts
+func msgParts(client unsafe.Pointer, data []byte) (header, body []byte)

@@ -38,6 +38,9 @@ func TestTheServersFunctionsAreKnown(t *testing.T) {
 		{"accounts.go", "removeServiceImport", "func(dstAccName, subject string)"},
 		{"stream.go", "newJSPubMsg", "func(dsubj, subj, reply string, hdr, msg []byte, o *consumer, seq uint64) *jsPubMsg"},
 		{"stream.go", "send", "func(msg *jsPubMsg)"},
+		{"accounts.go", "subscribeInternal", "func(subject string, cb msgHandler) (*subscription, error)"},
+		{"accounts.go", "unsubscribeInternal", "func(sub *subscription)"},
+		{"client.go", "msgParts", "func(data []byte) (hdr []byte, msg []byte)"},
 		{"client.go", "sendErr", "func(err string)"},
 	} {
 		parsed, err := parser.ParseFile(token.NewFileSet(), filepath.Join(strings.TrimSpace(string(source)), f.file), nil, 0)

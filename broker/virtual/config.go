@@ -90,8 +90,8 @@ type Broker interface {
 	Dial(ctx context.Context, name string) (*wire.Conn, error)
 	// Courier returns the current Courier, which changes when the stream that it is attached to is removed.
 	Courier() (Courier, error)
-	// Intercept routes the requests for a stream name to the Server, and returns the prefix under which its pull requests arrive.
-	Intercept(name string) (pullPrefix string, err error)
+	// Intercept routes the requests for a stream name to the Server, and returns the prefixes under which its pull requests arrive.
+	Intercept(name string) (pullPrefixes []string, err error)
 	// Holds reports whether pull requests for a consumer are held back because another region works on its stream.
 	Holds(stream, consumer string) bool
 	// Withheld returns the reason why clients may not read a stream at this broker, or "".

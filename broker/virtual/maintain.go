@@ -190,13 +190,13 @@ func (s *session) addSources(sources []*source) {
 func (s *session) openSource(src *source, consumer string) {
 	src.stream, src.consumer, src.inbox, src.usedAt = src.part.Stream(), consumer, jsapi.NewInbox()+".", time.Now()
 	var err error
-	if src.sub, err = s.conn.Subscribe(src.inbox+"*", func(m *wire.Msg) { s.receive(src, m) }); err == nil {
+	if src.unsubscribe, err = s.srv.subscribe(s.conn, src.inbox+"*", func(m *wire.Msg) { s.receive(src, m) }); err == nil {
 		s.sources = append(s.sources, src)
 	}
 }
 
 func (s *session) closeSource(src *source) {
-	_ = src.sub.Unsubscribe() // fails only with the connection
+	src.unsubscribe()
 	s.returnSurplus(src, time.Now())
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"geomq/broker/datafolder"
 	"geomq/broker/jsapi"
+	"geomq/broker/private"
 	"geomq/broker/wire"
 	"geomq/geo/sleep"
 )
@@ -109,6 +110,12 @@ func (s *Server) serve(ctx context.Context, conn *wire.Conn) error {
 		return err
 	}
 	intercepted, groups := map[string]bool{}, groupMonitor{srv: s}
+	var cleanup []func()
+	defer func() {
+		for _, unsubscribe := range cleanup {
+			unsubscribe()
+		}
+	}()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -124,7 +131,7 @@ func (s *Server) serve(ctx context.Context, conn *wire.Conn) error {
 			if intercepted[stream.Name] {
 				continue
 			}
-			if err := s.intercept(conn, stream.Name); err != nil {
+			if err := s.intercept(conn, stream.Name, &cleanup); err != nil {
 				return err
 			}
 			intercepted[stream.Name] = true
@@ -141,18 +148,34 @@ func (s *Server) serve(ctx context.Context, conn *wire.Conn) error {
 	}
 }
 
-func (s *Server) intercept(conn *wire.Conn, name string) error {
-	prefix, err := s.cfg.Broker.Intercept(name)
-	if err != nil {
-		return err
-	}
-	prefix += name + "."
-	_, err = conn.Subscribe(prefix+"*", func(m *wire.Msg) {
-		if consumer, reply := strings.TrimPrefix(string(m.Subject), prefix), string(m.Reply); !s.Pull(name, consumer, reply, m.Body) {
-			s.passOn(name, consumer, reply, m.Body)
+// intercept starts to serve the requests for a stream, and adds the functions that end its subscriptions to cleanup.
+func (s *Server) intercept(conn *wire.Conn, name string, cleanup *[]func()) error {
+	prefixes, err := s.cfg.Broker.Intercept(name)
+	for _, prefix := range prefixes {
+		prefix += name + "."
+		unsubscribe, err := s.subscribe(conn, prefix+"*", func(m *wire.Msg) { s.pull(name, string(m.Subject[len(prefix):]), string(m.Reply), m.Body) })
+		if err != nil {
+			return err
 		}
-	})
+		*cleanup = append(*cleanup, unsubscribe)
+	}
 	return err
+}
+
+// subscribe calls handler, which must not block, for the messages on a subject. A single broker does so in process, which
+// is faster. A cluster needs the connection, because only there does the server report that a consumer has no leader.
+func (s *Server) subscribe(conn *wire.Conn, subject string, handler func(*wire.Msg)) (unsubscribe func(), err error) {
+	if !s.cfg.API.Alone {
+		sub, err := conn.Subscribe(subject, handler)
+		return func() { _ = sub.Unsubscribe() }, err // fails only with the connection
+	}
+	app, err := s.cfg.API.Server().LookupAccount(datafolder.AppAccount)
+	if err != nil {
+		return nil, err
+	}
+	return private.Subscribe(app, subject, func(subject, reply, header, body []byte) {
+		handler(&wire.Msg{Subject: subject, Reply: reply, Header: header, Body: body})
+	})
 }
 
 func (s *Server) wakeUp() {
@@ -172,18 +195,30 @@ func (s *Server) stream(name string) (Stream, bool) {
 	return Stream{}, false
 }
 
-// Pull serves a pull request for the consumer with that stored name. It returns false if the stream is not virtual.
-// It does not block, and does not retain body.
-func (s *Server) Pull(streamName, consumer, reply string, body []byte) bool {
-	if strings.Contains(streamName, "@") {
+// Serves reports whether the Server answers the pull requests for a stream.
+func (s *Server) Serves(name string) bool {
+	if strings.Contains(name, "@") {
 		return false
 	}
-	stream, ok := s.stream(streamName)
-	if shadowed, _ := s.lastShadowed(datafolder.AppAccount, streamName); !ok || shadowed {
-		return false
+	_, ok := s.served(name)
+	return ok
+}
+
+func (s *Server) served(name string) (Stream, bool) {
+	stream, ok := s.stream(name)
+	shadowed, _ := s.lastShadowed(datafolder.AppAccount, name)
+	return stream, ok && !shadowed
+}
+
+// pull serves a pull request for the consumer with that stored name. It does not block, and does not retain body.
+func (s *Server) pull(streamName, consumer, reply string, body []byte) {
+	stream, ok := s.served(streamName)
+	if !ok {
+		s.passOn(streamName, consumer, reply, body)
+		return
 	}
 	if s.checkInbox(reply) != nil {
-		return true
+		return
 	}
 	for { // a session may close between the lookup and the call
 		one, err := s.openSession(stream, consumer, nil)
@@ -191,12 +226,12 @@ func (s *Server) Pull(streamName, consumer, reply string, body []byte) bool {
 			_ = conn.Publish(reply, "", statusHeader(statusNoResponders), nil) // the client times out
 		}
 		if err != nil || one.pull(reply, body) {
-			return true
+			return
 		}
 	}
 }
 
-// passOn delivers a pull request to a real stream. Outside a cluster the stream has received the request already.
+// passOn delivers a pull request to a real stream. Outside a cluster it has not been diverted from there.
 func (s *Server) passOn(stream, consumer, reply string, body []byte) {
 	if !s.cfg.API.Alone {
 		_ = s.cfg.API.Conn.PublishRequest(jsapi.RawPrefix+jsapi.NextEndpoint+stream+"."+consumer, reply, body) // the client retries

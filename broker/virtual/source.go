@@ -39,7 +39,7 @@ type source struct {
 	part             geo.CommitLog
 	stream, consumer string
 	inbox            string // prefix of the reply subjects
-	sub              *wire.Sub
+	unsubscribe      func()
 
 	ready    bool   // the consumer probably has a message
 	oversize bool   // its next message exceeds maxBatchBytes
@@ -77,11 +77,12 @@ func (s *session) send(src *source, c *call, request server.JSApiConsumerGetNext
 	*c = call{id: s.lastID, sent: now, deadline: now.Add(timeout), messages: request.Batch, bytes: request.MaxBytes}
 	src.usedAt = now
 	body, _ := json.Marshal(request) // numbers only
-	prefix := jsapi.RawPrefix        // saves the detour through package members
-	if s.srv.cfg.Broker.Holds(src.stream, src.consumer) {
-		prefix = jsapi.Prefix
+	subject, reply := jsapi.Prefix+jsapi.NextEndpoint+src.stream+"."+src.consumer, src.inbox+strconv.FormatUint(c.id, 10)
+	if s.srv.cfg.API.Alone && !s.srv.cfg.Broker.Holds(src.stream, src.consumer) {
+		s.courier.Send(subject, "", reply, nil, body) // in process, and past the mapping to package members
+	} else {
+		_ = s.conn.Publish(subject, reply, nil, body)
 	}
-	_ = s.conn.Publish(prefix+jsapi.NextEndpoint+src.stream+"."+src.consumer, src.inbox+strconv.FormatUint(c.id, 10), nil, body)
 }
 
 func (s *session) sendWatch(src *source, now time.Time) {
@@ -113,7 +114,7 @@ func (s *session) sendPull(src *source, messages, clientBytes int, now time.Time
 	src.pull.clientLimit = clientLimit
 }
 
-// receive handles a message or a status from a source. It runs on the connection's read goroutine.
+// receive handles a message or a status from a source. It must not block.
 func (s *session) receive(src *source, m *wire.Msg) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
