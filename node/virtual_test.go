@@ -215,6 +215,7 @@ func TestVirtualStream(t *testing.T) {
 		"limits":       virtualRequestLimits,
 		"snapshot":     virtualLastPerSubject,
 		"heartbeat":    virtualHeartbeatAfterResubscribing,
+		"periodic":     virtualPeriodicJob,
 		"native":       virtualNativeConsumer,
 		"dead letters": virtualDeadLetters,
 		"policies":     func(t *testing.T, _ *world, js jetstream.JetStream) { virtualDeliverPolicies(t, js, middle) },
@@ -587,4 +588,31 @@ func virtualHeartbeatAfterResubscribing(t *testing.T, _ *world, js jetstream.Jet
 		need(0, sub.Unsubscribe())(t)
 		time.Sleep(time.Second) // the broker drops the subscription in the background, with no visible effect
 	}
+}
+
+// A job that only fetches what is available must still count as a member, and receive the other regions' messages.
+func virtualPeriodicJob(t *testing.T, _ *world, js jetstream.JetStream) {
+	c := need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "periodic"}))(t)
+	in := new(inbox)
+	run := func() {
+		for m := range need(c.FetchNoWait(100))(t).Messages() {
+			in.ack(m)
+		}
+	}
+	if run(); len(in.all()) < 4 {
+		t.Errorf("the first run received %v, want at least this region's messages", in.all())
+	}
+	geotest.Await(t, startPatience, func(ctx context.Context) error { // no request is waiting meanwhile
+		remote := need(js.Consumer(ctx, "ORDERS@us-east", "periodic"))(t).CachedInfo()
+		if remote.Paused {
+			return errors.New("the work on the log of us-east has not moved to the job's region")
+		}
+		return nil
+	})
+	geotest.Await(t, startPatience, func(context.Context) error {
+		if run(); len(in.all()) < 8 {
+			return fmt.Errorf("received %v", in.all())
+		}
+		return nil
+	})
 }

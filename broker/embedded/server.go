@@ -290,6 +290,7 @@ func (e *Server) launch(ctx context.Context) error {
 		return fmt.Errorf("%w: %w", ErrConfig, err)
 	}
 	opts.NoSigs, opts.NoLog = true, true
+	opts.JetStreamLimits.DefaultMaxConsumers = maxConsumers
 	// Who takes something is not cut off, though it be less than all in ten seconds: a large
 	// entry takes longer on a narrow path.
 	opts.WriteTimeout = server.WriteTimeoutPolicyRetry
@@ -329,3 +330,7 @@ func (e *Server) startError(complaint string) error {
 	}
 	return fmt.Errorf("%w: %s", ErrStart, complaint)
 }
+
+// maxConsumers is the limit for one stream. It leaves room for groups and links when several brokers have reached their
+// limit of ephemeral consumers on virtual streams.
+const maxConsumers = 10_000

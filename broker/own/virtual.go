@@ -26,7 +26,7 @@ func (s *Streams) AnswerVirtual(m *nats.Msg, endpoint string, c virtual.Caller) 
 	response, ok := s.virtual.Answer(c, endpoint, m.Data)
 	if r, _ := parse(endpoint); !ok && r.makes() {
 		if name := s.virtualSource(m.Data, c); name != "" {
-			s.refuse(m, Refuse("%s merges the streams of several regions and cannot be a source or be mirrored: name each origin's stream, %[1]s@REGION, as a source", name))
+			s.refuse(m, Refuse("%s merges the streams of several regions and cannot be a source or be mirrored: name each origin's stream, LOG@REGION, as a source", name))
 			return true
 		}
 	}

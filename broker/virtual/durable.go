@@ -161,8 +161,25 @@ func (s durables) putGroup(ctx context.Context, r *apiRequest, existing *group.D
 	if err := s.cfg.Catalog.PutGroup(ctx, existing, g, floors); err != nil {
 		return nil, err
 	}
-	s.wakeUp()
+	if s.wakeUp(); existing == nil {
+		s.awaitStart(ctx, &r.Stream, g)
+	}
 	return g, nil
+}
+
+// awaitStart waits briefly until a new group delivers this region's messages, so that a pull that does not wait finds them.
+func (s durables) awaitStart(ctx context.Context, stream *Stream, g *group.Definition) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	parts := s.cfg.Catalog.Parts(stream.Log)
+	for _, part := range parts {
+		for part.Origin == parts[0].Origin {
+			info, err := s.backingInfo(ctx, part.Stream(), g.Name)
+			if err != nil || !info.Paused && !s.cfg.Broker.Holds(part.Stream(), g.Name) || !sleep.For(ctx, 20*time.Millisecond) {
+				break
+			}
+		}
+	}
 }
 
 // minBackoff is the shortest redelivery delay of a group.

@@ -3,10 +3,12 @@ package virtual
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/jsapi"
+	"geomq/geo/group"
 )
 
 // errStarting is returned until the node knows its logs.
@@ -37,5 +39,5 @@ func isAbsent(err error) bool {
 
 // Refusal returns the error by which a Catalog refuses a request permanently.
 func Refusal(reason error) error {
-	return refused("a durable consumer of a log is a consumer group: %v", reason)
+	return refused("the consumer group for this durable consumer is refused: %s", strings.TrimPrefix(reason.Error(), group.ErrDefinition.Error()+": "))
 }

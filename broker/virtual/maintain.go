@@ -14,8 +14,9 @@ import (
 )
 
 const (
-	// lingerTimeout is how long the session of a durable consumer stays without clients. Its probes count as members of the group.
-	lingerTimeout = time.Second
+	// lingerTimeout is how long the session of a durable consumer stays without clients.
+	// announceInterval is how often it reports that it has clients which do not wait.
+	lingerTimeout, announceInterval = time.Second, 4 * time.Second
 	// newPartInterval is how often an ephemeral consumer looks for a replica that did not exist yet.
 	newPartInterval = 2 * time.Second
 )
@@ -151,6 +152,20 @@ func (s *session) setGroup(g *group.Definition) {
 		parts = append(parts, p.Log)
 	}
 	s.setParts(parts, g.Name)
+	if len(s.waiting) == 0 && s.lastActive.After(s.announced) || s.announced.IsZero() {
+		s.announce(time.Now())
+	}
+}
+
+// announce reports a client to the group. One that waits is also noticed by its probes.
+func (s *session) announce(now time.Time) {
+	if now.Sub(s.announced) < announceInterval {
+		return
+	}
+	s.announced = now
+	for _, src := range s.sources {
+		_ = s.conn.Publish(group.Joined(src.stream, src.consumer), "", nil, nil) // the next request repeats it
+	}
 }
 
 // setParts opens and closes sources so that the session reads these parts.

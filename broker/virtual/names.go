@@ -10,6 +10,7 @@ import (
 	"geomq/broker/jsapi"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/geo/later"
 	"geomq/geo/sleep"
 )
 
@@ -34,6 +35,10 @@ func (s *Server) shadowed(ctx context.Context, account, name string) (bool, erro
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err == nil && !s.shadows[shadowKey{account, name}] {
+		s.cfg.Log.Warn("a client's stream has the name of a log or alias, so clients in its account reach that stream instead of the log; rename one of them",
+			"stream", name, "account", account)
+	}
 	s.shadows[shadowKey{account, name}] = err == nil
 	return err == nil, nil
 }
@@ -114,7 +119,7 @@ func (s *Server) checkInbox(subject string) error {
 		return refused("messages cannot be delivered to the subject %q; choose another one", subject)
 	}
 	for _, stream := range s.cfg.Catalog.Streams() {
-		if stream.Topics.Matches(subject) {
+		if stream.Topics.Matches(strings.TrimPrefix(subject, later.Before)) {
 			return refused("messages delivered to %s would be stored in %s again; choose another subject", subject, stream.Log)
 		}
 	}

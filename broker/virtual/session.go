@@ -39,12 +39,12 @@ type session struct {
 	waiting  []*request
 	flow     *wire.Sub
 
-	delivered, lastID uint64
-	last              sequences // of the last delivery
-	turn              int       // index of the source that is asked first
-	lastActive        time.Time
-	timer             *time.Timer
-	scratch           []byte
+	delivered, lastID     uint64
+	last                  sequences // of the last delivery
+	turn                  int       // index of the source that is asked first
+	lastActive, announced time.Time
+	timer                 *time.Timer
+	scratch               []byte
 }
 
 // merges reports whether the session orders messages by time. That requires reading ahead, which is only

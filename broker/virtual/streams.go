@@ -138,6 +138,9 @@ func (s *Stream) differences(want *server.StreamConfig, maxPayload int64) (found
 	have := s.config()
 	compare := func(differs bool, name string, wanted, actual any) {
 		if differs {
+			if actual == int64(-1) || actual == time.Duration(0) {
+				actual = "unlimited"
+			}
 			found = append(found, fmt.Sprintf("%s is %v, not %v", name, actual, wanted))
 		}
 	}

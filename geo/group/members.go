@@ -12,6 +12,10 @@ import (
 // doesn't count for MaxDeliver.
 func BrokenOff(stream, group string) string { return "GEOMQ.API.BROKENOFF." + stream + "." + group }
 
+// Joined is where a broker announces that a client has begun to pull from a group. A client that does not wait for
+// messages would otherwise never be counted as a member.
+func Joined(stream, group string) string { return "GEOMQ.API.JOINED." + stream + "." + group }
+
 // GiveUp is where a member says, with a GivenUp as JSON, that an entry is to become a dead letter now. The region's
 // answer is empty once that is stored, and the member acknowledges the entry then; else it says why not.
 func GiveUp(stream, group string) string { return "GEOMQ.API.GIVEUP." + stream + "." + group }

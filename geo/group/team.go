@@ -19,6 +19,8 @@ type Team struct {
 	// Silent don't answer.
 	Silent []geo.Region
 	States states.Table
+	// Sticky keeps the work at the Holder while no region has members, for applications that pull only now and then.
+	Sticky bool
 }
 
 // Worker is the region that should work: the origin or who stands in for it, unless it
@@ -39,6 +41,9 @@ func (t *Team) Worker() (worker geo.Region, gone bool) {
 		if t.has(r) && t.serves(r) {
 			return r, gone
 		}
+	}
+	if t.Sticky && t.serves(t.Self) {
+		return t.Self, gone
 	}
 	return first, gone
 }

@@ -47,3 +47,13 @@ func TestWhoShouldWork(t *testing.T) {
 		}
 	}
 }
+
+func TestStickyWorkStaysUntilAnotherRegionHasMembers(t *testing.T) {
+	team := Team{Self: "ap", Holder: "ap", Origin: "us", Regions: []geo.Region{"us", "eu", "ap"}, Sticky: true}
+	for _, members := range [][]geo.Region{nil, {"eu"}, {"us"}} {
+		team.Members = members
+		if got, _ := team.Worker(); got != append(members, "ap")[0] {
+			t.Errorf("with members in %v the work goes to %s", members, got)
+		}
+	}
+}

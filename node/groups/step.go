@@ -64,7 +64,7 @@ func (w *work) view(g *group.Definition, state *consumer, c broker.Consumer, exi
 		table, _ := k.Regions.Standings()
 		team := group.Team{
 			Self: k.Config.Region, Origin: w.ID.Origin, Regions: w.Workers(), Holder: progress.Turn.Region,
-			Members: members, Silent: k.Regions.Silent(), States: table,
+			Members: members, Silent: k.Regions.Silent(), States: table, Sticky: g.Client != nil,
 		}
 		view.Worker, view.Gone = team.Worker()
 	}

@@ -54,7 +54,7 @@ func (k *Keeper) Work(ctx context.Context, log *logs.Log) {
 	w := &work{served: d, known: map[string]*consumer{}, consumers: map[string]broker.Consumer{}}
 	defer w.leave()
 	defer d.clearReports()
-	brokenOff, givenUp := w.hear(ctx, group.BrokenOff), w.hear(ctx, group.GiveUp)
+	brokenOff, givenUp, joined := w.hear(ctx, group.BrokenOff), w.hear(ctx, group.GiveUp), w.hear(ctx, group.Joined)
 	ticker := time.NewTicker(groupPause)
 	defer ticker.Stop()
 	for all := true; ctx.Err() == nil; {
@@ -74,6 +74,10 @@ func (k *Keeper) Work(ctx context.Context, log *logs.Log) {
 			w.allow(ctx, w.on, m)
 		case m := <-givenUp:
 			w.giveUp(ctx, m)
+		case m := <-joined:
+			if state := w.known[teller(m)]; state != nil {
+				state.members = time.Now()
+			}
 		case <-tick:
 			all = true
 		case <-ctx.Done():
@@ -246,9 +250,6 @@ func (w *work) asked(ctx context.Context, name string, state *consumer) (c broke
 
 // one looks at one group's consumer and takes the next step with it.
 func (w *work) one(ctx context.Context, g *group.Definition, state *consumer) error {
-	if !g.Managed() && state.turn.Number == 0 && state.members.IsZero() && time.Since(state.since) < memberPatience {
-		state.moved = true // an application that has just created its group is about to pull
-	}
 	c, exists, err := w.asked(ctx, g.Name, state)
 	if err != nil {
 		return err

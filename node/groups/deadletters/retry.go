@@ -42,7 +42,7 @@ func Retry(ctx context.Context, k *Keeper, s steps.Steps, g *group.Definition) (
 			if k.Made.Retries(&d.Config, g) == nil {
 				return "", fmt.Errorf("%w: group %s has no consumer for retries on %s; use geomq group dead-letters republish", admin.ErrRefused, g.Name, d.ID)
 			}
-			return fmt.Sprintf("for group %s only; its members must also fetch from %s, as client.Work and geomq.fetch do", g.Name, d.ID.Log), nil
+			return fmt.Sprintf("for group %s only; members that read single origins must also fetch from %s", g.Name, d.ID.Log), nil
 		},
 		send: func(ctx context.Context, d *logs.Log, l admin.DeadLetter) error {
 			e, err := d.Stored().Entry(ctx, l.Offset)
