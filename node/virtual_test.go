@@ -216,6 +216,7 @@ func TestVirtualStream(t *testing.T) {
 		"snapshot":     virtualLastPerSubject,
 		"heartbeat":    virtualHeartbeatAfterResubscribing,
 		"periodic":     virtualPeriodicJob,
+		"pager":        virtualPager,
 		"native":       virtualNativeConsumer,
 		"dead letters": virtualDeadLetters,
 		"policies":     func(t *testing.T, _ *world, js jetstream.JetStream) { virtualDeliverPolicies(t, js, middle) },
@@ -522,6 +523,24 @@ func virtualRequestLimits(t *testing.T, _ *world, js jetstream.JetStream) {
 	need(c.Fetch(1, jetstream.FetchMaxWait(startPatience)))(t)
 	_, err = drain(c.Fetch(1))
 	wantError(t, err, "Exceeded MaxWaiting")
+}
+
+// nats stream view creates this consumer, and takes the first page that is not full for the end of the stream.
+func virtualPager(t *testing.T, _ *world, js jetstream.JetStream) {
+	c := need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{
+		Durable: "stream_pager_1", FilterSubject: ">", InactiveThreshold: time.Hour, MemoryStorage: true, Replicas: 1,
+	}))(t)
+	var got []string
+	for range 2 {
+		for m := range need(c.FetchNoWait(5))(t).Messages() {
+			got = append(got, string(m.Data()))
+			need(0, m.Ack())(t)
+		}
+	}
+	if want := "us-east 1, us-east 2, us-east 3, eu-west 1, eu-west 2, eu-west 3, eu-west 4, us-east 4"; strings.Join(got, ", ") != want {
+		t.Errorf("the pages have %q, want %s", got, want)
+	}
+	need(0, js.DeleteConsumer(t.Context(), "ORDERS", "stream_pager_1"))(t)
 }
 
 // An application found ORDERS@eu-west by subject before virtual streams existed, and now finds ORDERS.

@@ -135,6 +135,9 @@ func (s consumerAPI) createConsumer(ctx context.Context, r *apiRequest) (any, er
 	if err := s.prepare(r, cfg); err != nil {
 		return nil, err
 	}
+	if strings.HasPrefix(r.Consumer, pagerPrefix) && cfg.MemoryStorage {
+		adaptPager(cfg)
+	}
 	unlock := sync.OnceFunc(s.locks.Lock(cfg.Name))
 	defer unlock()
 	t, err := s.resolveFor(ctx, r)
@@ -174,6 +177,17 @@ func (s consumerAPI) createConsumer(ctx context.Context, r *apiRequest) (any, er
 		t.local.tick() // a push consumer starts to deliver, after its initial counts were read
 	}
 	return server.JSApiConsumerCreateResponse{ApiResponse: server.ApiResponse{Type: server.JSApiConsumerCreateResponseType}, ConsumerInfo: info}, err
+}
+
+// pagerPrefix begins the names of the durable consumers that nats stream view creates, reads once, and deletes.
+const pagerPrefix = "stream_pager_"
+
+// adaptPager makes such a consumer ephemeral. It fetches without waiting, and a new group would have only this region's
+// messages until the other regions have handed their parts over.
+func adaptPager(cfg *server.ConsumerConfig) {
+	if cfg.Durable = ""; cfg.OptStartSeq <= 1 { // otherwise the request would be taken for that of a resuming ordered consumer
+		cfg.AckPolicy = server.AckNone // merges the parts by time
+	}
 }
 
 // prepare checks the names and the deliver subject of a consumer, and translates them to the logs' account.
