@@ -47,8 +47,9 @@ need() {
 
 # prepare_slow provides what the upgrade tests and the slow-N suites need.
 prepare_slow() {
-  need node:nodejs npm:npm ip:iproute2 mkfs.ext4:e2fsprogs strace:strace
+  need node:nodejs npm:npm ip:iproute2 mkfs.ext4:e2fsprogs strace:strace script:bsdutils
   [ -d chaos/natsjs/node_modules ] || timeout 300 npm ci --prefix chaos/natsjs --prefer-offline --ignore-scripts --no-audit --no-fund
+  timeout 600 go tool -modfile=chaos/natscli/natscli.mod -n nats >/dev/null # builds it into the cache
   if [ "$(git rev-parse --is-shallow-repository)" = true ]; then git fetch --quiet --unshallow; fi
 }
 

@@ -60,7 +60,7 @@ func configuredGateway(t *testing.T, r *Regions, region string, more ...string) 
 	listen := geotest.FreePort(t)
 	file := filepath.Join(t.TempDir(), "gateway.yaml")
 	text := strings.Join(append(more,
-		"listen: "+listen, "admin: "+geotest.FreePort(t), "region: "+region, "join: ["+r.site(t, region).Admin+"]",
+		"listen: "+listen, "admin: "+geotest.FreePort(t), "region: "+region, "join: ["+r.admin(region)+"]",
 	), "\n")
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
