@@ -280,7 +280,7 @@ func (l *lab) checkGroupsExist(ctx context.Context) error {
 			names = append(names, g.Name)
 		}
 		slices.Sort(names)
-		if want := []string{retryGroup, orderedGroup}; !slices.Equal(names, want) {
+		if want := []string{retryGroup, orderedGroup, plainGroup}; !slices.Equal(names, want) {
 			return fmt.Errorf("I14: %s has the groups %v instead of %v", region.Name, names, want)
 		}
 	}

@@ -18,7 +18,7 @@ type pendingWork struct {
 	origin, healthy      *featureClient
 	delayed, transaction *scheduledMessage
 	transactionAck       client.Ack
-	job                  *groupJob
+	job, task            *groupJob
 }
 
 // leaveWork creates pending work in a region. The delayed message is due after the given time.
@@ -30,19 +30,21 @@ func (w *featureWorkload) leaveWork(region string, delay time.Duration) (*pendin
 		origin: w.clients[i], healthy: w.clients[(i+1+w.random(len(w.clients)-1))%len(w.clients)],
 		transaction: &scheduledMessage{id: w.newID("probe"), committed: true},
 		job:         w.addJob("probe", w.newID("key")),
+		task:        w.addJob(taskJob, ""),
 	}
-	w.locked(func() { w.held[p.job.id], w.held[p.transaction.id] = true, true })
+	w.locked(func() { w.held[p.job.id], w.held[p.task.id], w.held[p.transaction.id] = true, true, true })
 	// The roaming producer may still be in another region after an earlier fault.
 	local := *p.origin
 	local.roaming = local.pinned
 	jobAck, jobErr := w.publishJob(ctx, &local, p.job)
+	taskAck, taskErr := w.publishJob(ctx, &local, p.task)
 	transactionAck, transactionErr := w.schedule(ctx, &local, p.transaction)
 	p.transactionAck = transactionAck
 	p.delayed = &scheduledMessage{id: w.newID("probe"), due: time.Now().Add(delay).Truncate(time.Millisecond)}
 	delayedAck, delayedErr := w.schedule(ctx, &local, p.delayed)
-	err := errors.Join(jobErr, transactionErr, delayedErr)
+	err := errors.Join(jobErr, taskErr, transactionErr, delayedErr)
 	if err == nil {
-		err = local.pinned.ConfirmAll(ctx, []client.Ack{jobAck, transactionAck, delayedAck}, 1)
+		err = local.pinned.ConfirmAll(ctx, []client.Ack{jobAck, taskAck, transactionAck, delayedAck}, 1)
 	}
 	if err != nil {
 		w.release(p)
@@ -54,6 +56,7 @@ func (w *featureWorkload) leaveWork(region string, delay time.Duration) (*pendin
 func (w *featureWorkload) release(p *pendingWork) {
 	w.locked(func() {
 		delete(w.held, p.job.id)
+		delete(w.held, p.task.id)
 		delete(w.held, p.transaction.id)
 	})
 }
@@ -85,6 +88,8 @@ func (w *featureWorkload) probeWork(p *pendingWork, faults string, bucketWritabl
 		func(ctx context.Context) error { return w.commit(ctx, p.healthy, p.transaction, p.transactionAck) })
 	run(fmt.Sprintf("the processing of message %s of %s by group %s", p.job.id, region, orderedGroup), now,
 		func(context.Context) error { return happened(&p.job.processed) })
+	run(fmt.Sprintf("the processing of message %s of %s by group %s", p.task.id, region, plainGroup), now,
+		func(context.Context) error { return happened(&p.task.processed) })
 	run("a publish by a client of "+region, now, func(ctx context.Context) error {
 		_, err := w.publishJob(ctx, p.origin, w.addJob(goodJob, ""))
 		return err

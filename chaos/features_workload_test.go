@@ -15,6 +15,7 @@ import (
 	"geomq/client"
 	"geomq/geo"
 	"geomq/geo/sleep"
+	"geomq/geotest"
 )
 
 // The features have their own log, so that operations on it do not disturb the checks of Log.
@@ -24,6 +25,8 @@ const (
 	// retryGroup gives messages up as dead letters; orderedGroup never does.
 	retryGroup   = "JOBS"
 	orderedGroup = "STEPS"
+	// plainGroup is a durable consumer that an application creates on the log's plain name, using only nats.go.
+	plainGroup = "TASKS"
 	// scrapSubjects are published only to be purged.
 	scrapSubjects       = "shop.scrap.>"
 	transactionProducer = "CHECKOUT"
@@ -61,6 +64,7 @@ type featureClient struct {
 	// roaming fails over to other regions; pinned does not, as strict order requires.
 	roaming, pinned *client.Producer
 	bucket          jetstream.KeyValue
+	js              jetstream.JetStream
 }
 
 // startFeatureWorkload starts the clients. The groups and the bucket must exist.
@@ -79,8 +83,15 @@ func startFeatureWorkload(t *testing.T, regions []Region, seed uint64) *featureW
 		}
 		w.clients = append(w.clients, &featureClient{
 			Region: region, roaming: openProducer(t, strings.Join(urls, ",")), pinned: openProducer(t, region.NATS), bucket: openBucket(t, region),
+			js: connect(t, region),
 		})
 	}
+	// It is created only once, so that the lab notices if it is lost.
+	geotest.Await(t, resumeTimeout, func(ctx context.Context) error {
+		cfg := jetstream.ConsumerConfig{Durable: plainGroup, FilterSubject: "shop.task.>", AckWait: 3 * time.Second}
+		_, err := w.clients[0].js.CreateOrUpdateConsumer(ctx, featureLog, cfg)
+		return err
+	})
 	t.Cleanup(func() {
 		cancel()
 		w.writers.Wait()
@@ -91,11 +102,13 @@ func startFeatureWorkload(t *testing.T, regions []Region, seed uint64) *featureW
 		w.keepRunning(func() { w.answer(c) })
 		w.keepRunning(func() { w.work(c, retryGroup) })
 		w.keepRunning(func() { w.work(c, orderedGroup) })
+		w.keepRunning(func() { w.consume(c) })
 		w.keepRunning(func() { w.watchBucket(c) })
 
 		w.every(400*time.Millisecond, func() { w.writers.Go(func() { w.sendDelayed(c) }) })
 		w.every(700*time.Millisecond, func() { w.writers.Go(func() { w.sendTransaction(c) }) })
 		w.every(700*time.Millisecond, func() { w.writers.Go(func() { w.sendJob(c) }) })
+		w.every(700*time.Millisecond, func() { w.writers.Go(func() { w.sendTask(c) }) })
 		w.every(400*time.Millisecond, func() { w.sendOrdered(c) })
 		w.every(300*time.Millisecond, func() { w.writeBucket(c) })
 		w.every(2*time.Second, func() { w.sendScrap(c) })
@@ -288,6 +301,14 @@ func (w *featureWorkload) sendJob(c *featureClient) {
 	w.withTimeout(func(ctx context.Context) { _, _ = w.publishJob(ctx, c, j) })
 }
 
+// taskJob is the kind of the jobs for plainGroup.
+const taskJob = "task"
+
+func (w *featureWorkload) sendTask(c *featureClient) {
+	j := w.addJob(taskJob, "")
+	w.withTimeout(func(ctx context.Context) { _, _ = w.publishJob(ctx, c, j) })
+}
+
 // sendOrdered retries until its message is acknowledged, so that the order of a key's messages is defined.
 func (w *featureWorkload) sendOrdered(c *featureClient) {
 	j := w.addJob("step", fmt.Sprintf("%s-%d", c.Name, w.random(2)))
@@ -303,7 +324,11 @@ func (w *featureWorkload) addJob(kind, key string) *groupJob {
 func (w *featureWorkload) publishJob(ctx context.Context, c *featureClient, j *groupJob) (ack client.Ack, err error) {
 	err = w.record(&j.publish, c, publishRefused, func() error {
 		if j.key == "" {
-			ack, err = c.roaming.Produce(ctx, messageWithID("shop.job."+j.id, j.id, client.Terms{}))
+			prefix := "shop.job."
+			if strings.HasPrefix(j.id, taskJob) {
+				prefix = "shop.task."
+			}
+			ack, err = c.roaming.Produce(ctx, messageWithID(prefix+j.id, j.id, client.Terms{}))
 			return err
 		}
 		for {
@@ -337,6 +362,44 @@ func (w *featureWorkload) work(c *featureClient, group string) {
 		}
 		return nil
 	})
+}
+
+// consume processes the jobs of plainGroup, until nats.go reports that the consumer is gone.
+func (w *featureWorkload) consume(c *featureClient) {
+	lookup, cancel := context.WithTimeout(w.ctx, 5*time.Second)
+	defer cancel()
+	consumer, err := c.js.Consumer(lookup, featureLog, plainGroup)
+	if err != nil {
+		return
+	}
+	// The client has no gateway to disconnect it from a frozen broker, so it relies on heartbeats.
+	consuming, err := consumer.Consume(w.handleTask, jetstream.PullExpiry(10*time.Second))
+	if err != nil {
+		return
+	}
+	defer consuming.Stop()
+	select {
+	case <-consuming.Closed():
+	case <-w.ctx.Done():
+	}
+}
+
+func (w *featureWorkload) handleTask(m jetstream.Msg) {
+	held := false
+	w.locked(func() {
+		j := w.jobs[m.Headers().Get(jetstream.MsgIDHeader)]
+		if j == nil {
+			return
+		}
+		if j.attempted, held = time.Now(), w.held[j.id]; !held && j.processed.IsZero() {
+			j.processed = j.attempted
+		}
+	})
+	if held { // after an error, the ack wait causes the redelivery
+		_ = m.NakWithDelay(retryInterval)
+	} else {
+		_ = m.Ack()
+	}
 }
 
 func (w *featureWorkload) sendScrap(c *featureClient) {

@@ -31,7 +31,8 @@ type spell struct{ from, to time.Time }
 // all regions take part.
 func (l *lab) startGroup() {
 	joined(l.t, l.regions, l.names()...)
-	l.labour = atWork(l.t, l.regions)
+	l.labour = boundedLabour(l.t, l.regions, 5*time.Second, 200)
+	l.labour.employOnPlainName(l.t)
 }
 
 func (l *lab) names() (names []string) {

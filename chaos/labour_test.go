@@ -16,6 +16,7 @@ import (
 	"geomq/bench/children"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/geo/sleep"
 	"geomq/geotest"
 )
 
@@ -112,6 +113,21 @@ func (l *labour) employ(t *testing.T, regions []Region) {
 			go func() {
 				for t.Context().Err() == nil {
 					l.work(t.Context(), js, at.Name, log)
+				}
+			}()
+		}
+	}
+}
+
+// employOnPlainName starts members in each region that know only the log's plain name, and fetch all origins through it.
+func (l *labour) employOnPlainName(t *testing.T) {
+	t.Helper()
+	for _, at := range l.regions {
+		js := connect(t, at)
+		for range l.hands * len(l.regions) {
+			go func() {
+				for sleep.For(t.Context(), breath) {
+					l.work(t.Context(), js, at.Name, Log)
 				}
 			}()
 		}
