@@ -20,7 +20,7 @@ import (
 	"geomq/geo/sleep"
 )
 
-// compatAckWait is shorter than the default of 30 s only to shorten the tests.
+// compatAckWait is shorter than the default of 30 s, which lengthens the pause after a failback: see docs/compatibility.md.
 const compatAckWait = 10 * time.Second
 
 // A compatProgram is an ordinary NATS application, and a row of the table in docs/compatibility.md. It knows one
@@ -31,6 +31,9 @@ type compatProgram struct {
 	durable string
 	start   func(t *testing.T, a *application)
 }
+
+// ephemeralSub is the only program whose consumer is neither durable nor ordered, and so ends with its broker.
+const ephemeralSub = "ephemeral, `sub 'orders.>' --all`"
 
 const (
 	jetstreamAPI = "nats.go, `jetstream`"
@@ -49,6 +52,7 @@ var compatPrograms = []compatProgram{
 	{"nats.js", "ordered", "", startJavaScript},
 	{"`nats` CLI", "durable, `consumer next` in a loop", "cli-next", startCLINext},
 	{"`nats` CLI", "durable, push, `consumer sub`", "cli-sub", startCLISub},
+	{"`nats` CLI", ephemeralSub, "", startCLIEphemeral},
 }
 
 // must fails the test if an application could not start: must(f())(t).
@@ -64,7 +68,7 @@ func must[T any](value T, err error) func(*testing.T) T {
 
 // connect uses the default options, apart from handlers that only record.
 func (a *application) connect(t *testing.T) *nats.Conn {
-	nc := must(nats.Connect(a.url,
+	nc := must(nats.Connect(a.cli.url,
 		nats.DisconnectErrHandler(func(*nats.Conn, error) { a.disconnected() }),
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { a.logf("%v", err) }),
 	))(t)
@@ -167,7 +171,7 @@ func startLegacyOrdered(t *testing.T, a *application) {
 }
 
 func startJavaScript(t *testing.T, a *application) {
-	args := []string{"natsjs/consume.mjs", a.url}
+	args := []string{"natsjs/consume.mjs", a.cli.url}
 	if a.durable != "" {
 		args = append(args, a.durable, fmt.Sprint(compatAckWait.Milliseconds()))
 	}
@@ -185,6 +189,10 @@ func startCLINext(t *testing.T, a *application) {
 func startCLISub(t *testing.T, a *application) {
 	a.cli.run(t, "consumer", "add", Log, a.durable, "--target", "deliver."+a.durable, "--ack", "explicit", "--wait", compatAckWait.String(), "--defaults")
 	a.runOnce(t, a.cli.command(t.Context(), "consumer", "sub", Log, a.durable, "--raw"))
+}
+
+func startCLIEphemeral(t *testing.T, a *application) {
+	a.runOnce(t, a.cli.command(t.Context(), "sub", Topic, "--all", "--raw"))
 }
 
 // runOnce runs a command in the background. The command must end with the test's context.

@@ -74,9 +74,7 @@ func testCompatibility(t *testing.T, column string, brokers, queues int) {
 		producers = append(producers, publish)
 	}
 	for _, p := range compatPrograms {
-		a := &application{compatProgram: p, url: cli.url, cli: cli, receipts: receipts{deliveries: map[string][]time.Time{}}}
-		run.apps = append(run.apps, a)
-		p.start(t, a)
+		run.apps = append(run.apps, startApplication(t, p, cli))
 	}
 	run.awaitAll()
 	run.checkCommands(cli)
@@ -97,6 +95,7 @@ func testCompatibility(t *testing.T, column string, brokers, queues int) {
 	stop()
 	running.Wait()
 	ended := time.Now()
+	run.restartStalled()
 	run.awaitAll()
 	// A message whose acknowledgement was lost is redelivered after the ack wait.
 	after(t, time.Until(run.lastDisconnect().Add(compatAckWait+known)))
@@ -204,9 +203,13 @@ func (c *compatRun) awaitProgress(event string, origins ...string) {
 		acked := c.acknowledged()
 		maps.DeleteFunc(acked, func(_ string, sent time.Time) bool { return sent.Before(since) })
 		for _, a := range c.apps {
+			if a.consumer == ephemeralSub && len(c.kills) > 0 {
+				continue
+			}
 			for _, origin := range origins {
 				if !slices.ContainsFunc(slices.Collect(maps.Keys(acked)), func(body string) bool { return strings.HasPrefix(body, origin) && a.has(body) }) {
-					err = errors.Join(err, fmt.Errorf("%s has received no new message of %s", a, origin))
+					err = errors.Join(err, fmt.Errorf("%s has received no new message of %s; its log: %q", a, origin, a.snapshot().log))
+					break
 				}
 			}
 		}
@@ -217,6 +220,17 @@ func (c *compatRun) awaitProgress(event string, origins ...string) {
 		return
 	}
 	c.t.Logf("%s all applications receive messages %.1f s after %s", timeOfDay(time.Now()), time.Since(since).Seconds(), event)
+}
+
+// restartStalled starts the program with the ephemeral consumer again, if it has stopped receiving.
+func (c *compatRun) restartStalled() {
+	for i, a := range c.apps {
+		if missing := len(c.missing(a.has)); a.consumer == ephemeralSub && missing > 0 {
+			c.t.Logf("%s has stopped %d messages before the end, and is restarted", a, missing)
+			c.apps[i] = startApplication(c.t, a.compatProgram, a.cli)
+			c.apps[i].restarted = true
+		}
+	}
 }
 
 // awaitAll waits until every application has received every acknowledged message.
@@ -268,13 +282,12 @@ func (c *compatRun) checkTable(column string, publishing interval) {
 		duplicates, unexplained := s.duplicates(c.interruptions())
 		pause := max(s.longestPause("eu-west", publishing), s.longestPause("ap-south", publishing)) // these never stop publishing
 		t.Logf("%-68s %d of %d messages, %4d duplicates, longest pause %4.1f s", a, total-missing, total, duplicates, pause.Seconds())
-		if pause > resumeTimeout/2 {
-			t.Logf("its log:\n%s", strings.Join(s.log, "\n"))
-		}
 		result := "all"
 		switch {
 		case missing > 0:
 			result = "incomplete"
+		case a.restarted:
+			result = "all, if restarted"
 		case a.durable == "":
 			result = "all, with replay"
 		case len(unexplained) > 0:
@@ -361,8 +374,9 @@ func compatTable(t *testing.T, heading string) (rows [][]string) {
 // application is a running compatProgram, and the record of what it has received.
 type application struct {
 	compatProgram
-	url string
 	cli natsCLI
+	// restarted is set if the test has started it in place of an instance that had stalled.
+	restarted bool
 
 	mu sync.Mutex // guards receipts
 	receipts
@@ -373,6 +387,12 @@ type receipts struct {
 	deliveries  map[string][]time.Time // by body
 	disconnects []time.Time
 	log         []string
+}
+
+func startApplication(t *testing.T, p compatProgram, cli natsCLI) *application {
+	a := &application{compatProgram: p, cli: cli, receipts: receipts{deliveries: map[string][]time.Time{}}}
+	p.start(t, a)
+	return a
 }
 
 func (a *application) String() string { return a.client + ": " + a.consumer }

@@ -13,9 +13,10 @@ if (durable) {
   await jsm.consumers.add("ORDERS", { durable_name: durable, ack_policy: AckPolicy.Explicit, ack_wait: nanos(Number(ackWait)) });
 }
 const consumer = await nc.jetstream().consumers.get("ORDERS", durable);
-const messages = await consumer.consume();
+// An ordered consumer is recreated only after missed heartbeats, which takes up to 45 s by default.
+const messages = await consumer.consume(durable ? {} : { idle_heartbeat: 5000 });
 const log = async (events) => {
-  for await (const { type, data } of await events) console.error(type, JSON.stringify(data));
+  for await (const { type, data } of await events) if (type !== "next") console.error(type, JSON.stringify(data));
 };
 log(nc.status());
 log(messages.status());
