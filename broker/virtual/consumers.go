@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -89,8 +91,16 @@ func (s consumerAPI) toOwner(ctx context.Context, owner string, r *apiRequest) (
 	return response, err
 }
 
+// orderedName matches the names that clients generate for ordered consumers: a NUID and a serial number.
+var orderedName = regexp.MustCompile(`^[0-9A-Za-z]{22}_\d+$`)
+
 func (s consumerAPI) getConsumer(ctx context.Context, r *apiRequest) (any, error) {
 	t, err := s.resolveFor(ctx, r)
+	if err != nil && orderedName.MatchString(r.Consumer) && apiError(r.Stream.Name, err).Code >= http.StatusInternalServerError {
+		// Its backing consumer is probably on a failed broker. Recreating an ordered consumer is always safe, and nats.js
+		// does so only after this error.
+		return nil, server.NewJSConsumerNotFoundError()
+	}
 	if err != nil {
 		return nil, err
 	}
