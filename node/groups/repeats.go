@@ -28,6 +28,9 @@ func (w *work) leaveOut(ctx context.Context, g *group.Definition, state *consume
 	if g.Scope != group.Once {
 		return false, true, nil
 	}
+	if w.searching > groupPause {
+		return false, false, nil // the other groups' positions are reported first
+	}
 	if state.searched.IsZero() {
 		state.searched = time.Now()
 	}
@@ -36,7 +39,9 @@ func (w *work) leaveOut(ctx context.Context, g *group.Definition, state *consume
 		return false, false, err
 	}
 	state.searched = time.Time{}
+	began := time.Now()
 	twice, whole, err := repeats.Find(ctx, w.held, g.Filter(), peers, geo.Ranges(p.Done), g.Start(g.PartOf(w.ID, w.keeper.Config.Region)).Again)
+	w.searching += time.Since(began)
 	if err != nil {
 		return false, false, fmt.Errorf("look for what is done in the logs of other regions: %w", err)
 	}

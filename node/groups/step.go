@@ -57,8 +57,8 @@ func (w *work) view(g *group.Definition, state *consumer, c broker.Consumer, exi
 	}
 	if g.Scope == group.Once {
 		members := share.Members
-		// Members may be about to connect. An application that creates its group is connected already.
-		if time.Since(state.since) < memberPatience && (g.Managed() || progress.Turn.Number > 0) {
+		// Members may be about to connect. Those of an application's group announce themselves, and get the work back at once.
+		if time.Since(state.since) < memberPatience && g.Client == nil {
 			members = append(slices.Clone(members), k.Config.Region)
 		}
 		table, _ := k.Regions.Standings()

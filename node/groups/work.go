@@ -30,6 +30,8 @@ const (
 	// memberPatience is for how long a region without anybody who waits or works still
 	// counts as one with members.
 	memberPatience = 10 * time.Second
+	// heldGrace is how long a member still counts after the ack wait of its last message has passed.
+	heldGrace = 2 * time.Second
 )
 
 // work looks after the consumers of groups on one log, on the node that leads it.
@@ -38,9 +40,10 @@ type work struct {
 	all, on   []*group.Definition // that are known, and those of groups that work on the log
 	held      logs.Stored
 	end       geo.Offset
-	ended     time.Time // when end was asked for alone
-	listed    time.Time // when consumers was asked for; zero: it has to be again
-	stirred   time.Time // when a member did something
+	ended     time.Time     // when end was asked for alone
+	listed    time.Time     // when consumers was asked for; zero: it has to be again
+	stirred   time.Time     // when a member did something
+	searching time.Duration // spent in this round on searching for duplicates
 	consumers map[string]broker.Consumer
 	known     map[string]*consumer
 }
@@ -117,6 +120,7 @@ func (w *work) round(ctx context.Context, definitions []*group.Definition, all b
 			}
 		}
 	}
+	w.searching = 0
 	for _, g := range w.on {
 		state := w.known[g.Name]
 		if state == nil {
@@ -282,8 +286,10 @@ func (w *work) one(ctx context.Context, g *group.Definition, state *consumer) er
 	w.bury(ctx, g, state)
 	if g.Scope == group.Once && w.keeper.Paused(w.Log) && w.hasMembersElsewhere(g) {
 		state.members = time.Time{} // they receive nothing new, and must not keep the work from members in other regions
-	} else if c.Waiting > 0 || state.held(g, c.Active) {
+	} else if c.Waiting > 0 {
 		state.members = time.Now()
+	} else if state.held(g, c.Active) && time.Since(state.members) > memberPatience-heldGrace {
+		state.members = time.Now().Add(heldGrace - memberPatience) // the ack wait has been its time
 	} else if c.Active.After(state.members) {
 		state.members = c.Active
 	}
