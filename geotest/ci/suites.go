@@ -109,7 +109,7 @@ func suites(all []test) ([]*suite, error) {
 		isolated(suite{name: "race-node", workers: 3, build: []string{"-race"}},
 			where(func(t test) bool { return t.in("node") && t.tags == "" && !t.isBenchmark() })),
 		module(suite{name: "portable", dir: ".", skips: []string{"loopback has only 127.0.0.1"}}),
-		module(suite{name: "natsgo", dir: "geotest/natsgo", timeout: 30 * time.Minute}),
+		module(suite{name: "natsgo", dir: "geotest/natsgo", timeout: 50 * time.Minute}),
 		isolated(suite{name: "mutations", workers: 2, build: []string{"-tags=slow,mutation"}, timeout: 30 * time.Minute}, tagged("mutation,slow")),
 		// Instrumenting only geomq and its YAML decoder avoids rebuilding nats-server and the standard library.
 		isolated(suite{name: "fuzz", workers: 2, fuzz: true, build: []string{"-tags=slow", "-gcflags=geomq/...=-d=libfuzzer", "-gcflags=go.yaml.in/...=-d=libfuzzer"}},

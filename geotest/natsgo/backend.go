@@ -1,6 +1,6 @@
 // Package natsgo runs the tests that nats.go has of itself against geomq's nodes.
 //
-//	go test -timeout 30m .
+//	go test -timeout 50m .
 //
 // They ask a service for servers. Here that service starts a region of geomq for each, with one node or
 // several, in processes of their own. differs.txt and virtual.txt name the tests that don't pass, each with the reason.

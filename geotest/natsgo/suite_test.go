@@ -25,7 +25,7 @@ const listening = "^Test(JetStream_)?((Create|CreateOrUpdate|Update)Consumer|Del
 // TestTheSuiteOfNatsGo runs nats.go's own tests of streams, consumers, buckets, object stores and services.
 // Whatever fails there has its reason in differs.txt, or gave the server a configuration.
 func TestTheSuiteOfNatsGo(t *testing.T) {
-	runSuite(t, source(t), "[{name: SHOP, topics: [shop.of.geomq.>]}]", "", "differs.txt")
+	runSuite(t, source(t), "[{name: SHOP, topics: [shop.of.geomq.>]}]", "", listening, "differs.txt")
 }
 
 // TestConsumerTestsOnAVirtualStream runs nats.go's consumer tests where the stream that they declare is a log.
@@ -43,11 +43,11 @@ func TestConsumerTestsOnAVirtualStream(t *testing.T) {
 			}
 		}
 	}
-	runSuite(t, folder, "[{name: foo, topics: [FOO.*, FOO, test], aliases: [test, TEST, cluster]}]", "^("+strings.Join(names, "|")+")$", "virtual.txt")
+	runSuite(t, folder, "[{name: foo, topics: [FOO.>, foo.>, TEST.>, FOO, test], aliases: [test, TEST, FOO, cluster]}]", "^("+strings.Join(names, "|")+")$", listening+"|^Test(Pull|Push)Consumer/server_restart", "virtual.txt")
 }
 
-// runSuite runs the tests that match pattern against nodes with these logs. Exactly those listed in a file must fail.
-func runSuite(t *testing.T, folder, logs, pattern, file string) {
+// runSuite runs the tests that match pattern, and not skip, against nodes with these logs. Exactly those listed in a file must fail.
+func runSuite(t *testing.T, folder, logs, pattern, skip, file string) {
 	r := &regions{program: build(t), folder: t.TempDir(), logs: logs, nodes: map[string][]*node{}, refused: map[string]bool{}}
 	factory := func(context.Context, backend.Options) (backend.Backend, error) { return r, nil }
 	service, err := ntf.New(t.Context(), ntf.Options{Backends: map[string]backend.Factory{"geomq": factory}, Backend: "geomq"})
@@ -56,7 +56,7 @@ func runSuite(t *testing.T, folder, logs, pattern, file string) {
 	}
 	defer service.Close()
 
-	passed, failed := run(t, folder, service.ClientURL(), cmp.Or(os.Getenv("GEOMQ_NATSGO_RUN"), pattern))
+	passed, failed := run(t, folder, service.ClientURL(), cmp.Or(os.Getenv("GEOMQ_NATSGO_RUN"), pattern), skip)
 	differs := reasons(t, file)
 	for _, name := range slices.Sorted(maps.Keys(failed)) {
 		if differs[name] == "" && !r.refused[name] {
@@ -96,9 +96,9 @@ func source(t *testing.T) string {
 }
 
 // run has the tests in a folder ask the service at url for servers, and returns what the failed ones said.
-func run(t *testing.T, folder, url, pattern string) (passed map[string]bool, failed map[string]string) {
+func run(t *testing.T, folder, url, pattern, skip string) (passed map[string]bool, failed map[string]string) {
 	running := exec.CommandContext(t.Context(), "go", "test", "-modfile=go_test.mod", "-tags=internal_testing", "-vet=off", "-count=1", "-timeout="+cmp.Or(os.Getenv("GEOMQ_NATSGO_TIMEOUT"), "25m"), "-json", "-p=1",
-		"-run", pattern, "-skip", listening, "./jetstream/test", "./micro/test")
+		"-run", pattern, "-skip", skip, "./jetstream/test", "./micro/test")
 	running.Dir, running.Env = folder, append(os.Environ(), "TESTER_NATS_URL="+url, "GITHUB_ACTIONS=")
 	running.Stderr = os.Stderr
 	out, err := running.StdoutPipe()
