@@ -2,8 +2,8 @@ package admin
 
 import "geomq/geo"
 
-// HasElsewhere tells whether a region other than the log's own and to follows a CommitLog, so that
-// with its origin no more would be lost than is tolerated.
+// HasElsewhere reports whether a region other than the origin and to replicates the stream with a lag within the
+// tolerance.
 func (s *Status) HasElsewhere(stream string, to geo.Region) bool {
 	for i := range s.Links {
 		l := &s.Links[i]
@@ -14,8 +14,8 @@ func (s *Status) HasElsewhere(stream string, to geo.Region) bool {
 	return false
 }
 
-// Needs is how many bytes a second have to come to a region for its copies of another one's logs, or
-// of one of them, to get what is written, and to catch up as they do.
+// Needs returns the bandwidth, in bytes per second, that region to requires to keep up with the logs of from and to
+// catch up at its current rate. An empty log means all logs.
 func (s *Status) Needs(from, to geo.Region, log geo.LogName) (rate float64) {
 	for i := range s.Links {
 		l := &s.Links[i]

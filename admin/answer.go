@@ -6,7 +6,7 @@ import (
 	"net/http"
 )
 
-// Codes of errors in answers.
+// Error codes in responses.
 const (
 	codeNotFound   = "not_found"
 	codeVersion    = "unknown_version"
@@ -20,7 +20,7 @@ const (
 	codeElsewhere  = "elsewhere"
 )
 
-// errorBody is how an error is written.
+// errorBody is the JSON body of an error response.
 type errorBody struct {
 	Error *errorText `json:"error"`
 }
@@ -30,7 +30,7 @@ type errorText struct {
 	Message string `json:"message"`
 }
 
-// classify finds status and code for an error of the Backend or of a handler.
+// classify maps an error to an HTTP status and an error code.
 func classify(err error) (status int, code string) {
 	switch {
 	case errors.Is(err, ErrNotFound):
@@ -58,11 +58,11 @@ func fail(w http.ResponseWriter, err error) {
 
 func writeJSON(w http.ResponseWriter, status int, value any) {
 	body, err := json.Marshal(value)
-	if err != nil { // a float that is no number, the only way for our types
+	if err != nil { // only a NaN or infinite float can cause this
 		status = http.StatusInternalServerError
 		body, _ = json.Marshal(errorBody{&errorText{Code: codeInternal, Message: err.Error()}})
 	}
 	w.Header().Set("Content-Type", "application/json; charset=utf-8")
 	w.WriteHeader(status)
-	w.Write(append(body, '\n')) // whoever asked has gone if this fails
+	w.Write(append(body, '\n')) // an error means that the client has disconnected
 }

@@ -11,108 +11,97 @@ import (
 	"geomq/mirror/verify"
 )
 
-// APIVersion is the version of the JSON API that this package speaks. It is a
-// part of every path, and stands in every Status.
+// APIVersion is the version of the JSON API. It appears in every path and in every Status.
 const APIVersion = "v1"
 
-// Scope says how far a question reaches.
+// Scope selects the nodes that a query covers.
 type Scope string
 
 const (
-	// ScopeLocal asks one node for its own view.
+	// ScopeLocal returns one node's own view.
 	ScopeLocal Scope = "local"
-	// ScopeAll has that node ask every other node of every region.
+	// ScopeAll makes the node query all nodes in all regions.
 	ScopeAll Scope = "all"
 )
 
-// Status is what is known of a deployment at one moment.
+// Status is a snapshot of a deployment. Its per-node lists cover only the nodes that responded.
 type Status struct {
 	// API is APIVersion.
 	API string    `json:"api"`
 	At  time.Time `json:"at"`
-	// Region and Node name the node that answered.
+	// Region and Node identify the node that responded.
 	Region geo.Region `json:"region"`
 	Node   string     `json:"node"`
-	// Scope tells whether only that node spoke or all that answered.
-	Scope Scope `json:"scope"`
+	Scope  Scope      `json:"scope"`
 
 	Regions []Region `json:"regions"`
-	// Witnesses are the places that only vote.
+	// Witnesses hold no logs and only vote.
 	Witnesses []Witness `json:"witnesses,omitempty"`
 	Logs      []Log     `json:"logs"`
-	// Retired are logs on the disks of regions whose configuration does not give them the
-	// log, or not any more.
+	// Retired lists logs that are on disk in a region whose configuration does not include them.
 	Retired []Log  `json:"retired,omitempty"`
 	Links   []Link `json:"links"`
-	// Disks are those of the nodes that spoke.
-	Disks []Disk `json:"disks,omitempty"`
-	// Drains are those of the nodes that spoke whose brokers are being drained.
+	Disks   []Disk `json:"disks,omitempty"`
+	// Drains lists the brokers that are being drained.
 	Drains []Drain `json:"drains,omitempty"`
-	// Twins are second processes of the nodes that spoke.
+	// Twins lists duplicate processes of nodes.
 	Twins []Twin `json:"twins,omitempty"`
-	// Own are streams of clients' own, by region.
+	// Own lists the streams that clients created themselves, by region.
 	Own []OwnStreams `json:"own,omitempty"`
-	// Buckets are KV buckets that all regions have.
+	// Buckets lists the multi-region KV buckets.
 	Buckets []Bucket `json:"buckets,omitempty"`
-	// Unlisted are those who came to the nodes that spoke without being users.
+	// Unlisted lists clients that connected without being in the users file.
 	Unlisted []Unlisted `json:"unlisted,omitempty"`
-	// Durables are clients' durable consumers at the nodes that spoke. They do not affect the verdict.
+	// Durables lists clients' durable consumers. They do not affect the Verdict.
 	Durables []DurableName `json:"durables,omitempty"`
-	// Leafs are NATS servers that are attached to the nodes that spoke.
-	Leafs []Leaf `json:"leafs,omitempty"`
-	// Certificates are those of the nodes that spoke.
+	// Leafs lists the attached NATS leaf nodes.
+	Leafs        []Leaf        `json:"leafs,omitempty"`
 	Certificates []Certificate `json:"certificates,omitempty"`
-	// Findings are what the nodes that spoke have found for a person to see to; Verdict has
-	// them among its Troubles.
+	// Findings are problems that the nodes reported. Verdict.Troubles includes them.
 	Findings []Trouble `json:"findings,omitempty"`
 	// LossAccepted is the time of the newest loss.accepted event that the node knows, or zero. It is used only for metrics.
 	LossAccepted time.Time `json:"-"`
-	// Configurations are those that the nodes that spoke run by.
+	// Configurations are the nodes' active configurations.
 	Configurations []Configuration `json:"configurations,omitempty"`
-	// ToleranceSeconds is how far the best copy of a log may be behind while its region counts
-	// as safe to lose.
+	// ToleranceSeconds is the maximum lag of a log's best replica at which its region is considered safe to lose.
 	ToleranceSeconds float64 `json:"tolerance_seconds,omitempty"`
 	Verdict          Verdict `json:"verdict"`
-	// Problems says what is missing from this answer, e.g. regions that did
-	// not answer, as sentences for people.
+	// Problems describes what is missing from this response, such as regions that did not respond.
 	Problems []string `json:"problems,omitempty"`
 }
 
-// RegionState says whether a region was heard of.
+// RegionState describes whether a region is reachable.
 type RegionState string
 
 const (
-	// RegionUp means that at least one of the region's nodes answers.
+	// RegionUp means that at least one of the region's nodes responds.
 	RegionUp RegionState = "up"
-	// RegionSlow means that none of its nodes answers in time, though a link that pulls
-	// from it runs.
+	// RegionSlow means that no node responds in time, but a link from the region is still running.
 	RegionSlow RegionState = "slow"
-	// RegionUnreachable means that its nodes are known and none answers.
+	// RegionUnreachable means that its nodes are known and none responds.
 	RegionUnreachable RegionState = "unreachable"
-	// RegionUnknown means that no node of it has been seen.
+	// RegionUnknown means that none of its nodes has been seen.
 	RegionUnknown RegionState = "unknown"
 )
 
-// Region is one region with the nodes that gossip knows there.
+// Region is a region and the nodes that gossip has discovered in it.
 type Region struct {
 	Name geo.Region `json:"name"`
-	// Configured tells whether the configuration names the region; a region
-	// that is merely seen is not.
+	// Configured reports whether the region is in the configuration, as opposed to only seen in gossip.
 	Configured bool        `json:"configured"`
 	Nodes      []Node      `json:"nodes"`
 	State      RegionState `json:"state"`
-	// Standing is what is decided about the region, as far as the node that answered
-	// knows.
+	// Standing is the region's failover state as known to the responding node.
 	Standing states.Standing `json:"standing"`
-	// Stopped is when the last of its nodes was stopped in good order, if none is heard of.
+	// Stopped is when the region's last node shut down cleanly, if no node is running.
 	Stopped time.Time `json:"stopped,omitzero"`
 }
 
-// Witness is a place whose nodes only vote.
+// Witness is a site whose nodes only vote.
 type Witness struct {
 	Name geo.Region `json:"name"`
-	// SilentSeconds is for how long the region that answers has heard nothing of it; zero
-	// while it does.
+	// SilentSeconds is how long the witness has been unreachable from the responding region, or zero if it is
+	// reachable.
 	SilentSeconds float64 `json:"silent_seconds,omitempty"`
 }
 
@@ -129,56 +118,55 @@ type Node struct {
 	NATS string `json:"nats"`
 	// Admin is the URL of the node's admin API, e.g. "http://127.0.0.1:8300".
 	Admin string `json:"admin"`
-	// Self marks the node that wrote the Status.
+	// Self marks the node that produced the Status.
 	Self bool `json:"self"`
-	// Answering tells whether the node answers: by gossip's judgement in a
-	// local Status, by its own answer in one of all nodes.
+	// Answering reports whether the node is reachable: according to gossip with ScopeLocal, and according to its own
+	// response with ScopeAll.
 	Answering bool `json:"answering"`
 }
 
-// Role says in what way a region holds a CommitLog.
+// Role is a region's role for a CommitLog.
 type Role string
 
 const (
-	// RoleOrigin is that of the region whose producers write the log.
+	// RoleOrigin is the region whose producers write the log.
 	RoleOrigin Role = "origin"
-	// RoleReplica is that of every other region that holds it.
+	// RoleReplica is any other region that holds the log.
 	RoleReplica Role = "replica"
 )
 
-// LogState says what a holder's copy of a CommitLog is doing.
+// LogState is the state of a holder's copy of a CommitLog.
 type LogState string
 
 const (
-	// LogOpen takes entries: from producers at the origin, from a link elsewhere.
+	// LogOpen accepts entries, from producers at the origin and from a link at a replica.
 	LogOpen LogState = "open"
-	// LogWaiting is not ready yet, e.g. its broker has not answered.
+	// LogWaiting is not ready yet, for example because its broker has not responded.
 	LogWaiting LogState = "waiting"
-	// LogOpening is an origin that takes nothing from producers until it knows
-	// what its holders have; Opening says how far it is.
+	// LogOpening is an origin in recovery. It rejects producers until it has compared its log with the holders.
+	// Log.Opening has the progress.
 	LogOpening LogState = "opening"
-	// LogFenced is an origin that was closed to producers; Fenced says why.
+	// LogFenced is an origin that is closed to producers. Log.Fenced has the reason.
 	LogFenced LogState = "fenced"
-	// LogClosed is a queue that its log has no more since the number of queues was
-	// changed: complete, and for reading only.
+	// LogClosed is a complete, read-only queue left over from a change in the number of queues.
 	LogClosed LogState = "closed"
-	// LogRetired lies in a region whose configuration does not give it the log: closed to
-	// producers, and readable until an order removes it.
+	// LogRetired is a log that its region's configuration does not include. It is read-only until an operator removes
+	// it.
 	LogRetired LogState = "retired"
-	// LogTaking is an origin that takes over a stream of another server, and nothing from
-	// producers until it has; Taking says how far it is.
+	// LogTaking is an origin that is migrating a stream from another server and rejects producers until it is done.
+	// Log.Taking has the progress.
 	LogTaking LogState = "taking"
-	// LogHalted takes nothing until an operator acts on its Problem.
+	// LogHalted accepts no entries until an operator resolves Log.Problem.
 	LogHalted LogState = "halted"
-	// LogConflict is a stream of that name that is not ours, or is set up in
-	// another way; its contents say nothing about the log.
+	// LogConflict is a stream with the log's name that geomq did not create, or that is configured differently. Its
+	// contents are unrelated to the log.
 	LogConflict LogState = "conflict"
 )
 
-// SoleQueue is the label of a queue without a number where its log has had a queue 0, too.
+// SoleQueue labels the unnumbered queue of a log that has also had a queue 0.
 const SoleQueue = "sole"
 
-// Log is one CommitLog as one region holds it.
+// Log is one region's copy of a CommitLog.
 type Log struct {
 	Log geo.LogName `json:"log"`
 	// Queue is geo.Queue.Label, or SoleQueue.
@@ -190,19 +178,17 @@ type Log struct {
 	// Stream is geo.CommitLog.Stream.
 	Stream string      `json:"stream"`
 	Topics []geo.Topic `json:"topics"`
-	// Regions are those the log is kept in by configuration, the origin
-	// included; empty where the holder does not know.
+	// Regions lists the regions configured to hold the log, including the origin. It is empty if unknown.
 	Regions []geo.Region `json:"regions,omitempty"`
 
-	// Unknown says that no broker has told what the region holds of the log: the numbers that
-	// follow mean nothing.
+	// Unknown means that no broker reported on this copy, so the following numbers are invalid.
 	Unknown  bool       `json:"unknown,omitempty"`
 	First    geo.Offset `json:"first"`
 	Last     geo.Offset `json:"last"`
 	Entries  uint64     `json:"entries"`
 	Bytes    uint64     `json:"bytes"`
 	LastTime time.Time  `json:"last_time,omitzero"`
-	// IdleSeconds is for how long the holder has stored nothing, by its own clock; nil is unknown.
+	// IdleSeconds is the time since the holder last stored an entry, by its own clock, or nil if unknown.
 	IdleSeconds *float64 `json:"idle_seconds,omitempty"`
 	// Epoch is the number of the newest epoch, Epochs the whole table.
 	Epoch  uint64     `json:"epoch"`
@@ -213,54 +199,55 @@ type Log struct {
 	Flush    string     `json:"flush"`
 	// Replicas is how many brokers of the region keep a copy.
 	Replicas int `json:"replicas"`
-	// Copies are those of the region's brokers, the master's first.
+	// Copies lists the copies on the region's brokers, starting with the master's.
 	Copies []Copy `json:"copies,omitempty"`
-	// Term is the number of the vote that the log's master goes by: of the region's
-	// election with mode async, of JetStream's Raft with sync. It is 0 where nobody votes.
+	// Term is the master's election term: the region's with mode async, and that of JetStream's Raft group with mode
+	// sync. It is 0 if there is no election.
 	Term uint64 `json:"term,omitempty"`
-	// Election is nil where the region's nodes elect no master.
+	// Election is nil if the region's nodes do not elect a master.
 	Election *Election `json:"election,omitempty"`
 	State    LogState  `json:"state"`
-	// Problem says what keeps the log from being open, and what to do.
+	// Problem explains why the log is not open and what to do.
 	Problem string `json:"problem,omitempty"`
-	// Note is worth knowing, though nothing is wrong.
+	// Note is informational and does not indicate a problem.
 	Note string `json:"note,omitempty"`
-	// Fenced says why producers are refused; empty where they are not.
+	// Fenced is the reason why producers are rejected, if they are.
 	Fenced string `json:"fenced,omitempty"`
-	// Waiting is what waits there for later; nil where the log isn't for that, or the node doesn't know.
+	// Waiting counts pending delayed and transactional messages. It is nil if they are disabled for the log, or
+	// unknown.
 	Waiting *Waiting `json:"waiting,omitempty"`
-	// Taking is how far the origin is with a stream that it takes over; nil where it takes none.
+	// Taking is the progress of a stream migration, or nil if there is none.
 	Taking *Taking `json:"taking,omitempty"`
-	// Opening is how far the origin is with opening the log; nil once it has.
+	// Opening is the progress of the origin's recovery, or nil once it is complete.
 	Opening *Opening `json:"opening,omitempty"`
 
 	// Holes counts the offsets between First and Last that hold no entry for a
 	// recorded reason; Deletions is the number of the newest deletion record.
 	Holes     uint64 `json:"holes,omitempty"`
 	Deletions uint64 `json:"deletions,omitempty"`
-	// Lacking are offsets without an entry and without a reason, Damaged blocks
-	// that are not what their seal says; neither is served on. Gaps are offsets
-	// that an operator gave up for this holder.
+	// Lacking lists offsets that are missing without a recorded reason, and Damaged lists blocks that do not match
+	// their seal. Neither is served to other regions. Gaps lists offsets whose loss an operator accepted for this
+	// holder.
 	Lacking geo.Ranges `json:"lacking,omitempty"`
 	Damaged geo.Ranges `json:"damaged,omitempty"`
 	Gaps    geo.Ranges `json:"gaps,omitempty"`
-	// Scrub is how far reading again in the background is; nil where it is off.
+	// Scrub is the progress of background verification, or nil if it is disabled.
 	Scrub *Scrub `json:"scrub,omitempty"`
-	// Ledger counts what the region's ledger holds of the log; nil is unknown.
+	// Ledger counts the log's entries in the region's ledger. It is nil if unknown.
 	Ledger *LedgerCount `json:"ledger,omitempty"`
 
-	led bool // the node that says so leads the log
+	led bool // the reporting node is the log's leader
 }
 
-// Control tells whether l is a region's control log.
+// Control reports whether l is a region's control log.
 func (l *Log) Control() bool { return l.Log == geo.ControlLog(l.Origin).Log }
 
-// DigestQuery asks a holder for the digests of a stretch of one stream.
+// DigestQuery requests the digests of a range of one stream.
 type DigestQuery struct {
 	Stream string
 	// Range has a First of at least 1 and is not empty.
 	Range geo.Range
-	// Step is 1024 or 1: how many offsets one verify.Stretch covers at most.
+	// Step is the maximum number of offsets per verify.Stretch: 1024 or 1.
 	Step uint64
 }
 
@@ -277,8 +264,7 @@ type EntryView struct {
 	Digest string `json:"digest"`
 }
 
-// ViewEntry is the EntryView of e, which is an entry of stream. Header and Body
-// share e's memory.
+// ViewEntry returns the EntryView of e, an entry of stream. Header and Body share e's memory.
 func ViewEntry(stream string, e *entry.Entry) EntryView {
 	var h entry.Hasher
 	return EntryView{
@@ -287,42 +273,34 @@ func ViewEntry(stream string, e *entry.Entry) EntryView {
 	}
 }
 
-// LogShower is a Backend that can show one log for less than all.
+// LogShower is an optional Backend interface that reports a single log more cheaply than Local.
 type LogShower interface {
-	// LocalOf is Local with no other logs than that of a stream, and without links and the rest.
+	// LocalOf is like Local but includes only the log of the given stream, and no links or other lists.
 	LocalOf(stream string) Status
 }
 
-// Backend is what a node gives to its admin server. All methods may be called
-// from many goroutines at once.
+// Backend is the admin server's view of its node. It must be safe for concurrent use.
 type Backend interface {
-	// Local is this node's own view: the logs its region holds, the links this
-	// node runs, the regions with the nodes gossip sees. It answers from what
-	// is known and does not wait for the network. The server fills in API,
-	// Scope and Verdict.
+	// Local returns this node's view: its region's logs, the links it runs, and the regions and nodes seen in gossip.
+	// It uses cached state and does not wait for the network. The server fills in API, Scope and Verdict.
 	Local() Status
-	// Regions are those of Local. Gateways ask for them each second, so that no broker
-	// is asked for anything.
+	// Regions returns Local().Regions without querying a broker. Gateways call it every second.
 	Regions() []Region
-	// Links are those of Local, for who looks every few seconds: no broker is asked for anything.
+	// Links returns Local().Links without querying a broker, so it can be polled.
 	Links() []Link
-	// Peers lists the nodes of all regions as gossip sees them, this one
-	// included and marked Self.
+	// Peers lists all nodes seen in gossip, including this one, which is marked Self.
 	Peers() []Node
-	// Ready is nil while every configured local log is open and gossip runs;
-	// else it says for people what is missing.
+	// Ready returns nil if every configured local log is open and gossip is running, and otherwise an error that
+	// describes what is missing.
 	Ready() error
-	// Lease is for how much longer this node is its region's master; false where none is
-	// elected.
+	// Lease returns the time left on this node's master lease. elected is false if the region has no election.
 	Lease() (left time.Duration, elected bool)
-	// Brakes are how much gateways are to hold producers of this region's logs back.
+	// Brakes returns the backpressure that gateways should apply to producers of this region's logs.
 	Brakes() []gateway.Brake
-	// Digests gives the stretches of q in order to yield, computed from the
-	// entries that this region stores; a missing entry counts as a zero digest.
-	// It ends with yield's error where there is one, and wraps ErrNotFound
-	// where this region has no such stream.
+	// Digests calls yield for each range of q, in order, with digests computed from the stored entries. A missing entry
+	// has a zero digest. It stops at the first error from yield, and wraps ErrNotFound if this region has no such
+	// stream.
 	Digests(ctx context.Context, q DigestQuery, yield func(verify.Stretch) error) error
-	// Entry reads one entry. It wraps ErrNotFound where this region has no such
-	// stream or nothing at the offset.
+	// Entry reads one entry. It wraps ErrNotFound if this region has no such stream or no entry at the offset.
 	Entry(ctx context.Context, stream string, offset geo.Offset) (EntryView, error)
 }

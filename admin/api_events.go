@@ -14,29 +14,29 @@ import (
 
 // Event is a record of a region's control log.
 type Event struct {
-	// Region decided it, and recorded it at Offset of its control log.
+	// Region recorded the event at Offset of its control log.
 	Region geo.Region `json:"region"`
 	Offset geo.Offset `json:"offset"`
 	Time   time.Time  `json:"time"`
-	// Node wrote it; empty where that does not matter.
+	// Node is the node that wrote it, if relevant.
 	Node string `json:"node,omitempty"`
-	// Kind says what it is about in two words, e.g. "log.epoch". Key is the record's: only the last record of
-	// a key is kept for good.
+	// Kind is the event type, such as "log.epoch". Key is the compaction key: only the last record of each key is kept
+	// permanently.
 	Kind string `json:"kind"`
 	Key  string `json:"key"`
-	// Log is the CommitLog that the record is about, empty where it is about none.
+	// Log is the CommitLog that the event concerns, if any.
 	Log string `json:"log,omitempty"`
-	// Text is the record as a sentence. Data is an OrderRecord with the kinds region.order and
-	// order.given, and absent with others.
+	// Text describes the event. Data is an OrderRecord for the kinds region.order and order.given, and is otherwise
+	// absent.
 	Text string          `json:"text"`
 	Data json.RawMessage `json:"data,omitempty"`
 }
 
-// EventCursor is a place in all control logs: for each region the last offset
-// that was read. A region that it does not name is read from its beginning.
+// EventCursor is a position in all control logs: the last offset read for each region. Regions that it omits are read
+// from the beginning.
 type EventCursor map[geo.Region]geo.Offset
 
-// String writes c as "eu-west:3,us-east:17"; ParseEventCursor reads it.
+// String formats c as "eu-west:3,us-east:17".
 func (c EventCursor) String() string {
 	var parts []string
 	for _, region := range slices.Sorted(maps.Keys(c)) {
@@ -45,8 +45,7 @@ func (c EventCursor) String() string {
 	return strings.Join(parts, ",")
 }
 
-// ParseEventCursor reads what String wrote; "" is the beginning. The error wraps
-// ErrBadRequest.
+// ParseEventCursor parses the output of String. The empty string is the beginning. The error wraps ErrBadRequest.
 func ParseEventCursor(text string) (EventCursor, error) {
 	c := EventCursor{}
 	if text == "" {
@@ -56,34 +55,32 @@ func ParseEventCursor(text string) (EventCursor, error) {
 		name, number, _ := strings.Cut(part, ":")
 		region, err := geo.ParseRegion(name)
 		if err != nil {
-			return nil, fmt.Errorf("%w: %q is no place in the events: %w", ErrBadRequest, text, err)
+			return nil, fmt.Errorf("%w: invalid event cursor %q: %w", ErrBadRequest, text, err)
 		}
 		offset, err := strconv.ParseUint(number, 10, 63)
 		if err != nil {
-			return nil, fmt.Errorf("%w: %q is no place in the events: one looks like us-east:17,eu-west:3", ErrBadRequest, text)
+			return nil, fmt.Errorf("%w: invalid event cursor %q: expected a value like us-east:17,eu-west:3", ErrBadRequest, text)
 		}
 		c[region] = geo.Offset(offset)
 	}
 	return c, nil
 }
 
-// EventQuery asks for events.
+// EventQuery selects events.
 type EventQuery struct {
-	// After is the Next of the page before; nil is the beginning.
+	// After is the previous page's Next, or nil to start at the beginning.
 	After EventCursor
-	// Kinds, Log and Region leave out all other events; empty ones leave out none.
-	// A kind may be its first word alone, a log its name without an origin.
+	// Kinds, Log and Region are optional filters. A kind may be just its first word, and a log may omit the origin.
 	Kinds  []string
 	Log    string
 	Region geo.Region
-	// Limit is how many are wanted: 1 to 1,000.
+	// Limit is the page size, from 1 to 1,000.
 	Limit int
-	// Wait is for how long to wait for the first event where there is none yet, at
-	// most 20 s.
+	// Wait is how long to wait if no event is available yet, up to 20 s.
 	Wait time.Duration
 }
 
-// wants tells whether e passes the filters.
+// matches reports whether e passes the filters.
 func (q EventQuery) wants(e Event) bool {
 	ofKind := func(kind string) bool { return e.Kind == kind || strings.HasPrefix(e.Kind, kind+".") }
 	return (len(q.Kinds) == 0 || slices.ContainsFunc(q.Kinds, ofKind)) &&
@@ -91,12 +88,11 @@ func (q EventQuery) wants(e Event) bool {
 		(q.Region == "" || e.Region == q.Region)
 }
 
-// EventPage is a stretch of the events. Those of one region are in the order of
-// their offsets, all of them by time as far as that allows.
+// EventPage is a page of events. Each region's events are in offset order, and the regions are merged by time.
 type EventPage struct {
 	Events []Event `json:"events"`
-	// Next continues behind the last event that was looked at.
+	// Next is the position after the last event examined.
 	Next EventCursor `json:"next"`
-	// More tells that there is more to read at once.
+	// More reports whether more events are available now.
 	More bool `json:"more"`
 }

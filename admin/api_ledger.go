@@ -7,25 +7,23 @@ import (
 	"geomq/geo"
 )
 
-// maxPage bounds how many rows one answer holds, whatever is asked for.
+// maxPage limits the number of rows in a response.
 const maxPage = 1000
 
-// LedgerRecord is one entry that was acknowledged once and is not part of its
-// log any more.
+// LedgerRecord describes an orphaned entry: one that was acknowledged but is no longer in its log.
 type LedgerRecord struct {
-	// ID is "<stream>/<epoch>/<offset>", and for a second entry of the same place
-	// "/" and a part of its digest; Region is the one whose ledger holds it. The
-	// ledgers of two regions may have different entries under one id: where their
-	// digests are equal, too, they are the same.
+	// ID is "<stream>/<epoch>/<offset>", followed by "/" and part of the digest for a second entry at the same
+	// position. Region is the region whose ledger holds it. Two regions may use one ID for different entries, so
+	// compare Digest too.
 	ID     string     `json:"id"`
 	Digest string     `json:"digest"`
 	Region geo.Region `json:"region"`
-	// Node is the one whose own ledger holds it; empty where the region's nodes share one.
+	// Node is the node whose ledger holds it, or empty if the region's nodes share a ledger.
 	Node   string     `json:"node,omitempty"`
 	Log    string     `json:"log"`
 	Epoch  uint64     `json:"epoch"`
 	Offset geo.Offset `json:"offset"`
-	// Found is when it was put into the ledger, Reason why.
+	// Found and Reason record when and why it was added to the ledger.
 	Found  time.Time `json:"found"`
 	Reason string    `json:"reason"`
 	// Time, Subject, Key and Size are the entry's; Key is its idempotency key.
@@ -33,18 +31,17 @@ type LedgerRecord struct {
 	Subject string    `json:"subject"`
 	Key     string    `json:"key"`
 	Size    uint64    `json:"size"`
-	// Again is where it was published again; nil where it was not.
+	// Again is where the entry was republished, or nil.
 	Again *Republished `json:"again,omitempty"`
 }
 
-// Republished is where an entry of the ledger went when it was published again.
+// Republished records where a ledger entry was republished.
 type Republished struct {
-	// ID is the record's in its ledger, As the entry's place since, in the same
-	// form, e.g. "ORDERS@us-east/2/10500".
+	// ID is the ledger record's ID. As is the new position in the same format, such as "ORDERS@us-east/2/10500".
 	ID string    `json:"id"`
 	As string    `json:"as"`
 	At time.Time `json:"at"`
-	// Duplicate tells that the log had the key there already.
+	// Duplicate reports whether the log already had the key at that position.
 	Duplicate bool `json:"duplicate,omitempty"`
 }
 
@@ -54,41 +51,40 @@ type LedgerEntry struct {
 	Entry EntryView `json:"entry"`
 }
 
-// LedgerQuery asks for a part of one ledger.
+// LedgerQuery selects a page of one ledger.
 type LedgerQuery struct {
-	// Node is the one whose ledger is meant; empty asks any of the region.
+	// Node selects a node's ledger. Empty means any node of the region.
 	Node string
-	// Stream names one CommitLog; empty asks for all.
+	// Stream selects one CommitLog. Empty means all.
 	Stream string
-	// Open leaves out what has been published again.
+	// Open excludes republished entries.
 	Open bool
-	// After is the Next of the page before; the id of its last record will do.
+	// After is the previous page's Next, or the ID of its last record.
 	After string
-	// Limit is how many records are wanted, from 1 to 1,000.
+	// Limit is the page size, from 1 to 1,000.
 	Limit int
 }
 
-// LedgerPage is a stretch of a ledger in the order in which it was written.
+// LedgerPage is a page of ledger records in write order.
 type LedgerPage struct {
-	// Node is the one whose own ledger this is; empty where the region's nodes share it.
+	// Node is the node that owns this ledger, or empty if the region's nodes share it.
 	Node    string         `json:"node,omitempty"`
 	Records []LedgerRecord `json:"records"`
-	// Next continues behind the last record; empty where there is no more.
+	// Next is the cursor for the next page, or empty on the last page.
 	Next string `json:"next,omitempty"`
-	// Problem says what of the ledger could not be read, e.g. a damaged record.
+	// Problem describes anything that could not be read, such as a corrupt record.
 	Problem string `json:"problem,omitempty"`
 }
 
-// Archive is what a Backend also is where its node keeps a ledger and reads
-// control logs. Its methods may be called from many goroutines at once.
+// Archive is an optional Backend interface for reading the ledger and the control logs. It must be safe for concurrent
+// use.
 type Archive interface {
-	// LedgerEntries gives a page of this node's ledger, which may be that of its region. It wraps ErrBadRequest
-	// for an After that it did not give.
+	// LedgerEntries returns a page of this node's ledger, which may be shared by its region. It wraps ErrBadRequest for
+	// an invalid After.
 	LedgerEntries(ctx context.Context, q LedgerQuery) (LedgerPage, error)
-	// LedgerEntry gives one record of that ledger, and wraps ErrNotFound
-	// where it has none of that id.
+	// LedgerEntry returns one record. It wraps ErrNotFound for an unknown id.
 	LedgerEntry(ctx context.Context, id string) (LedgerEntry, error)
-	// Events gives what this region knows of all regions' control logs behind
-	// after, at most limit records, and returns at once where there is nothing.
+	// Events returns up to limit records after the cursor from this region's copies of all control logs. It does not
+	// wait for new records.
 	Events(ctx context.Context, after EventCursor, limit int) (EventPage, error)
 }

@@ -6,40 +6,37 @@ import (
 	"geomq/geo"
 )
 
-// Opening is how far an origin is with opening a log after a start.
+// Opening is the progress of an origin's log recovery after a start.
 type Opening struct {
 	// State is one word: asking, pulling, waiting or skipping.
 	State string `json:"state"`
-	// Text says in whole sentences, the log's name in front, what is going on and
-	// what it waits for.
+	// Text describes the current step and what it is waiting for. It begins with the log's name.
 	Text  string    `json:"text"`
 	Since time.Time `json:"since,omitzero"`
-	// Silent are the regions that have not told yet; Until is when the log opens
-	// without them, zero where it does not.
+	// Silent lists the regions that have not responded yet. Until is when the log opens without them, or zero if it
+	// waits indefinitely.
 	Silent []geo.Region `json:"silent,omitempty"`
 	Until  time.Time    `json:"until,omitzero"`
-	// Pulled of Through offsets have come back from From, a holder that is ahead.
+	// Pulled of Through offsets have been recovered from From, a holder that is ahead.
 	From    geo.Region `json:"from,omitempty"`
 	Pulled  geo.Offset `json:"pulled,omitempty"`
 	Through geo.Offset `json:"through,omitempty"`
 }
 
-// Scrub is what reading sealed blocks again in the background has found since
-// the node was started.
+// Scrub has the results of background verification of sealed blocks since the node started.
 type Scrub struct {
 	Blocks uint64 `json:"blocks"`
-	// Failures are blocks that were not what their seal says, Repaired those of
-	// them that were fetched again.
+	// Failures counts blocks that did not match their seal. Repaired counts those that were fetched again.
 	Failures uint64 `json:"failures"`
 	Repaired uint64 `json:"repaired"`
-	// Round is when the last whole round ended.
+	// Round is when the last full pass ended.
 	Round time.Time `json:"round,omitzero"`
 }
 
 // LedgerCount says how many entries of a log are in one region's ledger.
 type LedgerCount struct {
 	Entries uint64 `json:"entries"`
-	// Open are those that have not been published again.
+	// Open counts the entries that have not been republished.
 	Open uint64 `json:"open"`
 	// Nodes are the nodes whose ledgers were counted, in a master-and-slave region, where each node has its own.
 	// It is empty where the region's nodes share one ledger.
@@ -49,34 +46,34 @@ type LedgerCount struct {
 // LinkHolder is one region that a link may pull from.
 type LinkHolder struct {
 	Region geo.Region `json:"region"`
-	// Last is its end when it was asked at Asked; zero where it has not answered.
+	// Last is its last offset when probed at Asked, or zero if it did not respond.
 	Last  geo.Offset `json:"last"`
 	Asked time.Time  `json:"asked,omitzero"`
-	// RTTSeconds is how long the question and its answer took; nil if unknown.
+	// RTTSeconds is the probe's round-trip time, or nil if unknown.
 	RTTSeconds *float64 `json:"rtt_seconds,omitempty"`
-	// Problem says why the link does not want it; Avoided is until when.
+	// Problem is why the link avoids this holder. Avoided is until when.
 	Problem string    `json:"problem,omitempty"`
 	Avoided time.Time `json:"avoided,omitzero"`
 }
 
-// DiskState says what a node's disk lets the node do.
+// DiskState is the state of a node's disk.
 type DiskState string
 
 const (
-	// DiskOK has room.
+	// DiskOK has enough free space.
 	DiskOK DiskState = "ok"
-	// DiskLow has so little room that links into the node's replicas have stopped.
+	// DiskLow has so little free space that replication to the node has stopped.
 	DiskLow DiskState = "low"
-	// DiskFull has so little room that producers are refused, too.
+	// DiskFull has so little free space that producers are also rejected.
 	DiskFull DiskState = "full"
-	// DiskFailing is one whose broker refuses writes after an error.
+	// DiskFailing means that the broker rejects writes after an I/O error.
 	DiskFailing DiskState = "failing"
 )
 
-// diskStates are all of them, for the metric.
+// diskStates lists all states, for the metric.
 var diskStates = []DiskState{DiskOK, DiskLow, DiskFull, DiskFailing}
 
-// Disk is the file system of a node's data folder.
+// Disk is the file system of a node's data directory.
 type Disk struct {
 	Region geo.Region `json:"region"`
 	Node   string     `json:"node"`
@@ -87,12 +84,11 @@ type Disk struct {
 	StopReplicas int       `json:"stop_replicas"`
 	FenceOrigins int       `json:"fence_origins"`
 	Since        time.Time `json:"since,omitzero"`
-	// Problem is why the broker refuses writes, where it does.
+	// Problem is why the broker rejects writes, if it does.
 	Problem string `json:"problem,omitempty"`
 }
 
-// Ratio is how much of the disk is free, from 0 to 1; ok is false where that is
-// not known.
+// Ratio returns the free fraction of the disk, from 0 to 1. ok is false if it is unknown.
 func (d Disk) Ratio() (ratio float64, ok bool) {
 	if d.Total == 0 {
 		return 0, false

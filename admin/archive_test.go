@@ -20,7 +20,7 @@ func record(region geo.Region, offset geo.Offset, again bool) LedgerRecord {
 	return r
 }
 
-// TestALedgerIsReadPageByPageFromAnywhere reads eu-west's ledger by us-east.
+// The test reads eu-west's ledger through us-east.
 func TestALedgerIsReadPageByPageFromAnywhere(t *testing.T) {
 	all := operators("us-east", "eu-west")
 	for o := geo.Offset(1); o <= 25; o++ {
@@ -49,7 +49,7 @@ func TestALedgerIsReadPageByPageFromAnywhere(t *testing.T) {
 		t.Errorf("another log: %v %+v", err, page)
 	}
 	if _, err := c.Ledger(t.Context(), "eu-west", LedgerQuery{After: "x"}); !errors.Is(err, ErrBadRequest) {
-		t.Errorf("a cursor that is none: %v", err)
+		t.Errorf("invalid cursor: %v", err)
 	}
 	e, err := c.LedgerEntry(t.Context(), "eu-west", "", "ORDERS@us-east/1/7")
 	if err != nil || e.Offset != 7 || e.Entry.Body[1] != 255 || e.Reason != "lost tail" {
@@ -119,8 +119,7 @@ func TestEventsAreFilteredAndNoneIsReadTwice(t *testing.T) {
 	}
 }
 
-// TestAQuestionForEventsWaits: it comes back with the first that passes, and with
-// none when its time is over.
+// A long poll returns the first matching event, or nothing after the wait.
 func TestAQuestionForEventsWaits(t *testing.T) {
 	t.Parallel()
 	b := operators("us-east")["us-east"]
@@ -141,7 +140,7 @@ func TestAQuestionForEventsWaits(t *testing.T) {
 			t.Errorf("%+v", page)
 		}
 	case <-time.After(10 * time.Second):
-		t.Fatal("it does not come back")
+		t.Fatal("the request did not return")
 	}
 	page, err := c.Events(t.Context(), EventQuery{After: EventCursor{"us-east": 3}, Wait: time.Millisecond})
 	if err != nil || len(page.Events) != 0 || page.Next["us-east"] != 3 {
@@ -149,8 +148,7 @@ func TestAQuestionForEventsWaits(t *testing.T) {
 	}
 }
 
-// TestANodeThatStopsAnswersWhoeverWaits: an answer without words would pass for one of
-// another program.
+// An empty response would look like one from a foreign server.
 func TestANodeThatStopsAnswersWhoeverWaits(t *testing.T) {
 	b := operators("us-east")["us-east"]
 	s := serve(t, b)
@@ -168,7 +166,7 @@ func TestANodeThatStopsAnswersWhoeverWaits(t *testing.T) {
 			t.Errorf("%v", err)
 		}
 	case <-time.After(10 * time.Second):
-		t.Fatal("it does not come back")
+		t.Fatal("the request did not return")
 	}
 }
 
@@ -188,8 +186,7 @@ func FuzzEventCursor(f *testing.F) {
 	})
 }
 
-// TestASilentOrderShowsThatItLives: a node that works for long without news writes
-// something, or the one who waits would give it up.
+// Without keepalives the client would time out during a long step.
 func TestASilentOrderShowsThatItLives(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &lines{}

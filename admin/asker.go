@@ -11,31 +11,30 @@ import (
 	"geomq/geo/users"
 )
 
-// asker is who sent a request.
+// caller identifies the sender of a request.
 type asker struct {
-	// name is that of the users file; of others it is what is known, such as a certificate's subject.
+	// name is the name in the users file, or else a description such as a certificate's subject.
 	name string
 	role users.Role
-	// known ones are listed, or nodes of the deployment.
+	// known is set for listed users and for nodes of the deployment.
 	known bool
-	// node tells that another node asks for itself, as a part of what it does.
+	// node is set if another node makes the request on its own behalf.
 	node bool
 }
 
 type askerKey struct{}
 
-// askerOf is who sent the request that ctx belongs to.
 func askerOf(ctx context.Context) asker {
 	a, _ := ctx.Value(askerKey{}).(asker)
 	return a
 }
 
-// strangerError says that somebody has to log in first.
+// unauthenticatedError means that the caller must log in.
 type strangerError struct{ text string }
 
 func (e strangerError) Error() string { return e.text }
 
-// who finds out who sent r. The error is a strangerError where that person isn't let in.
+// authenticate identifies the sender of r. It returns an unauthenticatedError if the sender is rejected.
 func (s *Server) who(w http.ResponseWriter, r *http.Request) (asker, error) {
 	signed, err := s.signed(w, r)
 	if err != nil {
@@ -43,21 +42,21 @@ func (s *Server) who(w http.ResponseWriter, r *http.Request) (asker, error) {
 	}
 	listed := s.users()
 	if by := r.Header.Get(userHeader); signed {
-		if by == "" || r.Method != http.MethodPost { // what may be read is for the node that was asked to judge
+		if by == "" || r.Method != http.MethodPost { // the forwarding node has already authorized reads
 			return asker{name: by, role: users.Admin, known: true, node: by == ""}, nil
 		}
 		if u, ok := listed.User(by); ok {
 			return asker{name: by, role: u.Admin, known: true}, nil
 		}
 		a, err := s.stranger(listed, by)
-		a.known = true // the node is
+		a.known = true // the forwarding node is authenticated
 		return a, err
 	}
 	if name, password, given := r.BasicAuth(); given && listed != nil {
 		return s.byPassword(listed, r, name, password)
 	}
 	if !proven(r) {
-		return s.stranger(listed, "somebody at "+hostOf(r.RemoteAddr))
+		return s.stranger(listed, "anonymous at "+hostOf(r.RemoteAddr))
 	}
 	shown := r.TLS.VerifiedChains[0][0]
 	if u := listed.ByCertificate(shown); u != nil {
@@ -68,7 +67,7 @@ func (s *Server) who(w http.ResponseWriter, r *http.Request) (asker, error) {
 
 func (s *Server) byPassword(listed *users.Directory, r *http.Request, name, password string) (asker, error) {
 	if r.TLS == nil && !isLoopback(r.RemoteAddr) {
-		return asker{}, strangerError{"a password is taken only over TLS, or from the node's own machine: ask by https://, and choose another password, since this one could be read on its way"}
+		return asker{}, strangerError{"passwords are accepted only over TLS or from the node's own machine: use https://, and change this password, because it was sent in plaintext"}
 	}
 	u := listed.ByPassword(name, password)
 	if u == nil {
@@ -77,22 +76,22 @@ func (s *Server) byPassword(listed *users.Directory, r *http.Request, name, pass
 	return asker{name: u.Name, role: u.Admin, known: true}, nil
 }
 
-// stranger is somebody who isn't listed: until the users file refuses them they may do what they could
-// without one.
+// unlistedCaller handles a caller who is not in the users file. Such callers have full access unless the file refuses
+// them.
 func (s *Server) stranger(listed *users.Directory, name string) (asker, error) {
 	if listed.RefusesUnlisted() {
-		return asker{}, strangerError{fmt.Sprintf("%s is not in the users file of %s, which refuses who isn't: log in with a user's name and password (GEOMQ_USER and GEOMQ_PASSWORD), or with a certificate that it lists", name, s.name())}
+		return asker{}, strangerError{fmt.Sprintf("%s is not in the users file of %s, which refuses unlisted users: log in with a user name and password (GEOMQ_USER and GEOMQ_PASSWORD), or with a listed certificate", name, s.name())}
 	}
 	return asker{name: name, role: users.Admin}, nil
 }
 
-// name is the node's, for people.
+// name returns the node's name as region/node.
 func (s *Server) name() string {
 	self := s.identity(Outcome{})
 	return string(self.Region) + "/" + self.Node
 }
 
-// users are who is listed now; nil: there is no users file.
+// users returns the current users, or nil if there is no users file.
 func (s *Server) users() *users.Directory {
 	if s.cfg.Users == nil {
 		return nil
@@ -100,7 +99,7 @@ func (s *Server) users() *users.Directory {
 	return s.cfg.Users()
 }
 
-// lacks says why a may not do what takes the role needed; "" where a may.
+// denyReason explains why a does not have the needed role. It returns "" if a has it.
 func (s *Server) lacks(a asker, needed users.Role, what string) string {
 	if a.role.Covers(needed) {
 		return ""
@@ -111,15 +110,15 @@ func (s *Server) lacks(a asker, needed users.Role, what string) string {
 			others = append(others, u.Name)
 		}
 	}
-	has := "has no role here"
+	has := "has no admin role"
 	if a.role != "" {
 		has = "has the role " + string(a.role)
 	}
-	given := "nobody has it: give it to somebody in the users file"
+	given := "no user has it: grant it in the users file"
 	if len(others) > 0 {
-		given = "ask " + strings.Join(others[:min(len(others), 5)], ", ") + ", or have it given to you in the users file"
+		given = "ask " + strings.Join(others[:min(len(others), 5)], ", ") + ", or have it granted to you in the users file"
 	}
-	return fmt.Sprintf("%s %s, and %s takes the role %s; %s", a.name, has, what, needed, given)
+	return fmt.Sprintf("%s %s, but %s requires the role %s; %s", a.name, has, what, needed, given)
 }
 
 func hostOf(address string) string {
@@ -130,14 +129,14 @@ func hostOf(address string) string {
 	return host
 }
 
-// self is what somebody learns of themselves.
+// self describes the caller to itself.
 type self struct {
 	User string     `json:"user"`
 	Role users.Role `json:"role"`
-	// Known tells whether User is one of the users file, Login whether there is a file to log in by.
+	// Known reports whether User is in the users file. Login reports whether logging in is possible.
 	Known bool `json:"known"`
 	Login bool `json:"login,omitempty"`
-	// Orders are those that the node takes from this person, as they stand behind do/.
+	// Orders lists the operations that the caller may run, as paths relative to do/.
 	Orders []string `json:"orders"`
 }
 
@@ -153,17 +152,17 @@ func (s *Server) serveSelf(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, told)
 }
 
-// serveLogin has a browser ask for name and password where nobody is refused yet, and would be asked.
+// serveLogin makes a browser prompt for credentials even if unlisted users are accepted.
 func (s *Server) serveLogin(w http.ResponseWriter, r *http.Request) {
 	if _, _, given := r.BasicAuth(); !given && s.users() != nil {
-		demand(w, "log in with a name and password of the users file")
+		demand(w, "log in with a name and password from the users file")
 		return
 	}
-	w.Header().Set("Location", "./") // as it stands: the page may be below a path, see Forward
+	w.Header().Set("Location", "./") // relative, because the dashboard may be served under a path prefix (see Forward)
 	w.WriteHeader(http.StatusSeeOther)
 }
 
-// demand refuses who has to log in; a browser asks for name and password then.
+// requireLogin responds with 401, which makes a browser prompt for credentials.
 func demand(w http.ResponseWriter, message string) {
 	w.Header().Set("WWW-Authenticate", `Basic realm="geomq", charset="UTF-8"`)
 	refuse(w, http.StatusUnauthorized, codeForbidden, message)

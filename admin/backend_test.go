@@ -76,7 +76,7 @@ func (n *node) Entry(_ context.Context, stream string, offset geo.Offset) (Entry
 	return ViewEntry(stream, &e), nil
 }
 
-// orders is a node in region that holds n entries of ORDERS@us-east.
+// orders returns a node in region that holds n entries of ORDERS@us-east.
 func orders(region geo.Region, n geo.Offset) *node {
 	b := &node{status: three(local, held(region, n)), stream: "ORDERS@us-east", entries: map[geo.Offset]entry.Entry{}}
 	b.status.Region, b.status.Node = region, "n1"
@@ -86,7 +86,7 @@ func orders(region geo.Region, n geo.Offset) *node {
 	return b
 }
 
-// serve runs a server over b for the length of the test.
+// serve runs a server for b until the test ends.
 func serve(t *testing.T, b Backend, change ...func(*Config)) *Server {
 	t.Helper()
 	cfg := Config{Listen: "127.0.0.1:0", Backend: b, Version: "v0.1.0", Log: slog.New(slog.DiscardHandler)}
@@ -124,7 +124,7 @@ func dial(t *testing.T, url string) *Client {
 	return c
 }
 
-// fetch asks the server for path with a Host and method of choice.
+// fetch sends a request with the given method and Host.
 func fetch(t *testing.T, s *Server, method, path, host string) (int, string) {
 	t.Helper()
 	request, err := http.NewRequestWithContext(t.Context(), method, s.URL()+path, nil)

@@ -15,27 +15,26 @@ import (
 	"geomq/geo/users"
 )
 
-// SavedQuery names a node of a region, empty for any, and what a backup wants of it.
+// SavedQuery selects data for a backup. An empty Node means any node of Region.
 type SavedQuery struct {
 	Region geo.Region
 	Node   string
-	// Team and Stream name a stream, Range a stretch of it.
+	// Team and Stream identify a stream. Range selects its messages.
 	Team, Stream string
 	Range        geo.Range
 }
 
-// Saver is a Backend of which backups can be made.
+// Saver is an optional Backend interface for backups.
 type Saver interface {
-	// Saved is what the node can give.
+	// Saved describes the data that the node can back up.
 	Saved(context.Context) (saved.Region, error)
-	// SavedStream is all that is known of a stream now but its messages. It wraps ErrNotFound where none of
-	// that name lies at this node.
+	// SavedStream returns a stream's current metadata. It wraps ErrNotFound if the stream is not on this node.
 	SavedStream(ctx context.Context, team, stream string) (saved.Stream, error)
-	// SavedMessages writes those of a stretch, as package mirror/frames does.
+	// SavedMessages writes a range of messages in the format of package mirror/frames.
 	SavedMessages(ctx context.Context, q SavedQuery, to io.Writer) error
 }
 
-// serveSaved answers one question of a backup, if who asks may have all that there is.
+// serveSaved wraps a backup handler and requires the admin role.
 func (s *Server) serveSaved(answer func(Saver, http.ResponseWriter, *http.Request) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		asker := askerOf(r.Context())
@@ -45,7 +44,7 @@ func (s *Server) serveSaved(answer func(Saver, http.ResponseWriter, *http.Reques
 		}
 		if !s.trusts(r, asker) {
 			refuse(w, http.StatusForbidden, codeForbidden, fmt.Sprintf(
-				"this node listens at %s, beyond loopback, and you have shown no certificate: it gives backups there only with tls.verify, or with insecure: true, in its configuration", s.Addr()))
+				"this node listens on the non-loopback address %s and you presented no certificate: backups there require tls.verify or insecure: true in its configuration", s.Addr()))
 			return
 		}
 		if s.elsewhere(w, r) {
@@ -86,17 +85,18 @@ func serveSavedMessages(saver Saver, w http.ResponseWriter, r *http.Request) err
 		return err
 	}
 	if q.Range.First == 0 || q.Range.Len() == 0 {
-		return fmt.Errorf("%w: first and last name a stretch of the stream", ErrBadRequest)
+		return fmt.Errorf("%w: first and last must specify a non-empty range of the stream", ErrBadRequest)
 	}
 	out := &longAnswer{w: w}
 	err := saver.SavedMessages(r.Context(), q, out)
-	if err != nil && out.begun { // an answer that is cut off must not look like a whole one
+	if err != nil && out.begun { // a truncated response must not look complete
 		panic(http.ErrAbortHandler)
 	}
 	return err
 }
 
-// longAnswer is one that may take long as a whole, while somebody reads it.
+// streamingWriter extends the write deadline on every write, so that a long response can continue while the client
+// reads it.
 type longAnswer struct {
 	w     http.ResponseWriter
 	begun bool
@@ -111,7 +111,7 @@ func (a *longAnswer) Write(p []byte) (int, error) {
 	return a.w.Write(p)
 }
 
-// savedPatience is how long a node may take to say all about a stream.
+// backupTimeout limits how long a node may take to return backup metadata.
 const savedPatience = time.Minute
 
 func (q SavedQuery) values() url.Values {
@@ -123,20 +123,20 @@ func (q SavedQuery) values() url.Values {
 	return values
 }
 
-// Saved asks a node what it can give to a backup.
+// Saved returns a description of the data that a node can back up.
 func (c *Client) Saved(ctx context.Context, q SavedQuery) (region saved.Region, err error) {
 	err = c.readWithin(ctx, savedPatience, apiPath+"backup?"+q.values().Encode(), &region)
 	return region, err
 }
 
-// SavedStream asks a node for all that is known of a stream but its messages.
+// SavedStream returns a stream's metadata.
 func (c *Client) SavedStream(ctx context.Context, q SavedQuery) (stream saved.Stream, err error) {
 	err = c.readWithin(ctx, savedPatience, apiPath+"backup/stream?"+q.values().Encode(), &stream)
 	return stream, err
 }
 
-// SavedMessages asks a node for a stretch of a stream, to be read by package mirror/frames. A node that falls
-// silent ends it with an error.
+// SavedMessages returns a range of a stream in the format of package mirror/frames. Reads fail if the node stops
+// sending.
 func (c *Client) SavedMessages(ctx context.Context, q SavedQuery) (io.ReadCloser, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	values := q.values()
@@ -150,7 +150,7 @@ func (c *Client) SavedMessages(ctx context.Context, q SavedQuery) (io.ReadCloser
 	return &listened{ctx: ctx, client: c, body: response.Body, quiet: time.AfterFunc(c.silence, func() { cancel(errSilent) }), cancel: cancel}, nil
 }
 
-// listened is an answer that ends where the node is silent for too long.
+// timeoutReader is a response body that fails if the node sends nothing for too long.
 type listened struct {
 	ctx    context.Context
 	client *Client
@@ -162,7 +162,7 @@ type listened struct {
 func (h *listened) Read(p []byte) (int, error) {
 	h.quiet.Reset(h.client.silence)
 	n, err := h.body.Read(p)
-	h.quiet.Stop() // the time that the reader takes is not the node's
+	h.quiet.Stop() // time spent in the caller does not count
 	if err != nil && err != io.EOF {
 		if h.ctx.Err() != nil {
 			err = context.Cause(h.ctx)

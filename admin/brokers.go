@@ -8,39 +8,35 @@ import (
 	"geomq/geo"
 )
 
-// Copy is what one broker of a region holds of a log, in the words of RocketMQ's
-// haStatus.
+// Copy is one broker's copy of a log. Its fields follow RocketMQ's haStatus.
 type Copy struct {
-	// Node is the broker's.
 	Node string `json:"node"`
-	// Master tells whether it accepts the log's writes.
+	// Master reports whether the broker accepts the log's writes.
 	Master bool `json:"master"`
-	// InSync tells whether it has what the master has, or had a moment ago.
+	// InSync reports whether the copy is caught up with the master, or was very recently.
 	InSync bool `json:"inSync"`
-	// Diff is how many writes a slave is behind, SlaveAckOffset therefore the offset
-	// up to which it has confirmed at least; of the master, the log's end.
+	// Diff is a slave's lag in writes. SlaveAckOffset is a lower bound on the offset it has acknowledged; for the
+	// master it is the last offset.
 	Diff           uint64     `json:"diff"`
 	SlaveAckOffset geo.Offset `json:"slaveAckOffset"`
-	// TransferredByteInSecond is what came to a slave in a second, lately. With mode async
-	// that is what its link carried, compressed. With mode sync JetStream does not count by
-	// log: it is what the entries take in the store that the slave confirmed.
+	// TransferredByteInSecond is a slave's recent replication rate. With mode async it is the compressed traffic of its
+	// link. With mode sync JetStream has no per-log counter, so it is the stored size of the acknowledged entries.
 	TransferredByteInSecond uint64 `json:"transferredByteInSecond"`
-	// Offline says that the master's broker does not reach it.
+	// Offline means that the master's broker cannot reach it.
 	Offline bool `json:"offline,omitempty"`
-	// SilentSeconds is for how long a node that is offline has said nothing.
+	// SilentSeconds is the time since an offline node was last seen.
 	SilentSeconds float64 `json:"silentSeconds,omitempty"`
 }
 
-// Drain is a broker that gives up its work, or has.
+// Drain is a broker that is draining or drained.
 type Drain struct {
 	Region geo.Region `json:"region"`
 	Node   string     `json:"node"`
 	Since  time.Time  `json:"since"`
 }
 
-// DrainOrder has a broker hand over what it leads, and sends its clients elsewhere by
-// way of the gateways, so that it may be stopped. It stays so until it is started
-// again or Undo is ordered.
+// DrainOrder makes a broker transfer its leaderships and move its clients through the gateways, so that it can be
+// stopped. It stays drained until it restarts or the operation is sent with Undo.
 type DrainOrder struct {
 	Region geo.Region `json:"region"`
 	Node   string     `json:"node"`
@@ -54,16 +50,16 @@ func (DrainOrder) Verb() string { return "broker drain" }
 // Dry implements Order.
 func (o DrainOrder) Dry() bool { return o.DryRun }
 
-// In implements Order: the broker's region.
+// In implements Order. It returns the broker's region.
 func (o DrainOrder) In() (geo.Region, error) {
 	if o.Node == "" {
-		return "", fmt.Errorf("%w: name the broker to drain; geomq broker ls lists them", ErrBadRequest)
+		return "", fmt.Errorf("%w: specify the broker to drain; geomq broker ls lists them", ErrBadRequest)
 	}
 	return o.Region, checkRegion(o.Region)
 }
 
-// Drainer is what an Operator also is whose broker can be drained. Its error is
-// ErrElsewhere where the order names another node.
+// Drainer is an optional Operator interface for draining a broker. Drain returns ErrElsewhere if the operation names
+// another node.
 type Drainer interface {
 	Drain(ctx context.Context, order DrainOrder, report Report) (Outcome, error)
 }

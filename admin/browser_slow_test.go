@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// browser is Chromium with one page, driven by its debugging protocol over two pipes.
+// browser is Chromium with one page, driven over its debugging pipes.
 type browser struct {
 	t       *testing.T
 	orders  *os.File
@@ -65,7 +65,7 @@ func browse(t *testing.T) *browser {
 	return b
 }
 
-// do gives an order and reads its answer.
+// do sends a command and reads its response.
 func (b *browser) do(method string, params, result any) {
 	b.t.Helper()
 	b.last++
@@ -107,7 +107,7 @@ func (b *browser) do(method string, params, result any) {
 	}
 }
 
-// js is the value of an expression in the page.
+// js evaluates an expression in the page.
 func (b *browser) js(expression string) any {
 	b.t.Helper()
 	var answer struct {
@@ -121,12 +121,12 @@ func (b *browser) js(expression string) any {
 	return answer.Result.Value
 }
 
-// open shows a page in a window of that size, in a language and a theme.
+// open loads a page with the given window width, language and theme.
 func (b *browser) open(url string, width int, language, theme string) {
 	b.t.Helper()
 	b.do("Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": 820, "deviceScaleFactor": 1, "mobile": width < 600}, nil)
 	remembered := `localStorage.setItem("geomq.language", "` + language + `"); localStorage.setItem("geomq.theme", "` + theme + `")`
-	b.do("Page.addScriptToEvaluateOnNewDocument", map[string]any{"source": remembered}, nil) // the last one counts
+	b.do("Page.addScriptToEvaluateOnNewDocument", map[string]any{"source": remembered}, nil) // the last script wins
 	b.do("Page.navigate", map[string]any{"url": url}, nil)
 	b.until("document.readyState === 'complete' && typeof desk === 'object'")
 }
@@ -136,7 +136,7 @@ func (b *browser) until(condition string) {
 	b.t.Helper()
 	for late := time.Now().Add(20 * time.Second); b.js("Boolean("+condition+")") != true; time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(late) {
-			b.t.Fatalf("it doesn't come to %s:\n%v", condition, b.js("document.body.innerText"))
+			b.t.Fatalf("timed out waiting for %s:\n%v", condition, b.js("document.body.innerText"))
 		}
 	}
 }

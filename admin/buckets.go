@@ -10,44 +10,44 @@ import (
 	"geomq/geo"
 )
 
-// BucketState says what clients can do with a bucket in one region.
+// BucketState describes a bucket's availability in one region.
 type BucketState string
 
 const (
 	// BucketOpen can be read and written.
 	BucketOpen BucketState = "open"
-	// BucketReadOnly can be read: its home can't be reached, or takes nothing.
+	// BucketReadOnly can only be read, because its home region is unreachable or rejects writes.
 	BucketReadOnly BucketState = "read-only"
-	// BucketWaiting is not there yet.
+	// BucketWaiting does not exist in the region yet.
 	BucketWaiting BucketState = "waiting"
 )
 
-// Bucket is a KV bucket that all regions have.
+// Bucket is a KV bucket that is replicated to all regions.
 type Bucket struct {
 	Name geo.Bucket `json:"name"`
-	// Home is the region that decides what is in it.
+	// Home is the region that orders all writes.
 	Home geo.Region `json:"home"`
-	// History is how many revisions of each key stay.
+	// History is the number of revisions kept per key.
 	History int `json:"history"`
-	// Log is the stream in which its home writes it.
+	// Log is the stream that the home region writes.
 	Log string `json:"log"`
-	// Copies are those of the regions that spoke.
+	// Copies has one element for each region that responded.
 	Copies []BucketCopy `json:"copies"`
 }
 
-// BucketCopy is a bucket as one region shows it to clients.
+// BucketCopy is one region's copy of a bucket.
 type BucketCopy struct {
 	Region geo.Region  `json:"region"`
 	State  BucketState `json:"state"`
-	// Revision is the newest one there, Revisions how many there are.
+	// Revision is the latest revision and Revisions is the number stored.
 	Revision  uint64 `json:"revision"`
 	Revisions uint64 `json:"revisions"`
 	Bytes     uint64 `json:"bytes"`
-	// Problem says what keeps it from being as it should.
+	// Problem describes what is wrong with the copy, if anything.
 	Problem string `json:"problem,omitempty"`
 }
 
-// CreateBucketOrder makes a KV bucket in all regions. It is carried out in Home.
+// CreateBucketOrder creates a KV bucket in all regions. It runs in Home.
 type CreateBucketOrder struct {
 	Bucket  geo.Bucket `json:"bucket"`
 	Home    geo.Region `json:"home"`
@@ -55,18 +55,18 @@ type CreateBucketOrder struct {
 	DryRun  bool       `json:"dry_run,omitempty"`
 }
 
-// DeleteBucketOrder removes one from all regions, with all that is in it.
+// DeleteBucketOrder deletes a bucket and its contents in all regions.
 type DeleteBucketOrder struct {
 	Bucket geo.Bucket `json:"bucket"`
 	Reason string     `json:"reason,omitempty"`
 	DryRun bool       `json:"dry_run,omitempty"`
 }
 
-// MoveBucketOrder gives a bucket another home, Home, where it is carried out.
+// MoveBucketOrder makes Home the bucket's home region. It runs in Home.
 type MoveBucketOrder struct {
 	Bucket geo.Bucket `json:"bucket"`
 	Home   geo.Region `json:"home"`
-	// Lost says that the home which it has is lost.
+	// Lost declares that the current home region is lost.
 	Lost   bool   `json:"lost,omitempty"`
 	Reason string `json:"reason,omitempty"`
 	DryRun bool   `json:"dry_run,omitempty"`
@@ -78,12 +78,12 @@ func (MoveBucketOrder) Verb() string { return "bucket move" }
 // Dry implements Order.
 func (o MoveBucketOrder) Dry() bool { return o.DryRun }
 
-// In implements Order: the home that it is to have.
+// In implements Order. It returns the new home region.
 func (o MoveBucketOrder) In() (geo.Region, error) {
 	return o.Home, firstError(checkBucket(o.Bucket), checkRegion(o.Home))
 }
 
-// mostHistory is JetStream's for KV buckets.
+// maxHistory is JetStream's limit for KV buckets.
 const mostHistory = 64
 
 // Verb implements Order.
@@ -98,7 +98,7 @@ func (o CreateBucketOrder) Dry() bool { return o.DryRun }
 // Dry implements Order.
 func (o DeleteBucketOrder) Dry() bool { return o.DryRun }
 
-// In implements Order: the bucket's home.
+// In implements Order. It returns the bucket's home region.
 func (o CreateBucketOrder) In() (geo.Region, error) {
 	var err error
 	if o.History < 1 || o.History > mostHistory {
@@ -107,7 +107,7 @@ func (o CreateBucketOrder) In() (geo.Region, error) {
 	return o.Home, firstError(checkBucket(o.Bucket), checkRegion(o.Home), err)
 }
 
-// In implements Order: any region can do it.
+// In implements Order. Any region can run the operation.
 func (o DeleteBucketOrder) In() (geo.Region, error) { return "", checkBucket(o.Bucket) }
 
 func checkBucket(b geo.Bucket) error {
@@ -117,15 +117,15 @@ func checkBucket(b geo.Bucket) error {
 	return nil
 }
 
-// BucketKeeper is what an Operator also is whose node looks after buckets of all regions.
+// BucketKeeper is an optional Operator interface for managing multi-region buckets.
 type BucketKeeper interface {
 	CreateBucket(ctx context.Context, order CreateBucketOrder, report Report) (Outcome, error)
 	MoveBucket(ctx context.Context, order MoveBucketOrder, report Report) (Outcome, error)
 	DeleteBucket(ctx context.Context, order DeleteBucketOrder, report Report) (Outcome, error)
 }
 
-// takeBuckets adds how another node's region shows them. Of one region's nodes the first counts that shows a bucket.
-// A problem is taken from any node, because only the leader of the bucket's log detects some of them.
+// mergeBuckets merges another node's bucket status into s. For each region, the first node that has the bucket wins. A
+// problem is taken from any node, because only the leader of the bucket's log detects some of them.
 func (s *Status) takeBuckets(all []Bucket) {
 	for _, b := range all {
 		at := slices.IndexFunc(s.Buckets, func(o Bucket) bool { return o.Name == b.Name })
@@ -150,7 +150,7 @@ func (s *Status) takeBuckets(all []Bucket) {
 	}
 }
 
-// homeSentence says which buckets can't be written without a region, or nothing.
+// homeSentence lists the buckets that become read-only without region, or returns "".
 func (s *Status) homeSentence(region geo.Region) string {
 	var names []string
 	for i := range s.Buckets {
@@ -161,10 +161,10 @@ func (s *Status) homeSentence(region geo.Region) string {
 	if len(names) == 0 {
 		return ""
 	}
-	return "; without it nobody writes its buckets: " + someOf(names, 0)
+	return "; without it these buckets are read-only: " + someOf(names, 0)
 }
 
-// bucketTroubles tells which buckets can't be written, and what is wrong with copies.
+// bucketProblems reports buckets that cannot be written and copies with problems.
 func (s *Status) bucketTroubles() (all []Trouble) {
 	var lost []string
 	home := geo.Region("")
@@ -180,7 +180,7 @@ func (s *Status) bucketTroubles() (all []Trouble) {
 		}
 	}
 	if len(lost) > 0 {
-		all = append(all, Trouble{Kind: TroubleLog, Grave: true, Region: home, Text: fmt.Sprintf("nobody can write the buckets whose home is lost (%s): start %s again, or give them another home (geomq bucket move --help)", strings.Join(lost, ", "), home)})
+		all = append(all, Trouble{Kind: TroubleLog, Grave: true, Region: home, Text: fmt.Sprintf("buckets are read-only because their home region is down (%s): restart %s, or move them to another region (geomq bucket move --help)", strings.Join(lost, ", "), home)})
 	}
 	return all
 }

@@ -7,27 +7,26 @@ import (
 	"geomq/geo"
 )
 
-// TestBucketsWithoutTheirHome: a status tells what hangs on a region, and what to do once it is lost.
 func TestBucketsWithoutTheirHome(t *testing.T) {
 	s := Status{Scope: ScopeAll, Regions: []Region{{Name: "us-east", State: RegionUp}, {Name: "eu-west", State: RegionUp}}}
 	s.takeBuckets([]Bucket{{Name: "conf", Home: "us-east", Copies: []BucketCopy{{Region: "eu-west", State: BucketWaiting}}}})
 	s.takeBuckets([]Bucket{{Name: "conf", Home: "us-east", Copies: []BucketCopy{{Region: "us-east", State: BucketOpen}, {Region: "eu-west", State: BucketOpen}}}})
 	if len(s.Buckets) != 1 || len(s.Buckets[0].Copies) != 2 || s.Buckets[0].Copies[0].State != BucketOpen {
-		t.Errorf("the regions' words together: %+v", s.Buckets)
+		t.Errorf("merged buckets: %+v", s.Buckets)
 	}
 	if got := s.homeSentence("us-east"); !strings.Contains(got, "conf") || s.homeSentence("eu-west") != "" {
-		t.Errorf("the verdict on us-east adds %q", got)
+		t.Errorf("the assessment of us-east adds %q", got)
 	}
 	if got := s.bucketTroubles(); len(got) > 0 {
-		t.Errorf("all is well, and there is trouble: %+v", got)
+		t.Errorf("unexpected problems: %+v", got)
 	}
 	s.Regions[0].State = RegionUnreachable
 	if got := s.bucketTroubles(); len(got) != 1 || !got[0].Grave || got[0].Region != "us-east" {
-		t.Errorf("the home is lost: %+v", got)
+		t.Errorf("with the home region down: %+v", got)
 	}
 }
 
-// TestNobodyRemovesEntriesOfABucketsLog by their offsets: the bucket would go on showing them.
+// The bucket would keep showing entries that were removed by offset.
 func TestNobodyRemovesEntriesOfABucketsLog(t *testing.T) {
 	stream := geo.CommitLog{Log: geo.Bucket("conf").Log(1), Queue: geo.SoleQueue, Origin: "us-east"}.Stream()
 	for _, order := range []Order{PurgeOrder{Log: stream, Before: 3}, DeleteOrder{Log: stream, Offsets: geo.Ranges{{First: 1, Last: 1}}}} {

@@ -8,38 +8,38 @@ import (
 	"geomq/geo"
 )
 
-// certificateNotice is how long before a certificate expires people are told.
+// certificateNotice is how long before expiry a warning is reported.
 const certificateNotice = 30 * 24 * time.Hour
 
-// Certificate is what a node shows others to prove who it is.
+// Certificate describes a node's TLS certificate.
 type Certificate struct {
 	Region geo.Region `json:"region"`
 	Node   string     `json:"node"`
 	File   string     `json:"file"`
-	// Until is when it expires, or an authority that it needs.
+	// Until is the earliest expiry of the certificate and the CAs it depends on.
 	Until time.Time `json:"until"`
-	// Refused says why the node goes on with this one although the file holds another one.
+	// Refused explains why a newer certificate in File was not loaded.
 	Refused string `json:"refused,omitempty"`
-	// Optional says that others may speak with the node without TLS. Clear lists the brokers
-	// that its links reach so, with the reasons.
+	// Optional means that the node also accepts plaintext connections. Clear lists the brokers that its links reach in
+	// plaintext, with the reasons.
 	Optional bool     `json:"optional,omitempty"`
 	Clear    []string `json:"clear,omitempty"`
 }
 
-// Problem says what a person should see to with the certificate itself; empty if nothing.
+// Problem describes a problem with the certificate itself, or returns "".
 func (c *Certificate) Problem(now time.Time) string {
-	const cure = "put a new one for the same hosts into its place, which needs no restart"
+	const cure = "replace it with a new one for the same hosts; no restart is needed"
 	who := fmt.Sprintf("the certificate of %s/%s", c.Region, c.Node)
 	date := c.Until.UTC().Format(time.DateOnly)
 	var parts []string
 	switch {
 	case c.expired(now):
-		parts = append(parts, fmt.Sprintf("%s has expired on %s: others refuse the node; %s", who, date, cure))
+		parts = append(parts, fmt.Sprintf("%s expired on %s, so other nodes reject the node; %s", who, date, cure))
 	case c.Until.Sub(now) < certificateNotice:
-		parts = append(parts, fmt.Sprintf("%s expires on %s, and others refuse the node then; %s", who, date, cure))
+		parts = append(parts, fmt.Sprintf("%s expires on %s, after which other nodes will reject the node; %s", who, date, cure))
 	}
 	if c.Refused != "" {
-		parts = append(parts, fmt.Sprintf("%s is still the one of before, since %s", who, c.Refused))
+		parts = append(parts, fmt.Sprintf("%s was not reloaded: %s", who, c.Refused))
 	}
 	return strings.Join(parts, "; ")
 }
@@ -55,9 +55,9 @@ func (c *Certificate) troubles(now time.Time) []Trouble {
 		add(c.expired(now), text)
 	}
 	if c.Optional {
-		text := fmt.Sprintf("%s/%s speaks in clear with who speaks no TLS: take tls.optional away when all nodes and clients do", c.Region, c.Node)
+		text := fmt.Sprintf("%s/%s accepts plaintext connections: remove tls.optional once all nodes and clients use TLS", c.Region, c.Node)
 		if len(c.Clear) > 0 {
-			text += "; its links don't yet with " + strings.Join(c.Clear, ", ")
+			text += "; its links still use plaintext with " + strings.Join(c.Clear, ", ")
 		}
 		add(false, text)
 	}

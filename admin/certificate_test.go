@@ -11,12 +11,12 @@ func TestCertificatesThatNeedSomebody(t *testing.T) {
 	for name, one := range map[string]struct {
 		cert  Certificate
 		grave bool
-		says  string // nothing: there is no trouble
+		says  string // empty if there is no problem
 	}{
 		"fresh":               {Certificate{Until: now.Add(31 * 24 * time.Hour)}, false, ""},
 		"expires in a month":  {Certificate{Until: now.Add(29 * 24 * time.Hour)}, false, "expires on 2026-03-30"},
-		"expired":             {Certificate{Until: now}, true, "has expired on 2026-03-01"},
-		"a newer one refused": {Certificate{Until: now.AddDate(1, 0, 0), Refused: "it is not for a"}, false, "since it is not for a"},
+		"expired":             {Certificate{Until: now}, true, "expired on 2026-03-01"},
+		"a newer one refused": {Certificate{Until: now.AddDate(1, 0, 0), Refused: "it is not for a"}, false, "was not reloaded: it is not for a"},
 		"optional":            {Certificate{Until: now.AddDate(1, 0, 0), Optional: true, Clear: []string{"b:4222: it speaks no TLS yet"}}, false, "b:4222"},
 	} {
 		one.cert.Region, one.cert.Node = "us-east", "us-east-1"

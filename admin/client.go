@@ -17,30 +17,29 @@ import (
 )
 
 const (
-	// askTimeout bounds every question but that for digests; orders have no bound.
+	// requestTimeout limits every request except digests and operations.
 	askTimeout = 15 * time.Second
-	// maxBody is the longest answer that is read, base64 of the largest entry
-	// that NATS allows (64 MiB) included.
+	// maxBody is the largest response that is read. It fits the largest NATS message (64 MiB) in base64.
 	maxBody = 96 << 20
 	silence = 30 * time.Second
-	// maxError is how much of an error's answer is read.
+	// maxError limits how much of an error response is read.
 	maxError = 64 << 10
 )
 
-// Client reads the admin API of one node. It may be used from many goroutines.
+// Client is a client for one node's admin API. It is safe for concurrent use.
 type Client struct {
 	base string
 	http *http.Client
-	// silence is how long a node may be silent between two lines of an answer.
+	// readTimeout is the longest allowed pause between two lines of a response.
 	silence time.Duration
 }
 
-// NewClient returns a Client for the node at base, e.g. "http://127.0.0.1:8300"
-// or "127.0.0.1:8300". It asks nothing yet. The error wraps ErrBadRequest.
+// NewClient returns a Client for the node at base, such as "http://127.0.0.1:8300" or "127.0.0.1:8300". It does not
+// connect. The error wraps ErrBadRequest.
 func NewClient(base string) (*Client, error) { return NewSecureClient(base, nil) }
 
-// NewSecureClient is NewClient for a node that speaks TLS, if secure isn't nil: then an
-// address without a scheme is one of https.
+// NewSecureClient is like NewClient but uses TLS if secure is not nil. An address without a scheme then defaults to
+// https.
 func NewSecureClient(base string, secure *tls.Config) (*Client, error) {
 	return Login{}.Client(base, secure)
 }
@@ -51,13 +50,12 @@ func newClient(base string, with *http.Client) (*Client, error) {
 	}
 	u, err := url.Parse(base)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return nil, fmt.Errorf("%w: %q is no address of an admin API; one looks like http://127.0.0.1:8300", ErrBadRequest, base)
+		return nil, fmt.Errorf("%w: invalid admin API address %q; expected a value like http://127.0.0.1:8300", ErrBadRequest, base)
 	}
 	return &Client{base: u.Scheme + "://" + u.Host, http: with, silence: silence}, nil
 }
 
-// newHTTPClient is a client that goes straight to the node: no proxy, no
-// redirects.
+// newHTTPClient returns a client that uses no proxy and follows no redirects.
 func newHTTPClient(secure *tls.Config, login Login) *http.Client {
 	return &http.Client{
 		Transport: proving{login: login, Transport: &http.Transport{
@@ -70,14 +68,13 @@ func newHTTPClient(secure *tls.Config, login Login) *http.Client {
 	}
 }
 
-// URL is the base address of the node.
+// URL returns the node's base address.
 func (c *Client) URL() string { return c.base }
 
-// Close drops connections that are not in use.
+// Close closes idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
-// Status asks for the node's own view or for that of all nodes. Errors wrap
-// ErrNoAnswer or ErrForeign.
+// Status returns the view of this node or of all nodes. Errors wrap ErrNoAnswer or ErrForeign.
 func (c *Client) Status(ctx context.Context, scope Scope) (Status, error) {
 	return c.status(ctx, url.Values{"scope": {string(scope)}})
 }
@@ -88,21 +85,19 @@ func (c *Client) status(ctx context.Context, query url.Values) (Status, error) {
 		return Status{}, err
 	}
 	if s.API != APIVersion {
-		return Status{}, &ForeignError{URL: c.base, Reason: fmt.Sprintf("it speaks API %q, this program speaks %s", s.API, APIVersion)}
+		return Status{}, &ForeignError{URL: c.base, Reason: fmt.Sprintf("it uses API %q, but this program uses %s", s.API, APIVersion)}
 	}
 	return s, nil
 }
 
-// Entry reads one entry as this region holds it; ErrNotFound is in the error
-// where there is none.
+// Entry reads one entry from this region's copy. The error wraps ErrNotFound if there is none.
 func (c *Client) Entry(ctx context.Context, stream string, offset geo.Offset) (EntryView, error) {
 	var v EntryView
 	err := c.read(ctx, fmt.Sprintf("%sentries/%s/%d", apiPath, url.PathEscape(stream), offset), &v)
 	return v, err
 }
 
-// Ready is nil where the node can work, and wraps ErrNotReady with the node's
-// reason where it can't.
+// Ready returns nil if the node is ready. Otherwise the error wraps ErrNotReady and includes the node's reason.
 func (c *Client) Ready(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
@@ -131,7 +126,7 @@ func (c *Client) readWithin(ctx context.Context, timeout time.Duration, path str
 	case err != nil:
 		return &UnreachableError{URL: c.base, Err: err}
 	case len(body) > maxBody:
-		return &ForeignError{URL: c.base, Reason: fmt.Sprintf("its answer is longer than %d bytes", maxBody)}
+		return &ForeignError{URL: c.base, Reason: fmt.Sprintf("its response is longer than %d bytes", maxBody)}
 	}
 	if err := json.Unmarshal(body, value); err != nil {
 		return &ForeignError{URL: c.base, Reason: err.Error()}
@@ -139,7 +134,7 @@ func (c *Client) readWithin(ctx context.Context, timeout time.Duration, path str
 	return nil
 }
 
-// open sends the request; the response has status 200 and an open body.
+// open sends a GET request. On success the status is 200 and the caller must close the body.
 func (c *Client) open(ctx context.Context, path string) (*http.Response, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, c.base+path, nil)
 	if err != nil {
@@ -148,7 +143,7 @@ func (c *Client) open(ctx context.Context, path string) (*http.Response, error) 
 	return c.send(request)
 }
 
-// send is open for any request.
+// send is like open for an arbitrary request.
 func (c *Client) send(request *http.Request) (*http.Response, error) {
 	response, err := c.http.Do(request)
 	if err != nil {
@@ -161,23 +156,23 @@ func (c *Client) send(request *http.Request) (*http.Response, error) {
 	return nil, c.refused(response)
 }
 
-// refused makes an error of an answer that is none.
+// responseError converts a non-200 response to an error.
 func (c *Client) refused(response *http.Response) error {
 	text, err := io.ReadAll(io.LimitReader(response.Body, maxError))
 	if err != nil {
 		return &UnreachableError{URL: c.base, Err: err}
 	}
 	if strings.Contains(string(text), "HTTP request to an HTTPS server") {
-		return &ForeignError{URL: c.base, Reason: "it speaks TLS: write https:// in front of its address"}
+		return &ForeignError{URL: c.base, Reason: "it uses TLS: prefix its address with https://"}
 	}
 	var body errorBody
 	if json.Unmarshal(text, &body) != nil || body.Error == nil {
-		return &ForeignError{URL: c.base, Reason: "it answers " + response.Status}
+		return &ForeignError{URL: c.base, Reason: "it responded with " + response.Status}
 	}
 	return &Error{URL: c.base, Status: response.StatusCode, Code: body.Error.Code, Message: body.Error.Message}
 }
 
-// unwrapURL takes off the *url.Error, which would tell the address twice.
+// unwrapURL removes the *url.Error, which would repeat the address.
 func unwrapURL(err error) error {
 	var wrapped *url.Error
 	if errors.As(err, &wrapped) {

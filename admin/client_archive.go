@@ -8,8 +8,8 @@ import (
 	"geomq/geo"
 )
 
-// Ledger reads a page of region's ledger, or of that of q.Node there; any node may be asked.
-// Errors wrap ErrNotReady where it does not answer.
+// Ledger reads a page of the ledger of region, or of q.Node in it, through any node. The error wraps ErrNotReady if the
+// target does not respond.
 func (c *Client) Ledger(ctx context.Context, region geo.Region, q LedgerQuery) (LedgerPage, error) {
 	values := url.Values{"region": {string(region)}, "open": {strconv.FormatBool(q.Open)}}
 	setIf(values, "node", q.Node)
@@ -23,8 +23,8 @@ func (c *Client) Ledger(ctx context.Context, region geo.Region, q LedgerQuery) (
 	return page, err
 }
 
-// LedgerEntry reads one record of region's ledger, or of that of node there if it isn't
-// empty; ErrNotFound is in the error where that has none of this id.
+// LedgerEntry reads one record from the ledger of region, or of node if it is not empty. The error wraps ErrNotFound
+// for an unknown id.
 func (c *Client) LedgerEntry(ctx context.Context, region geo.Region, node, id string) (LedgerEntry, error) {
 	values := url.Values{"region": {string(region)}, "id": {id}}
 	setIf(values, "node", node)
@@ -33,7 +33,7 @@ func (c *Client) LedgerEntry(ctx context.Context, region geo.Region, node, id st
 	return entry, err
 }
 
-// Events reads events as the node's region knows them.
+// Events reads the events known to the node's region.
 func (c *Client) Events(ctx context.Context, q EventQuery) (EventPage, error) {
 	values := url.Values{"kind": q.Kinds}
 	setIf(values, "after", q.After.String())

@@ -18,11 +18,10 @@ import (
 // maxLine is the longest line of digests that is read.
 const maxLine = 64 << 10
 
-var errSilent = errors.New("it fell silent")
+var errSilent = errors.New("the node stopped responding")
 
-// Digests gives the stretches of q to yield, in order. It is nil only where the
-// node said that it told everything; a stream that was cut off wraps ErrNoAnswer,
-// and yield's own error is returned as it is.
+// Digests calls yield for each range of q, in order. It returns nil only if the node confirmed that the response is
+// complete. A truncated response wraps ErrNoAnswer, and an error from yield is returned unchanged.
 func (c *Client) Digests(ctx context.Context, q DigestQuery, yield func(verify.Stretch) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -36,7 +35,7 @@ func (c *Client) Digests(ctx context.Context, q DigestQuery, yield func(verify.S
 	lines := bufio.NewScanner(response.Body)
 	lines.Buffer(make([]byte, 0, 4<<10), maxLine)
 	for lines.Scan() {
-		quiet.Stop() // the time that yield takes is not the node's
+		quiet.Stop() // time spent in yield does not count
 		done, err := c.digestLine(lines.Bytes(), yield)
 		if done || err != nil {
 			return err
@@ -56,7 +55,7 @@ func digestPath(q DigestQuery) string {
 	return apiPath + "digests?" + values.Encode()
 }
 
-// digestLine takes one line: a stretch, the end, or an error.
+// digestLine handles one line: a digest, the end marker or an error.
 func (c *Client) digestLine(line []byte, yield func(verify.Stretch) error) (done bool, err error) {
 	var end struct {
 		doneLine
@@ -75,12 +74,12 @@ func (c *Client) digestLine(line []byte, yield func(verify.Stretch) error) (done
 	}
 	var s verify.Stretch
 	if err := json.Unmarshal(line, &s); err != nil {
-		return false, &ForeignError{URL: c.base, Reason: fmt.Sprintf("%.80q is no stretch: %v", line, err)}
+		return false, &ForeignError{URL: c.base, Reason: fmt.Sprintf("invalid digest line %.80q: %v", line, err)}
 	}
 	return false, yield(s)
 }
 
-// cutOff says that the lines ended without a last one.
+// truncatedError returns the error for a response without an end marker.
 func (c *Client) cutOff(err error) error {
 	switch {
 	case errors.Is(err, bufio.ErrTooLong):

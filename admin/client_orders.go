@@ -12,14 +12,14 @@ import (
 	"time"
 )
 
-// maxOrderLine is the longest line of an order's answer that is read.
+// maxOrderLine limits the length of a line in an operation's response.
 const maxOrderLine = 16 << 20
 
-// Do sends an order and gives its news to progress, which may be nil. It is nil
-// only where the node told the outcome; what was cut off wraps ErrNoAnswer, and may
-// have been carried out in part: sending the order again finishes it. Other errors
-// wrap ErrBadRequest, ErrRefused, ErrForbidden, ErrNotFound or ErrNotReady. A ctx
-// that ends breaks the order off.
+// Do runs an operation and reports its steps to progress, which may be nil. Cancelling ctx cancels the operation.
+//
+// The error is nil only if the node reported an outcome. If the response is truncated, the error wraps ErrNoAnswer and
+// the operation may be partly applied; sending it again completes it. Other errors wrap ErrBadRequest, ErrRefused,
+// ErrForbidden, ErrNotFound or ErrNotReady.
 func (c *Client) Do(ctx context.Context, order Order, progress Report) (Outcome, error) {
 	if _, err := order.In(); err != nil {
 		return Outcome{}, err
@@ -52,7 +52,7 @@ func (c *Client) Do(ctx context.Context, order Order, progress Report) (Outcome,
 	return Outcome{}, c.brokenOff(ctx, lines.Err())
 }
 
-// post sends an order; the response has status 200 and an open body.
+// post sends an operation. On success the status is 200 and the caller must close the body.
 func (c *Client) post(ctx context.Context, path string, body []byte) (*http.Response, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, c.base+path, bytes.NewReader(body))
 	if err != nil {
@@ -63,11 +63,11 @@ func (c *Client) post(ctx context.Context, path string, body []byte) (*http.Resp
 	return c.send(request)
 }
 
-// orderLine takes one line: news, the outcome, an error, or a sign of life.
+// orderLine handles one line: a progress step, the outcome, an error or a keepalive.
 func (c *Client) orderLine(text []byte, progress Report) (*Outcome, error) {
 	var line orderLine
 	if err := json.Unmarshal(text, &line); err != nil {
-		return nil, &ForeignError{URL: c.base, Reason: fmt.Sprintf("%.80q is no news of an order: %v", text, err)}
+		return nil, &ForeignError{URL: c.base, Reason: fmt.Sprintf("invalid progress line %.80q: %v", text, err)}
 	}
 	if line.Error != nil {
 		return nil, &Error{URL: c.base, Code: line.Error.Code, Message: line.Error.Message}
@@ -78,13 +78,13 @@ func (c *Client) orderLine(text []byte, progress Report) (*Outcome, error) {
 	return line.Outcome, nil
 }
 
-// brokenOff says that the lines ended without an outcome.
+// interruptedError returns the error for a response without an outcome.
 func (c *Client) brokenOff(ctx context.Context, err error) error {
 	switch {
 	case ctx.Err() != nil:
 		err = context.Cause(ctx)
 	case errors.Is(err, bufio.ErrTooLong):
-		return &ForeignError{URL: c.base, Reason: fmt.Sprintf("a line of its answer is longer than %d bytes", maxOrderLine)}
+		return &ForeignError{URL: c.base, Reason: fmt.Sprintf("a line of its response is longer than %d bytes", maxOrderLine)}
 	case err == nil:
 		err = io.ErrUnexpectedEOF
 	}

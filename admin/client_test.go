@@ -53,7 +53,7 @@ func TestAHolderThatCannotProveAnythingSaysWhy(t *testing.T) {
 		want error
 		says string
 	}{
-		{conflict, ErrNotFound, "is not this log"}, {waiting, ErrNotReady, "eu-west has no copy of ORDERS@us-east yet, and makes one when"},
+		{conflict, ErrNotFound, "is not this log"}, {waiting, ErrNotReady, "eu-west has no copy of ORDERS@us-east yet; it creates one when"},
 		{broken, ErrNotReady, "eu-west waits for ORDERS@us-east: its broker has not answered yet"},
 		{other, ErrNotFound, "does not hold"}, {orders("ap-south", 5), ErrForeign, "it is in ap-south"},
 	} {
@@ -72,7 +72,7 @@ func TestDigestsThatEndEarlyAreNoticed(t *testing.T) {
 	err := dial(t, server.URL()).Digests(t.Context(), query(1, 3000, 1024), func(verify.Stretch) error { got++; return nil })
 	var told *Error
 	if !errors.As(err, &told) || got != 1 || !strings.Contains(err.Error(), errDisk.Error()) {
-		t.Errorf("behind the first line: %v after %d stretches", err, got)
+		t.Errorf("after the first line: %v after %d ranges", err, got)
 	}
 	failing.failAt = 1
 	if code, body := fetch(t, server, "GET", "/api/v1/digests?stream=ORDERS@us-east", ""); code != 500 {
@@ -111,7 +111,7 @@ func TestAnEntryArrivesByteForByte(t *testing.T) {
 	}
 }
 
-// foreign answers every request with status and body.
+// foreign returns a client for a server that always responds with status and body.
 func foreign(t *testing.T, status int, body string) *Client {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -154,13 +154,13 @@ func TestNothingAnswers(t *testing.T) {
 	}
 	closed.Close()
 	_, err = dial(t, closed.URL()).Status(t.Context(), ScopeLocal)
-	want := "nothing answers at " + closed.URL() + ": is a node running? start one with `geomq dev`, or name another with --admin"
+	want := "connection refused at " + closed.URL() + ": is a node running? start one with `geomq dev`, or specify another with --admin"
 	if !errors.Is(err, ErrNoAnswer) || err.Error() != want {
 		t.Errorf("%v", err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 50e6)
 	defer cancel()
-	if _, err := dial(t, black(t)).Status(ctx, ScopeLocal); !errors.Is(err, ErrNoAnswer) || !strings.Contains(err.Error(), "did not answer in time") {
+	if _, err := dial(t, black(t)).Status(ctx, ScopeLocal); !errors.Is(err, ErrNoAnswer) || !strings.Contains(err.Error(), "did not respond in time") {
 		t.Errorf("%v", err)
 	}
 	for _, base := range []string{"", "ftp://x", "http://", "http://a b"} {
@@ -182,8 +182,7 @@ func TestARedirectIsNotFollowed(t *testing.T) {
 	}
 }
 
-// TestOnlyTheNodesSilenceCounts: verify may look closely at a block for longer
-// than a node may be silent, but a node that stops in the middle is given up.
+// The read timeout applies to the node, not to a slow caller.
 func TestOnlyTheNodesSilenceCounts(t *testing.T) {
 	c := dial(t, serve(t, orders("us-east", 3000)).URL())
 	c.silence = 200 * time.Millisecond
@@ -193,7 +192,7 @@ func TestOnlyTheNodesSilenceCounts(t *testing.T) {
 		}
 		return nil
 	}
-	if err := c.Digests(t.Context(), query(1, 3000, 1), slow); err != nil { // too much for any buffer on the way
+	if err := c.Digests(t.Context(), query(1, 3000, 1), slow); err != nil { // larger than any buffer
 		t.Errorf("a slow reader: %v", err)
 	}
 	stuck := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -205,11 +204,10 @@ func TestOnlyTheNodesSilenceCounts(t *testing.T) {
 	c = dial(t, stuck.URL)
 	c.silence = 50 * time.Millisecond
 	if err := c.Digests(t.Context(), query(1, 9, 1), slow); !errors.Is(err, ErrNoAnswer) || !errors.Is(err, errSilent) {
-		t.Errorf("a node that fell silent: %v", err)
+		t.Errorf("a node that stopped responding: %v", err)
 	}
 }
 
-// FuzzDigestLine feeds a line that no server of ours wrote.
 func FuzzDigestLine(f *testing.F) {
 	f.Add([]byte(`{"first":1,"last":1024,"entries":3,"digest":"00112233445566778899aabbccddeeff"}`))
 	f.Add([]byte(`{"done":true}`))

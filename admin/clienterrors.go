@@ -11,22 +11,21 @@ import (
 	"geomq/geo/certs"
 )
 
-// Error is what a node answered instead of what was asked for. It matches
-// ErrNotFound, ErrNotReady, ErrBadRequest, ErrRefused, ErrElsewhere, ErrForbidden
-// or ErrForeign by its Code.
+// Error is an error response from a node. Depending on Code, it matches ErrNotFound, ErrNotReady, ErrBadRequest,
+// ErrRefused, ErrElsewhere, ErrForbidden or ErrForeign.
 type Error struct {
 	URL string
-	// Status is the HTTP status, 0 where the error ended a stream of lines.
+	// Status is the HTTP status, or 0 if the error ended a streaming response.
 	Status int
 	Code   string
-	// Message is the node's own, for people.
+	// Message is the node's human-readable message.
 	Message string
 }
 
-// Error is the node's message with the node in front.
+// Error returns the message prefixed with the node's URL.
 func (e *Error) Error() string { return fmt.Sprintf("%s: %s", e.URL, e.Message) }
 
-// Is matches the sentinel that stands for e.Code.
+// Is reports whether target is the sentinel for e.Code.
 func (e *Error) Is(target error) bool {
 	switch e.Code {
 	case codeNotFound:
@@ -47,40 +46,38 @@ func (e *Error) Is(target error) bool {
 	return false
 }
 
-// UnreachableError says that nothing answered, or not to the end. It matches
-// ErrNoAnswer and the cause.
+// UnreachableError means that there was no response, or an incomplete one. It matches ErrNoAnswer and the cause.
 type UnreachableError struct {
 	URL string
 	Err error
 }
 
-// Error tells people what to try.
+// Error describes the failure and what to try.
 func (e *UnreachableError) Error() string {
 	var timeout net.Error
 	switch {
 	case errors.Is(e.Err, syscall.ECONNREFUSED):
-		return fmt.Sprintf("nothing answers at %s: is a node running? start one with `geomq dev`, or name another with --admin", e.URL)
+		return fmt.Sprintf("connection refused at %s: is a node running? start one with `geomq dev`, or specify another with --admin", e.URL)
 	case errors.Is(e.Err, context.DeadlineExceeded) || errors.As(e.Err, &timeout) && timeout.Timeout():
-		return fmt.Sprintf("%s did not answer in time: is the node overloaded, or the network cut?", e.URL)
-	case strings.Contains(e.Err.Error(), "remote error: tls: "): // which the other side has sent
-		return fmt.Sprintf("%s refuses the certificate that it was shown, or wants one: %v", e.URL, e.Err)
+		return fmt.Sprintf("%s did not respond in time: is the node overloaded, or the network down?", e.URL)
+	case strings.Contains(e.Err.Error(), "remote error: tls: "): // an alert from the peer
+		return fmt.Sprintf("%s rejected the client certificate, or requires one: %v", e.URL, e.Err)
 	case certs.Refused(e.Err):
-		return fmt.Sprintf("the certificate of %s can't be trusted: %v", e.URL, e.Err)
+		return fmt.Sprintf("the certificate of %s is not trusted: %v", e.URL, e.Err)
 	}
-	return fmt.Sprintf("no answer from %s: %v", e.URL, e.Err)
+	return fmt.Sprintf("no response from %s: %v", e.URL, e.Err)
 }
 
-// Unwrap is ErrNoAnswer and the cause.
+// Unwrap returns ErrNoAnswer and the cause.
 func (e *UnreachableError) Unwrap() []error { return []error{ErrNoAnswer, e.Err} }
 
-// ForeignError says that something answered that is not what this program can
-// talk to. It matches ErrForeign.
+// ForeignError means that the server is not a compatible geomq node. It matches ErrForeign.
 type ForeignError struct{ URL, Reason string }
 
-// Error tells people what to check.
+// Error describes what to check.
 func (e *ForeignError) Error() string {
-	return fmt.Sprintf("what answers at %s is not a geomq node that this program understands: %s", e.URL, e.Reason)
+	return fmt.Sprintf("the server at %s is not a compatible geomq node: %s", e.URL, e.Reason)
 }
 
-// Unwrap is ErrForeign.
+// Unwrap returns ErrForeign.
 func (e *ForeignError) Unwrap() error { return ErrForeign }

@@ -13,54 +13,52 @@ import (
 )
 
 const (
-	// peerTimeout is how long all other nodes together have to answer.
+	// peerTimeout is the total time that other nodes have to respond.
 	peerTimeout = 2 * time.Second
-	// For a status they have timeForLog more for each log that is held here, and timeForLogs at most: two
-	// rounds of asking stay below askTimeout.
+	// A status request gets timeoutPerLog extra for each local log, up to maxExtraTimeout. Two rounds of requests must
+	// stay below requestTimeout.
 	timeForLog  = 2 * time.Millisecond
 	timeForLogs = 4 * time.Second
 )
 
-// Config is what a Server needs. Listen and Backend must be given.
+// Config configures a Server. Listen and Backend are required.
 type Config struct {
-	// Listen is HOST:PORT; port 0 takes a free one, see Server.Addr.
+	// Listen is HOST:PORT. Port 0 picks a free port; see Server.Addr.
 	Listen  string
 	Backend Backend
-	// Names are the host names under which people and nodes reach this server,
-	// besides IP addresses and "localhost". Requests for any other name are
-	// refused.
+	// Names lists the accepted host names besides IP addresses and "localhost". Requests for other names are rejected.
 	Names []string
-	// Insecure has orders taken on a listener beyond loopback, too, from who shows no
-	// certificate.
+	// Insecure allows operations without a client certificate on a non-loopback listener.
 	Insecure bool
-	// Identity, if set, has the server speak TLS, and ask other nodes so. Verify has it
-	// answer nobody without a certificate but those who ask for health and metrics.
+	// Identity, if set, enables TLS for the server and for requests to other nodes. Verify requires a client
+	// certificate for everything except health checks and metrics.
 	Identity *certs.Identity
 	Verify   bool
-	// Optional has the server answer over TLS and in clear.
+	// Optional accepts both TLS and plaintext.
 	Optional bool
-	// Users are those who are listed now; nil: there is no users file. Secret is what the nodes of the
-	// deployment know each other by; nil: they don't.
+	// Users returns the current users; nil means that there is no users file. Secret authenticates nodes to each other;
+	// nil disables that.
 	Users  func() *users.Directory
 	Secret []byte
-	// Secrets are those that count by now, where they change: nodes show each other the first one. Nil: Secret.
+	// Secrets, if set, replaces Secret to allow rotation. It returns all valid secrets, and requests are signed with
+	// the first.
 	Secrets func() [][]byte
 	// Version is the node's version for the metric geomq_build_info.
 	Version string
-	// PeerTimeout bounds the wait for other nodes; 2 s where it is 0. A status of many logs gets up to 4 s more.
+	// PeerTimeout limits the wait for other nodes. The default is 2 s. A status of many logs gets up to 4 s more.
 	PeerTimeout time.Duration
 	// Gateway returns the status of the node's gateway. It is nil if the node has none.
 	Gateway func() gateway.Status
-	// Collectors are further metrics of the node.
+	// Collectors are additional metrics of the node.
 	Collectors []prometheus.Collector
-	// Log takes what the server has to say, slog.Default where it is nil.
+	// Log is the logger. The default is slog.Default.
 	Log *slog.Logger
 }
 
-// withDefaults returns cfg complete, or an error wrapping ErrConfig.
+// withDefaults applies defaults to cfg. The error wraps ErrConfig.
 func (cfg Config) withDefaults() (Config, error) {
 	if cfg.Backend == nil || cfg.Listen == "" {
-		return cfg, fmt.Errorf("%w: Listen and Backend must be given", ErrConfig)
+		return cfg, fmt.Errorf("%w: Listen and Backend are required", ErrConfig)
 	}
 	if cfg.PeerTimeout == 0 {
 		cfg.PeerTimeout = peerTimeout

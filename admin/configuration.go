@@ -10,18 +10,18 @@ import (
 )
 
 const (
-	// bringingOut is for how long after a node has taken its configuration over a difference is
-	// part of a change: the other nodes' turn comes.
+	// rolloutGracePeriod is how long after a node loads its configuration a difference is assumed to be part of a
+	// rollout.
 	bringingOut = 2 * time.Minute
-	// namedSettings is how many differences are told in words; the JSON has all.
+	// maxDifferences limits the differences that are reported individually. The JSON has all settings.
 	namedSettings = 12
 )
 
-// Configuration is what a node runs by, as far as others have to agree with it.
+// Configuration is the part of a node's active configuration that other nodes must agree with.
 type Configuration struct {
 	Region geo.Region `json:"region"`
 	Node   string     `json:"node"`
-	// AgeSeconds is for how long the node has run by it.
+	// AgeSeconds is the time since the node loaded it.
 	AgeSeconds float64   `json:"age_seconds"`
 	Settings   []Setting `json:"settings,omitempty"`
 }
@@ -31,13 +31,12 @@ type Setting struct {
 	// Field is its path, such as logs[ORDERS].topics.
 	Field string `json:"field"`
 	Value string `json:"value"`
-	// Regional says that nodes of other regions need not agree; Free that a difference may be
-	// meant.
+	// Regional means that only nodes of the same region must agree. Free means that a difference may be intentional.
 	Regional bool `json:"regional,omitempty"`
 	Free     bool `json:"free,omitempty"`
 }
 
-// opinions are the values that nodes have of one setting.
+// settingValues groups nodes by their value for one setting.
 type opinions struct {
 	Setting
 
@@ -57,8 +56,8 @@ func (o *opinions) add(value string, by *Configuration) {
 	o.values[at].by = append(o.values[at].by, by)
 }
 
-// opinions gathers what nodes say, setting by setting. Who tells none, as nodes of earlier
-// versions do, agrees and disagrees with nobody.
+// settingValues collects the nodes' values for each setting. Nodes that report no settings, as older versions do, are
+// ignored.
 func (s *Status) opinions() (all []*opinions) {
 	type key struct {
 		field  string
@@ -87,7 +86,8 @@ func (s *Status) opinions() (all []*opinions) {
 	return all
 }
 
-// naming tells whose files name a log, and where it is missing: in regions that others give it.
+// logPresence returns the nodes that configure a log, and those that omit it although other nodes assign it to their
+// region.
 func (s *Status) naming(log string, regions *opinions) *opinions {
 	found := &opinions{Setting: Setting{Field: log}}
 	for i := range s.Configurations {
@@ -105,7 +105,7 @@ func (s *Status) naming(log string, regions *opinions) *opinions {
 	return found
 }
 
-// differences tells where nodes don't agree.
+// differences reports the settings on which nodes disagree.
 func (s *Status) differences() (all []Trouble) {
 	for _, o := range s.opinions() {
 		if len(o.values) > 1 {
@@ -115,13 +115,13 @@ func (s *Status) differences() (all []Trouble) {
 	if more := len(all) - namedSettings; more > 1 {
 		last := all[namedSettings]
 		last.Grave = slices.ContainsFunc(all[namedSettings:], func(t Trouble) bool { return t.Grave })
-		last.Text = fmt.Sprintf("the files of nodes differ in %d more fields: compare them", more)
+		last.Text = fmt.Sprintf("node configurations differ in %d more fields: compare the files", more)
 		all = append(all[:namedSettings:namedSettings], last)
 	}
 	return all
 }
 
-// trouble tells who has what. Its region is that of those who are the fewest.
+// problem describes which nodes have which value. It is attributed to the region of the minority.
 func (o *opinions) trouble() Trouble {
 	slices.SortStableFunc(o.values, func(a, b opinion) int { return len(b.by) - len(a.by) })
 	var parts []string
@@ -135,20 +135,20 @@ func (o *opinions) trouble() Trouble {
 		}
 	}
 	age := time.Duration(youngest.AgeSeconds * float64(time.Second))
-	cure := "write the same into all of them, and reload or restart the nodes whose file changes, one after the other"
+	cure := "use the same value in all files, then reload or restart the changed nodes one at a time"
 	switch {
 	case o.Free:
-		cure = "unless that is meant, " + cure
+		cure = "unless this is intended, " + cure
 	case age < bringingOut:
-		cure = fmt.Sprintf("that is normal while a change is brought out (%s/%s began %s ago), else %s", youngest.Region, youngest.Node, ago(age), cure)
+		cure = fmt.Sprintf("this is normal during a rollout (%s/%s changed %s ago), otherwise %s", youngest.Region, youngest.Node, ago(age), cure)
 	}
 	return Trouble{
 		Kind: TroubleConfiguration, Region: o.values[len(o.values)-1].by[0].Region, Grave: !o.Free && age >= bringingOut,
-		Text: fmt.Sprintf("the files of nodes differ in %s: %s; %s", o.Field, strings.Join(parts, ", "), cure),
+		Text: fmt.Sprintf("node configurations differ in %s: %s; %s", o.Field, strings.Join(parts, ", "), cure),
 	}
 }
 
-// places names the regions whose nodes all have v's value, and else the nodes.
+// locations lists where v is set: a region if all its nodes agree, and otherwise single nodes.
 func (o *opinions) places(v opinion) (places []string) {
 	for _, c := range v.by {
 		place := string(c.Region)
@@ -164,7 +164,7 @@ func (o *opinions) places(v opinion) (places []string) {
 	return places
 }
 
-// namedOf is e.g. "a, b and 3 more".
+// joinNames formats names like "a, b and 3 more".
 func namedOf(names []string) string {
 	const most = 5
 	if more := len(names) - most; more > 1 {

@@ -8,7 +8,7 @@ import (
 	"geomq/geo"
 )
 
-// runsBy is the configuration of a region's node, with settings as field=value.
+// nodeConfig returns a node's Configuration from field=value settings.
 func runsBy(region geo.Region, node string, age float64, settings ...string) Configuration {
 	c := Configuration{Region: region, Node: node, AgeSeconds: age}
 	for _, text := range settings {
@@ -20,10 +20,9 @@ func runsBy(region geo.Region, node string, age float64, settings ...string) Con
 	return c
 }
 
-// TestFilesThatDiffer are told field by field, with who has what.
 func TestFilesThatDiffer(t *testing.T) {
 	const hour = 3600
-	const cure = "write the same into all of them, and reload or restart the nodes whose file changes, one after the other"
+	const cure = "use the same value in all files, then reload or restart the changed nodes one at a time"
 	topics, created := "logs[ORDERS].topics=[orders.>]", "logs[ORDERS].topics=[orders.created.>]"
 	for name, c := range map[string]struct {
 		all   []Configuration
@@ -32,17 +31,17 @@ func TestFilesThatDiffer(t *testing.T) {
 	}{
 		"all agree": {[]Configuration{runsBy("us-east", "a", hour, topics), runsBy("eu-west", "b", hour, topics)}, false, nil},
 		"topics": {[]Configuration{runsBy("us-east", "a", hour, topics), runsBy("eu-west", "b", hour, created), runsBy("ap-south", "c", hour, topics)}, true,
-			[]string{"the files of nodes differ in logs[ORDERS].topics: [orders.>] in us-east and ap-south, [orders.created.>] in eu-west; " + cure}},
-		"a change that is brought out": {[]Configuration{runsBy("us-east", "a", 20, topics), runsBy("eu-west", "b", hour, created)}, false,
-			[]string{"that is normal while a change is brought out (us-east/a began 20 s ago), else " + cure}},
+			[]string{"node configurations differ in logs[ORDERS].topics: [orders.>] in us-east and ap-south, [orders.created.>] in eu-west; " + cure}},
+		"a rollout": {[]Configuration{runsBy("us-east", "a", 20, topics), runsBy("eu-west", "b", hour, created)}, false,
+			[]string{"this is normal during a rollout (us-east/a changed 20 s ago), otherwise " + cure}},
 		"half of a region": {[]Configuration{runsBy("us-east", "a", hour, topics), runsBy("us-east", "b", hour, created), runsBy("eu-west", "c", hour, topics)}, true,
 			[]string{"[orders.>] in us-east/a and eu-west, [orders.created.>] in us-east/b"}},
 		"a mode of each region's own": {[]Configuration{runsBy("us-east", "a", hour, "mode=sync"), runsBy("eu-west", "b", hour, "mode=single")}, false, nil},
 		"two modes in one region":     {[]Configuration{runsBy("us-east", "a", hour, "mode=sync"), runsBy("us-east", "b", hour, "mode=single")}, true, []string{"sync in us-east/a, single in us-east/b"}},
 		"retention": {[]Configuration{runsBy("us-east", "a", hour, "retention=7d"), runsBy("eu-west", "b", hour, "retention=1h")}, false,
-			[]string{"7d in us-east, 1h in eu-west; unless that is meant, " + cure}},
+			[]string{"7d in us-east, 1h in eu-west; unless this is intended, " + cure}},
 		"a log that one file names": {[]Configuration{runsBy("us-east", "a", hour, "regions=x"), runsBy("eu-west", "b", hour, "regions=x", "logs[STOCK].regions=all"), runsBy("ap-south", "c", hour, "regions=x")}, true,
-			[]string{"the files of nodes differ in logs[STOCK]: missing in us-east and ap-south, named in eu-west; " + cure}},
+			[]string{"node configurations differ in logs[STOCK]: missing in us-east and ap-south, named in eu-west; " + cure}},
 		"a log of two regions":         {[]Configuration{runsBy("us-east", "a", hour, "logs[STOCK].regions=[eu-west, us-east]"), runsBy("eu-west", "b", hour, "logs[STOCK].regions=[eu-west, us-east]"), runsBy("ap-south", "c", hour, "regions=x")}, false, nil},
 		"a node of an earlier version": {[]Configuration{runsBy("us-east", "a", hour, topics), runsBy("eu-west", "b", hour)}, false, nil},
 		"a field that is new":          {[]Configuration{runsBy("us-east", "a", hour, topics, "colour=red"), runsBy("eu-west", "b", hour, topics)}, false, nil},
@@ -61,7 +60,6 @@ func TestFilesThatDiffer(t *testing.T) {
 	}
 }
 
-// TestManyDifferences are counted, and still grave.
 func TestManyDifferences(t *testing.T) {
 	var a, b []string
 	for c := 'a'; c <= 'z'; c++ {
@@ -73,7 +71,6 @@ func TestManyDifferences(t *testing.T) {
 	}
 }
 
-// TestEachNodeTellsItsOwnConfiguration when one asks for all.
 func TestEachNodeTellsItsOwnConfiguration(t *testing.T) {
 	own := Status{Region: "us-east", Node: "a", Configurations: []Configuration{runsBy("us-east", "a", 1)}}
 	others := []answer{{node: Node{Region: "eu-west", Name: "b"}, status: Status{Region: "eu-west", Configurations: []Configuration{runsBy("eu-west", "b", 1), runsBy("us-east", "x", 1)}}}}

@@ -12,11 +12,11 @@ import (
 	"geomq/geo/states"
 )
 
-// Desk is a deployment at a glance: all logs between two regions are taken together, so that it
-// stays small with thousands of them.
+// Desk is the dashboard's summary of a deployment. It aggregates all logs per pair of regions, so it stays small with
+// thousands of logs.
 type Desk struct {
 	At time.Time `json:"at"`
-	// Region and Node name the node that answered.
+	// Region and Node identify the node that responded.
 	Region           geo.Region   `json:"region"`
 	Node             string       `json:"node"`
 	ToleranceSeconds float64      `json:"tolerance_seconds"`
@@ -31,48 +31,47 @@ type DeskRegion struct {
 	Name     geo.Region      `json:"name"`
 	State    RegionState     `json:"state"`
 	Standing states.Standing `json:"standing"`
-	// Nodes are known there, and so many of them answer.
+	// Nodes is the number of known nodes and Answering the number that respond.
 	Nodes     int `json:"nodes"`
 	Answering int `json:"answering"`
-	// Logs is how many CommitLogs the region writes, Written how many entries they got since
-	// they began.
+	// Logs is the number of CommitLogs that the region writes. Written is the total number of entries ever written to
+	// them.
 	Logs    int        `json:"logs"`
 	Written geo.Offset `json:"written"`
-	// FreeRatio is how much of the fullest of the region's disks is free, nil if unknown.
+	// FreeRatio is the free fraction of the region's fullest disk, or nil if unknown.
 	FreeRatio *float64 `json:"free_ratio,omitempty"`
 }
 
-// DeskCopy is what one region has of another one's logs, as the links tell that bring it.
+// DeskCopy summarizes replication from one region to another.
 type DeskCopy struct {
 	From geo.Region `json:"from"` // the logs' origin
 	To   geo.Region `json:"to"`
 	Logs int        `json:"logs"`
-	// State is the worst of the links', Halted how many wait for an operator, Reason what one of
-	// those in State says.
+	// State is the worst link state and Reason comes from a link in that state. Halted counts the links that need an
+	// operator.
 	State  LinkState `json:"state"`
 	Halted int       `json:"halted,omitempty"`
-	// Paused is how many rest by an order.
+	// Paused counts the links that an operator paused.
 	Paused int    `json:"paused,omitempty"`
 	Reason string `json:"reason,omitempty"`
-	// LagSeconds is that of the log that is furthest behind; nil where that of one is not known.
-	// Furthest is that log's stream.
+	// LagSeconds is the highest lag, or nil if any link's lag is unknown. Furthest is the stream of that link.
 	LagSeconds *float64 `json:"lag_seconds,omitempty"`
 	Furthest   string   `json:"furthest,omitempty"`
-	// LagEntries and LagBytes are missing in all logs together, as far as that is known.
+	// LagEntries and LagBytes are the sums of the known lags.
 	LagEntries uint64 `json:"lag_entries"`
 	LagBytes   uint64 `json:"lag_bytes"`
-	// Entries and WireBytes came since the nodes that run the links were started.
+	// Entries and WireBytes are totals since the nodes that run the links started.
 	Entries   uint64 `json:"entries"`
 	WireBytes uint64 `json:"wire_bytes"`
 	// RTTSeconds is the longest round trip, nil if unknown.
 	RTTSeconds *float64 `json:"rtt_seconds,omitempty"`
-	// MaxRate is how many bytes a second an order lets come, 0 where none does.
+	// MaxRate is the operator's rate limit in bytes per second, or 0.
 	MaxRate uint64 `json:"max_rate,omitempty"`
-	// HeldBack says what holds the copy back.
+	// HeldBack explains the bottleneck.
 	HeldBack *Explanation `json:"held_back,omitempty"`
 }
 
-// Desk sums s up.
+// Desk returns the dashboard summary of s.
 func (s *Status) Desk() Desk {
 	d := Desk{
 		At: s.At, Region: s.Region, Node: s.Node, ToleranceSeconds: s.ToleranceSeconds,
@@ -125,7 +124,7 @@ func (s *Status) deskRegion(r Region) DeskRegion {
 	return d
 }
 
-// countLags counts what copies lack whose links don't know it, since they rest or have no session.
+// countLags fills in the lag of links that do not know it because they are paused or disconnected.
 func (s *Status) countLags() {
 	held := map[copyOf]*Log{}
 	for i := range s.Logs {
@@ -138,7 +137,7 @@ func (s *Status) countLags() {
 	}
 }
 
-// count counts what the replica lacks from what both regions hold.
+// count computes the lag from the two regions' copies.
 func (l *Link) count(origin, replica *Log) {
 	if origin == nil || replica == nil || origin.Unknown || replica.Unknown {
 		return
@@ -153,10 +152,9 @@ func (l *Link) count(origin, replica *Log) {
 	l.LagEntries, l.LagBytes = &entries, &bytes
 }
 
-// linkStates are all of them, the worst first.
+// linkStates lists all states, worst first.
 var linkStates = []LinkState{LinkHalted, LinkUnheard, LinkWaiting, LinkClosed, LinkConnecting, LinkHandshake, LinkStreaming}
 
-// add takes one more link into account.
 func (c *DeskCopy) add(l Link, stream string) {
 	c.Logs++
 	c.Entries += l.Entries
@@ -185,14 +183,13 @@ func (c *DeskCopy) add(l Link, stream string) {
 	}
 }
 
-// restPerLog is how long an answer about all nodes serves who asks again, for each log in it: so
-// pages that are open cost a node less than 1 % of a processor, however many look and however much
-// there is to tell.
+// cacheTimePerLog is how long the summary of all nodes is cached, per log. It keeps the cost of open dashboards below 1
+// % of a CPU, regardless of the number of viewers and logs.
 const restPerLog = 10 * time.Millisecond
 
-// deskOfAll is the last answer about all nodes.
+// dashboardCache holds the last summary of all nodes.
 type deskOfAll struct {
-	mu    sync.Mutex // guards what follows; held while others are asked, for all who want to know
+	mu    sync.Mutex // guards the fields below; held during a refresh so that callers share it
 	told  Desk
 	until time.Time
 }
@@ -206,8 +203,8 @@ func (s *Server) serveDesk(w http.ResponseWriter, r *http.Request) {
 	defer s.desk.mu.Unlock()
 	if time.Now().After(s.desk.until) {
 		all := s.All(r.Context())
-		if r.Context().Err() != nil { // others were not heard out
-			fail(w, fmt.Errorf("%w: the question was broken off", ErrNotReady))
+		if r.Context().Err() != nil { // the result is incomplete
+			fail(w, fmt.Errorf("%w: the request was cancelled", ErrNotReady))
 			return
 		}
 		s.desk.told, s.desk.until = all.Desk(), time.Now().Add(time.Duration(len(all.Logs))*restPerLog)

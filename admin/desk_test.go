@@ -11,7 +11,7 @@ import (
 	"geomq/geo"
 )
 
-// queue makes a link that of one more queue of its log.
+// queue sets a link's queue.
 func queue(name string) func(*Link) {
 	return func(l *Link) { l.Queue, l.Stream = name, "ORDERS@us-east."+name }
 }
@@ -28,17 +28,17 @@ func TestTheLogsOfTwoRegionsAreOneCopy(t *testing.T) {
 		t.Fatalf("%+v", d)
 	}
 	if c := d.Copies[0]; c.To != "ap-south" || c.State != LinkHalted || c.Halted != 1 || c.Reason != "no room" || c.LagSeconds != nil || c.Furthest != "ORDERS@us-east.1" {
-		t.Errorf("what one log doesn't tell is not known of the copy: %+v", c)
+		t.Errorf("one unknown lag must make the total unknown: %+v", c)
 	}
 	if c := d.Copies[1]; c.Logs != 2 || c.State != LinkStreaming || *c.LagSeconds != 31 || c.Furthest != "ORDERS@us-east.1" || c.LagEntries != 6 || c.Entries != 12 || c.WireBytes != 1200 {
-		t.Errorf("the log that is furthest behind counts: %+v", c)
+		t.Errorf("want the highest lag: %+v", c)
 	}
 	if r := d.Regions[0]; r.Logs != 1 || r.Written != 9 || *r.FreeRatio != 0.2 {
 		t.Errorf("%+v", r)
 	}
 }
 
-// TestACopyThatRestsLacksMoreAndMore, though its link hears nothing of it.
+// A paused link does not know its own lag.
 func TestACopyThatRestsLacksMoreAndMore(t *testing.T) {
 	rests := func(l *Link) { l.State, l.Cause = LinkWaiting, LinkPaused }
 	s := three(held("us-east", 18_155, func(l *Log) { l.Entries, l.Bytes = 18_155, 1_815_500 }), held("ap-south", 9), pulled("ap-south", 9, 9, nil, rests))
@@ -57,7 +57,7 @@ func TestAnHourOfLagIsRemembered(t *testing.T) {
 	}
 	look(0, ptr(1.0))
 	look(lagLook, ptr(9.0))
-	look(lagLook, ptr(2.0)) // the worst of a step counts
+	look(lagLook, ptr(2.0)) // each step keeps its maximum
 	look(lagStep, nil)
 	look(lagStep, ptr(3.0))
 	if got := h.history().Curves[0].Seconds; len(got) != 3 || *got[0] != 9 || got[1] != nil || *got[2] != 3 {
@@ -79,7 +79,7 @@ func TestAnHourOfLagIsRemembered(t *testing.T) {
 	}
 }
 
-// TestAnHourOfLagIsSmall, of a hundred copies in as many regions.
+// The test uses a hundred region pairs.
 func TestAnHourOfLagIsSmall(t *testing.T) {
 	const copies, bound = 100, 5 << 20
 	inUse := func() int {

@@ -12,16 +12,16 @@ import (
 	"geomq/mirror/verify"
 )
 
-// doneLine ends a stream of digests that is complete.
+// doneLine marks the end of a complete digest stream.
 type doneLine struct {
 	Done bool `json:"done"`
 }
 
-// renewEvery is after how many lines the time to write is counted anew.
+// linesPerDeadline is the number of lines after which the write deadline is extended.
 const renewEvery = 64
 
-// serveDigests answers with one Stretch a line. What goes wrong behind the first
-// line can't change the status code any more, so it becomes the last line.
+// serveDigests writes one Stretch per line. After the first line the status code is fixed, so an error is sent as the
+// last line.
 func (s *Server) serveDigests(w http.ResponseWriter, r *http.Request) {
 	query, err := s.digestQuery(r.URL.Query())
 	if err != nil {
@@ -35,19 +35,18 @@ func (s *Server) serveDigests(w http.ResponseWriter, r *http.Request) {
 	out.end(err)
 }
 
-// digestQuery reads the parameters; where first or last is left out the local
-// log's own counts.
+// digestQuery parses the parameters. first and last default to the bounds of the local log.
 func (s *Server) digestQuery(values url.Values) (DigestQuery, error) {
 	q := DigestQuery{Stream: values.Get("stream"), Step: geo.BlockSize}
 	if q.Stream == "" {
-		return q, fmt.Errorf("%w: name the stream, e.g. ?stream=ORDERS@us-east", ErrBadRequest)
+		return q, fmt.Errorf("%w: specify the stream, e.g. ?stream=ORDERS@us-east", ErrBadRequest)
 	}
 	switch step := values.Get("step"); step {
 	case "", "1024":
 	case "1":
 		q.Step = 1
 	default:
-		return q, fmt.Errorf("%w: step is 1024 or 1, not %q", ErrBadRequest, step)
+		return q, fmt.Errorf("%w: step must be 1024 or 1, not %q", ErrBadRequest, step)
 	}
 	if !values.Has("first") || !values.Has("last") {
 		log, err := s.localLog(q.Stream)
@@ -84,13 +83,13 @@ func offsetParam(values url.Values, name string, to *geo.Offset) error {
 	}
 	n, err := strconv.ParseUint(values.Get(name), 10, 63)
 	if err != nil || n == 0 {
-		return fmt.Errorf("%w: %s=%q is no offset; the first entry has offset 1", ErrBadRequest, name, values.Get(name))
+		return fmt.Errorf("%w: %s=%q is not a valid offset; offsets start at 1", ErrBadRequest, name, values.Get(name))
 	}
 	*to = geo.Offset(n)
 	return nil
 }
 
-// digestStream writes the lines of one answer.
+// digestStream writes the lines of one response.
 type digestStream struct {
 	w       http.ResponseWriter
 	lines   *json.Encoder
@@ -102,8 +101,7 @@ func (d *digestStream) write(s verify.Stretch) error {
 		d.w.Header().Set("Content-Type", "application/x-ndjson")
 	}
 	if d.written%renewEvery == 0 {
-		// The answer may take long as a whole; only a reader that takes nothing
-		// for that long is given up.
+		// The whole response may take long. Only a stalled reader times out.
 		http.NewResponseController(d.w).SetWriteDeadline(time.Now().Add(2 * writeTimeout))
 	}
 	d.written++

@@ -13,30 +13,26 @@ import (
 )
 
 const (
-	// regionsEvery is how often a Directory asks, and askRegions how long a node may
-	// take to answer before another one is asked.
+	// regionsInterval is how often a Directory polls. regionsTimeout is how long it waits before trying another node.
 	regionsEvery = time.Second
 	askRegions   = 2 * time.Second
 )
 
-// Directory tells a gateway that runs alone which brokers there are, as nodes of the
-// deployment see them. It implements gateway.Directory.
+// Directory discovers brokers for a standalone gateway by polling the nodes. It implements gateway.Directory.
 type Directory struct {
-	// Join are admin addresses of nodes; one that answers is enough. Others are learnt
-	// from it, and asked when it is gone.
+	// Join lists admin addresses of seed nodes. One reachable node is enough; the others are discovered from it.
 	Join []string
-	// Region is the gateway's own.
+	// Region is the gateway's region.
 	Region geo.Region
-	// TLS is how nodes are asked that speak it; nil: as the system's authorities say.
+	// TLS configures https requests. If nil, the system's CAs are used.
 	TLS *tls.Config
-	// Login is the gateway's user; the zero Login is none.
+	// Login holds the gateway's credentials, if any.
 	Login Login
-	// Log gets what happens.
-	Log *slog.Logger
+	Log   *slog.Logger
 }
 
-// Watch tells of brokers until ctx ends. While no node answers the last list stays in
-// force: the gateway's own probes go on.
+// Watch reports the brokers until ctx is cancelled. While no node responds, the last list stays in effect and the
+// gateway keeps probing it.
 func (d *Directory) Watch(ctx context.Context, tell func([]gateway.Entry)) error {
 	ticker := time.NewTicker(regionsEvery)
 	defer ticker.Stop()
@@ -54,16 +50,16 @@ func (d *Directory) Watch(ctx context.Context, tell func([]gateway.Entry)) error
 	}
 }
 
-// watcher is one Watch of a Directory.
+// watcher is the state of one Watch call.
 type watcher struct {
 	directory *Directory
-	sources   []string // admin addresses, the one that answered last in front
-	lost      bool     // nobody has answered
+	sources   []string // admin addresses, starting with the last one that responded
+	lost      bool     // no node responded to the last poll
 	cache     gateway.Cache
 	decided   states.Table
 }
 
-// ask asks one node after the other until one answers.
+// poll tries the nodes in turn until one responds.
 func (w *watcher) ask(ctx context.Context) (regions []Region, ok bool) {
 	var last error
 	for i, source := range w.sources {
@@ -72,14 +68,14 @@ func (w *watcher) ask(ctx context.Context) (regions []Region, ok bool) {
 		}
 		w.sources = slices.Insert(slices.Delete(w.sources, i, i+1), 0, source)
 		if w.lost {
-			w.directory.Log.Info("a node tells again which brokers there are", "node", source)
+			w.directory.Log.Info("broker discovery has recovered", "node", source)
 		}
 		w.lost = false
 		return regions, true
 	}
 	if !w.lost && ctx.Err() == nil {
 		w.lost = true
-		w.directory.Log.Warn("no node tells which brokers there are; those known stay in use", "asked", len(w.sources), "error", last)
+		w.directory.Log.Warn("broker discovery failed on all nodes; using the known brokers", "asked", len(w.sources), "error", last)
 	}
 	return nil, false
 }
@@ -94,7 +90,7 @@ func (d *Directory) askSource(ctx context.Context, source string) ([]Region, err
 	return answer.Regions, client.readWithin(ctx, askRegions, apiPath+"regions", &answer)
 }
 
-// note takes in what a node has told, and whom else to ask.
+// update records the brokers and admin addresses in a response.
 func (w *watcher) note(regions []Region) {
 	var there []gateway.Backend
 	learnt := w.sources[:1:1]
@@ -106,7 +102,7 @@ func (w *watcher) note(regions []Region) {
 		for _, n := range r.Nodes {
 			b, err := gateway.BackendOf(n.Region, n.Name, n.NATS, n.Admin)
 			if err != nil {
-				w.directory.Log.Warn("left out a node whose address can't be read", "node", n.Name, "region", n.Region, "error", err)
+				w.directory.Log.Warn("skipping a node with an invalid address", "node", n.Name, "region", n.Region, "error", err)
 				continue
 			}
 			there = append(there, b)

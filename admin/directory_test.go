@@ -10,8 +10,7 @@ import (
 	"geomq/geo/states"
 )
 
-// A gateway that was told of one node goes on with what others tell when that node is
-// gone.
+// A gateway with one seed node falls back to the nodes that it discovered.
 func TestAGatewayLearnsBrokersFromWhicheverNodeAnswers(t *testing.T) {
 	t.Parallel()
 	east, west := &node{}, &node{}
@@ -45,7 +44,7 @@ func TestAGatewayLearnsBrokersFromWhicheverNodeAnswers(t *testing.T) {
 					return
 				}
 			case <-ctx.Done():
-				t.Fatalf("never heard: %s", what)
+				t.Fatalf("timed out waiting for: %s", what)
 			}
 		}
 	}

@@ -1,65 +1,62 @@
-// Package admin is the HTTP face of a node: liveness and readiness, metrics for
-// Prometheus, and the versioned JSON API from which the command line answers.
+// Package admin implements a node's HTTP API: health checks, Prometheus metrics, the dashboard, and the versioned JSON
+// API that the command line uses.
 //
-// Server serves it over a Backend, which package node implements; Client reads
-// it. Any node answers for all regions: with scope=all it asks every node that
-// gossip knows, merges what they say, and lists those that kept silent.
+// Server serves the API from a Backend, which package node implements, and Client calls it. Any node can answer for all
+// regions: with scope=all it queries every node known to gossip, merges the responses and lists the nodes that did not
+// respond.
 //
-//	GET /healthz                              the process lives
-//	GET /readyz                               503 and the reason until it can work
-//	GET /readyz?gateway=true                  also 200 while its gateway has failed over
-//	GET /metrics                              for Prometheus
-//	GET /                                     the page for people
-//	GET /api/v1/status?scope=local|all        everything, with the verdict
-//	GET /api/v1/regions, /logs, /links        parts of it, same parameter
-//	GET /api/v1/desk, /lags                   what the page shows, same parameter
+//	GET /healthz                         liveness
+//	GET /readyz                          503 and the reason until the node is ready
+//	GET /readyz?gateway=true             also 200 while its gateway has failed over
+//	GET /metrics                         Prometheus metrics
+//	GET /                                the dashboard
+//	GET /api/v1/status?scope=local|all   full status and assessment
+//	GET /api/v1/regions, /logs, /links   parts of the status, same parameter
+//	GET /api/v1/desk, /lags              dashboard data, same parameter
 //	GET /api/v1/digests?stream=&first=&last=&step=1024|1
 //	GET /api/v1/entries/{stream}/{offset}
 //	GET /api/v1/ledger?region=&stream=&open=&after=&limit=
 //	GET /api/v1/ledger/entry?region=&id=
 //	GET /api/v1/events?after=&kind=&log=&from=&limit=&wait=
 //	GET /api/v1/groups, /groups/{name}/dead-letters?limit=
-//	GET /api/v1/reach?region=&node=&boot=&nats=&gossip=&admin=   for nodes: whether it reaches another one
-//	POST /api/v1/do/log/purge, region/drain, …   orders
+//	GET /api/v1/reach?region=&node=&boot=&nats=&gossip=&admin=  connectivity check between nodes
+//	POST /api/v1/do/log/purge, region/drain, …  operations
 //
-// routes.go has all routes, and the role that each order needs.
+// routes.go lists all routes and the role that each operation requires.
 //
-// # Orders
+// # Operations
 //
-// What changes something is an Order: a JSON object sent by POST. Any node takes
-// it and passes it on, once, to a node of the region that can carry it out. The
-// answer is NDJSON: {"step":…} for news, {} as a sign of life, and a last line
-// {"outcome":…} or {"error":…}; an answer without one was cut off, and the same
-// order sent again finishes what was begun. With "dry_run" the steps are planned and
-// nothing is changed. An order ends when whoever sent it goes away.
+// Every change is an operation, represented by an Order and sent as JSON by POST. Any node accepts it and forwards it
+// at most once, to a node of the region that must run it. The response is NDJSON: {"step":…} for progress, {} as a
+// keepalive, and finally {"outcome":…} or {"error":…}. A response without a final line was truncated; sending the
+// operation again completes it. With "dry_run" the steps are only planned. An operation is cancelled when its client
+// disconnects.
 //
-// Where users are listed, an order needs its role. It is taken on a loopback listener,
-// and beyond that from who has logged in or shown a certificate, or where the configuration
-// says insecure: true. No other site's page can send one: it needs the header Geomq-Verb and the content
-// type application/json, which browsers let pass to another site only after asking
-// it, and that question is answered with 405; an Origin that isn't this node's is
-// refused.
+// If there is a users file, each operation requires a role. On a non-loopback listener it also requires a login, a
+// client certificate or insecure: true. To prevent cross-site request forgery, it must have the Geomq-Verb header and
+// the content type application/json. Browsers send these cross-site only after a preflight request, which gets a 405. A
+// foreign Origin is also rejected.
 //
 // # Guarantees
 //
-// Everything else only reads: it answers nothing but GET and HEAD. The server
-// answers within a bounded time however many nodes are silent; a node that is
-// silent shows up in Status.Problems, and what it knows is absent rather than
-// old. A stream of digests ends with {"done":true}, so one that was cut off is
-// noticed. Requests for another host's name are refused, which keeps a web page
-// in somebody's browser from reading the API by DNS rebinding.
+// All other routes are read-only and accept only GET and HEAD. The response time is bounded however many nodes are
+// unreachable. Such nodes appear in Status.Problems, and their data is omitted rather than stale. A digest stream ends
+// with {"done":true}, so truncation is detectable. Requests for unknown host names are rejected, to prevent DNS
+// rebinding.
 //
-// The verdict (Judge) is computed from a Status alone, and so are the troubles that
-// a person should see to. Heads may lie by a heartbeat, so it says "≤".
+// Judge computes the safety assessment and the list of problems from a Status alone. Head offsets can be one heartbeat
+// old, so its text uses "≤".
 //
-// Errors are {"error":{"code":"…","message":"…"}} with a fitting status code; a
-// Client turns them into *Error values that match the package's sentinels.
+// Errors have the form {"error":{"code":"…","message":"…"}} and a matching status code. Client converts them to
+// *Error values that match the package's sentinels.
 //
-// Concurrency. A Server and a Client may be used from many goroutines. Run
-// returns when its context ends and every request has; Close may be called at
-// any time and repeatedly.
+// # Concurrency
 //
-// To test against it, give a Server a Backend whose Local returns a fixed
-// Status, listen on 127.0.0.1:0, and read it with a Client. A Backend that is no
-// Archive or no Operator answers what needs one with ErrNotReady.
+// Server and Client are safe for concurrent use. Run returns after its context is cancelled and all requests have
+// ended. Close is idempotent and may be called at any time.
+//
+// # Testing
+//
+// Give a Server a Backend whose Local returns a fixed Status, listen on 127.0.0.1:0, and use a Client. Routes that need
+// an Archive or an Operator return ErrNotReady if the Backend does not implement it.
 package admin

@@ -5,16 +5,15 @@ import (
 	"slices"
 )
 
-// Election says how a region whose nodes have brokers of their own (mode async) has chosen
-// the master of a log.
+// Election is the state of the master election in a region with mode async.
 type Election struct {
-	// Term is the number of the last one that the node has voted in.
+	// Term is the last term in which the node voted.
 	Term uint64 `json:"term"`
-	// Text says why there is no master, for people; empty where there is one.
+	// Text explains why there is no master, if there is none.
 	Text string `json:"text,omitempty"`
 }
 
-// merge joins what two nodes of a region say: whoever voted later knows better.
+// merge combines the reports of two nodes of a region, preferring the later term.
 func (e *Election) merge(other *Election) *Election {
 	if e == nil || other != nil && (other.Term > e.Term || other.Term == e.Term && other.Text == "") {
 		return other
@@ -22,8 +21,8 @@ func (e *Election) merge(other *Election) *Election {
 	return e
 }
 
-// joinCopies puts together what each node of a region says of its own copy. That others
-// don't hear of a node counts only where it says nothing itself.
+// joinCopies merges the copies reported by a region's nodes. A node's own report overrides another node's claim that it
+// is offline.
 func joinCopies(a, b []Copy) []Copy {
 	return dedupe(slices.Concat(a, b), func(c Copy) string { return c.Node }, func(a, b Copy) Copy {
 		if b.Offline {

@@ -9,38 +9,32 @@ import (
 )
 
 var (
-	// ErrNotFound says that what was asked for is not there: no such stream in
-	// this region, no entry at the offset, no such path. Backends wrap it, a
-	// Client's caller asks another holder or corrects the name.
+	// ErrNotFound means that the stream, entry or path does not exist. Backends wrap it. Callers should try another
+	// holder or correct the name.
 	ErrNotFound = errors.New("not found")
-	// ErrNotReady says that the node lives but can't do its work yet. Backends
-	// wrap it where waiting helps; a Client's caller tries again.
+	// ErrNotReady means that the node is running but cannot serve the request yet. Callers should retry.
 	ErrNotReady = errors.New("not ready")
-	// ErrBadRequest says that the question itself is wrong; asking again does
-	// not help.
+	// ErrBadRequest means that the request is invalid. Retrying does not help.
 	ErrBadRequest = errors.New("bad request")
-	// ErrRefused says that an order can't be carried out as things are, e.g. on a
-	// log that is not open, and that nothing was changed. Backends wrap it with what
-	// has to change first.
+	// ErrRefused means that a precondition of an operation is not met, such as the log being open, and that nothing was
+	// changed. Backends wrap it with the precondition.
 	ErrRefused = errors.New("refused")
-	// ErrElsewhere says that another node of the same region has to carry an order
-	// out. Backends wrap it; a Server passes the order on.
-	ErrElsewhere = errors.New("another node has to do it")
-	// ErrForbidden says that a node takes no orders from where this one came. The
-	// person sends it to a node that does, or changes the configuration.
+	// ErrElsewhere means that another node of the same region must run the operation. When a Backend returns it, the
+	// Server forwards the request.
+	ErrElsewhere = errors.New("must run on another node")
+	// ErrForbidden means that the node does not accept operations from this caller. Use another node or change the
+	// configuration.
 	ErrForbidden = errors.New("forbidden")
-	// ErrNoAnswer says that nothing answered at the address, or what answered
-	// was cut off. A Client's caller tries another node.
-	ErrNoAnswer = errors.New("no answer")
-	// ErrForeign says that something answered that does not speak this
-	// version of the API. The person checks the address and the versions.
+	// ErrNoAnswer means that there was no response, or a truncated one. Callers should try another node.
+	ErrNoAnswer = errors.New("no response")
+	// ErrForeign means that the server does not implement this version of the API. Check the address and the versions.
 	ErrForeign = errors.New("not a geomq node of this version")
-	// ErrConfig says that a Config is incomplete; the programmer mends it.
+	// ErrConfig means that a Config is invalid.
 	ErrConfig = errors.New("admin server is not configured")
 )
 
-// NoRegion is the ErrBadRequest for a region that the deployment does not have. It names
-// those that it has, since most often one letter is wrong.
+// NoRegion returns an ErrBadRequest for an unknown region. It lists the known regions, because the cause is usually a
+// typo.
 func NoRegion(region geo.Region, known []geo.Region) error {
 	var names []string
 	for _, k := range known {

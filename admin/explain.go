@@ -8,54 +8,54 @@ import (
 	"geomq/geo"
 )
 
-// Holding is what holds a link back.
+// Holding identifies a link's bottleneck.
 type Holding string
 
-// All that can hold a link back, as metrics name it.
+// Bottlenecks, as named in metrics.
 const (
-	HeldByNothing Holding = "nothing" // the copy keeps up
-	HeldByHalt    Holding = "halt"    // it waits for a person
-	HeldByPause   Holding = "pause"   // an order has it rest
-	HeldByDisk    Holding = "disk"    // the replica's region has no room
-	HeldBySilence Holding = "silence" // the origin gives no answer
-	HeldByCap     Holding = "cap"     // an order lets no more come
-	HeldBySession Holding = "session" // it has none with a holder, or is not to have one now
-	HeldBySink    Holding = "sink"    // the replica's region writes too slowly
-	HeldByCredit  Holding = "credit"  // less may be under way than the path holds
-	HeldByPath    Holding = "path"    // it carries no more
-	HeldBySource  Holding = "source"  // the holder reads too slowly
-	HeldByRegion  Holding = "region"  // the replica's region gives no answer
+	HeldByNothing Holding = "nothing" // the replica is keeping up
+	HeldByHalt    Holding = "halt"    // the link needs an operator
+	HeldByPause   Holding = "pause"   // an operator paused the link
+	HeldByDisk    Holding = "disk"    // the replica's disk is low on space
+	HeldBySilence Holding = "silence" // the origin is unreachable
+	HeldByCap     Holding = "cap"     // an operator's rate limit
+	HeldBySession Holding = "session" // no session with a holder
+	HeldBySink    Holding = "sink"    // the replica writes too slowly
+	HeldByCredit  Holding = "credit"  // credit is below the bandwidth-delay product
+	HeldByPath    Holding = "path"    // the network is saturated
+	HeldBySource  Holding = "source"  // the source reads too slowly
+	HeldByRegion  Holding = "region"  // the replica's region is unreachable
 )
 
 const (
-	// originSilent is how old the origin's last word may be.
+	// originTimeout is how old the origin's last response may be.
 	originSilent = 5 * time.Second
-	// keepingUp is the lag of a copy that lacks nothing: its origin was asked a moment ago.
+	// caughtUpSeconds is the lag below which a replica is caught up. The lag is never zero, because the origin is
+	// polled.
 	keepingUp = 2.5
 	mostTime  = 0.5
-	// writtenLately is for how many seconds a log may have got nothing while it is still written.
+	// maxIdleSeconds is how long a log may go without a write and still be considered active.
 	writtenLately = 2
-	// fullTime is from when on a mean of what came tells what the path carries.
+	// saturatedFraction is the share of time above which the mean throughput reflects the network's capacity.
 	fullTime = 0.9
 )
 
-// LinkFlow is how a link went in about the last ten seconds. Parts are of the time, from 0 to 1.
+// LinkFlow has a link's statistics for about the last ten seconds. Fractions are shares of that time, from 0 to 1.
 type LinkFlow struct {
-	// AppliedRate and WrittenRate are entries per second that the replica and its origin got,
-	// WireRate bytes per second that came.
+	// AppliedRate and WrittenRate are the entries per second stored by the replica and by the origin. WireRate is the
+	// bytes per second received.
 	AppliedRate float64 `json:"applied_rate"`
 	WrittenRate float64 `json:"written_rate"`
 	WireRate    float64 `json:"wire_rate"`
-	// Capped is while an order let no more come, Unapplied while half of what may be under way
-	// waited to be written.
+	// Capped is the fraction blocked by a rate limit. Unapplied is the fraction during which at least half of the
+	// credit was waiting to be written.
 	Capped    float64 `json:"capped"`
 	Unapplied float64 `json:"unapplied"`
-	// Starved is while the holder had something ready that might not come yet; nil where it
-	// doesn't tell.
+	// Starved is the fraction during which the source had data but no credit, or nil if it does not report that.
 	Starved *float64 `json:"starved,omitempty"`
 }
 
-// Holding is what holds the link back, by the clock of its own node.
+// Holding returns the link's bottleneck. at must come from the clock of the link's node.
 func (l *Link) Holding(at time.Time) Holding {
 	switch {
 	case l.State == LinkHalted:
@@ -76,18 +76,18 @@ func (l *Link) Holding(at time.Time) Holding {
 	return l.slowedBy()
 }
 
-// Silent tells whether nobody says any more where the log ends at its origin.
+// Silent reports whether the origin's last offset has not been reported recently.
 func (l *Link) Silent(at time.Time) bool {
 	return l.OriginAsked.IsZero() || at.Sub(l.OriginAsked) > originSilent
 }
 
-// fills tells whether another region than the origin has much that the replica still lacks.
+// backfilling reports whether the replica has a large backlog at a source other than the origin.
 func (l *Link) fills() bool {
 	return l.State == LinkStreaming && l.From != l.Origin && l.Flow != nil && l.LagEntries != nil &&
 		float64(*l.LagEntries) > l.Flow.AppliedRate*keepingUp
 }
 
-// slowedBy is why a link that runs is behind.
+// bottleneck returns why a streaming link is lagging.
 func (l *Link) slowedBy() Holding {
 	f := l.Flow
 	switch {
@@ -107,11 +107,11 @@ func (l *Link) slowedBy() Holding {
 	return HeldByPath
 }
 
-// underWay tells whether all that the replica lacks may be: a holder that has nothing ready has sent it.
-// A link that runs doesn't know its lag while the holder's beats wait behind frames on the path.
+// backlogInFlight reports whether the whole backlog fits in the credit, in which case an idle source has already sent
+// it. The lag is unknown while heartbeats are queued behind frames.
 func (l *Link) underWay() bool { return l.LagBytes == nil || *l.LagBytes <= l.Credit }
 
-// onTheWay is how many uncompressed bytes a round trip takes at the present rate.
+// bandwidthDelayProduct returns the uncompressed bytes per round trip at the current rate.
 func (l *Link) onTheWay() float64 {
 	if l.RTTSeconds == nil || l.WireBytes == 0 {
 		return 0
@@ -119,24 +119,23 @@ func (l *Link) onTheWay() float64 {
 	return l.Flow.WireRate * float64(l.RawBytes) / float64(l.WireBytes) * *l.RTTSeconds
 }
 
-// Explanation says what holds the copies back that a region has of another one's logs. The log
-// that is furthest behind counts.
+// Explanation describes the bottleneck of replication from one region to another, based on the log that lags most.
 type Explanation struct {
 	From geo.Region `json:"from"`
 	To   geo.Region `json:"to"`
-	Log  string     `json:"log"` // its stream
+	Log  string     `json:"log"` // that log's stream
 	By   Holding    `json:"by"`
-	// Text is one sentence, Evidence what shows it.
+	// Text is a one-sentence diagnosis. Evidence lists the supporting measurements.
 	Text     string   `json:"text"`
 	Evidence []string `json:"evidence"`
-	// Command is what helps; empty where nothing has to be done.
+	// Command is a suggested fix, if any.
 	Command string `json:"command,omitempty"`
-	// GoneSeconds is how long the copy needs to catch up as things go; nil where it doesn't, or
-	// where that is not known.
+	// GoneSeconds estimates the time to catch up at the current rates. It is nil if unknown or if the replica is not
+	// catching up.
 	GoneSeconds *float64 `json:"gone_seconds,omitempty"`
 }
 
-// Explain is nil where no link brings From's logs into To.
+// Explain diagnoses replication from one region to another. It returns nil if there is no such link.
 func (s *Status) Explain(from, to geo.Region) *Explanation {
 	all := *s
 	all.Links = slices.Concat(s.Links, s.unheard())
@@ -157,7 +156,7 @@ func (s *Status) explain(from, to geo.Region) *Explanation {
 	if worst == nil {
 		return nil
 	}
-	now := *worst // a link on a slow path hears late of what is written, and its rates are means
+	now := *worst // on a slow network the link's head is stale, and its rates are averages
 	origin := s.held(s.StreamOf(now), from)
 	now.count(origin, s.held(s.StreamOf(now), to))
 	if now.Flow != nil && origin != nil && origin.IdleSeconds != nil && *origin.IdleSeconds > writtenLately {
@@ -166,7 +165,7 @@ func (s *Status) explain(from, to geo.Region) *Explanation {
 		now.Flow = &flow
 	}
 	e := &Explanation{From: from, To: to, Log: s.StreamOf(now), By: now.HeldBack, GoneSeconds: now.gone()}
-	if e.By == "" { // its node is of an older version
+	if e.By == "" { // reported by an older version
 		e.By = worst.Holding(worst.OriginAsked)
 	}
 	e.Text, e.Command = s.say(worst, e.By, e.Log)
@@ -175,9 +174,8 @@ func (s *Status) explain(from, to geo.Region) *Explanation {
 	return e
 }
 
-// beside is how many bytes a second came lately over l and the links of the same two regions
-// together, and whether one of their logs may go first: the path alone holds several back, and a
-// rate for all of them would be shared.
+// sharedThroughput returns the combined bytes per second of all links between l's two regions. contended reports
+// whether prioritizing one log would help: the network limits several logs, and they would share one rate limit.
 func (s *Status) beside(l *Link) (together float64, contended bool) {
 	behind := map[geo.LogName]bool{}
 	contended = l.Flow != nil && l.Flow.Starved != nil && *l.Flow.Starved >= fullTime
@@ -195,7 +193,7 @@ func (s *Status) beside(l *Link) (together float64, contended bool) {
 	return together, contended && len(behind) > 1
 }
 
-// held is what a region tells of a CommitLog, nil where nobody does.
+// findLog returns a region's copy of a stream, or nil if it is not reported.
 func (s *Status) held(stream string, region geo.Region) *Log {
 	for i := range s.Logs {
 		if s.Logs[i].Stream == stream && s.Logs[i].Region == region {
@@ -213,7 +211,7 @@ func (s *Status) region(name geo.Region) Region {
 	return s.Regions[at]
 }
 
-// worse tells which of two links needs explaining more.
+// worse reports whether l is in a worse state, or lags more, than the other link.
 func (l *Link) worse(than *Link) bool {
 	if a, b := slices.Index(linkStates, l.State), slices.Index(linkStates, than.State); a != b {
 		return a < b
@@ -221,13 +219,13 @@ func (l *Link) worse(than *Link) bool {
 	return than.LagSeconds != nil && (l.LagSeconds == nil || *l.LagSeconds > *than.LagSeconds)
 }
 
-// gone is how long it takes until the replica lacks nothing, as things go.
+// catchUpSeconds estimates the time to catch up at the current rates.
 func (l *Link) gone() *float64 {
 	var seconds float64
 	switch {
 	case l.Flow == nil || l.LagEntries == nil:
 		return nil
-	case *l.LagEntries == 0 && l.HeldBack == HeldBySilence: // what its origin has more is not known
+	case *l.LagEntries == 0 && l.HeldBack == HeldBySilence: // the origin may have more
 		return nil
 	case *l.LagEntries == 0:
 	case l.Flow.AppliedRate <= l.Flow.WrittenRate:
@@ -238,46 +236,46 @@ func (l *Link) gone() *float64 {
 	return &seconds
 }
 
-// say is a sentence, and the command that helps.
+// diagnose returns a diagnosis and a suggested command.
 func (s *Status) say(l *Link, by Holding, stream string) (text, command string) {
 	path := fmt.Sprintf("%s:%s", l.Origin, l.To)
 	switch by {
 	case HeldByNothing:
 		return fmt.Sprintf("%s keeps up with %s.", l.To, l.Origin), ""
 	case HeldByHalt:
-		return fmt.Sprintf("The link waits for a person: %s.", l.Reason), fmt.Sprintf("geomq link show %s --region %s", stream, l.To)
+		return fmt.Sprintf("The link is halted and needs an operator: %s.", l.Reason), fmt.Sprintf("geomq link show %s --region %s", stream, l.To)
 	case HeldByPause:
-		return fmt.Sprintf("The link rests: %s.", l.Reason), "geomq link resume " + path + l.scope("pause")
+		return fmt.Sprintf("The link is paused: %s.", l.Reason), "geomq link resume " + path + l.scope("pause")
 	case HeldByRegion:
 		return l.Reason + ".", "geomq region ls"
 	case HeldByDisk:
-		return fmt.Sprintf("%s has no room for more: %s.", l.To, l.Reason), fmt.Sprintf("geomq log purge %s --keep 1000000 --dry-run", stream)
+		return fmt.Sprintf("%s is out of disk space: %s.", l.To, l.Reason), fmt.Sprintf("geomq log purge %s --keep 1000000 --dry-run", stream)
 	case HeldBySilence:
 		origin := s.region(l.Origin)
 		if origin.State == RegionUp || origin.State == RegionSlow {
-			return fmt.Sprintf("The path is cut: %s does not hear %s, which others do.", l.To, l.Origin), "geomq region ls"
+			return fmt.Sprintf("Network partition: %s cannot reach %s, but other regions can.", l.To, l.Origin), "geomq region ls"
 		}
 		return origin.silence() + ".", "geomq region ls"
 	case HeldByCap:
-		return fmt.Sprintf("An order lets no more come than %s a second%s.", size(float64(l.MaxRate)), l.until("max-rate")), l.raise(s.At)
+		return fmt.Sprintf("An operator has limited the rate to %s per second%s.", size(float64(l.MaxRate)), l.until("max-rate")), l.raise(s.At)
 	case HeldBySession:
-		return fmt.Sprintf("The link is %s: %s.", l.State, firstText(l.Reason, "it looks for a holder")), fmt.Sprintf("geomq link show %s --region %s", stream, l.To)
+		return fmt.Sprintf("The link is %s: %s.", l.State, firstText(l.Reason, "it is looking for a source")), fmt.Sprintf("geomq link show %s --region %s", stream, l.To)
 	case HeldBySink:
-		return fmt.Sprintf("%s writes more slowly than entries come: its disk or processors are busy.", l.To), l.lighter()
+		return fmt.Sprintf("%s cannot write messages as fast as they arrive: its disk or CPUs are busy.", l.To), l.lighter()
 	case HeldByCredit:
-		return fmt.Sprintf("The path would carry more, but no more than %s may be under way.", size(float64(l.Credit))), l.set("credit", fmt.Sprintf("%dMiB", min(4*l.Credit>>20, 1024)))
+		return fmt.Sprintf("The network has spare capacity, but the credit allows only %s in flight.", size(float64(l.Credit))), l.set("credit", fmt.Sprintf("%dMiB", min(4*l.Credit>>20, 1024)))
 	case HeldBySource:
 		// Weaker compression would slow down a path that is only filling up.
-		return fmt.Sprintf("%s sends less than may be under way: its disk or processors are busy, or the path is still filling up.", l.From), ""
+		return fmt.Sprintf("%s sends less than the credit allows: its disk or CPUs are busy, or the connection is still ramping up.", l.From), ""
 	}
 	return s.sayPath(l)
 }
 
-// sayPath is about a path that carries no more.
+// diagnoseNetwork is diagnose for a saturated network.
 func (s *Status) sayPath(l *Link) (text, command string) {
-	text = fmt.Sprintf("The path from %s carries no more", l.From)
+	text = fmt.Sprintf("The network from %s is saturated", l.From)
 	if l.Flow != nil && l.Flow.Starved != nil && *l.Flow.Starved < mostTime {
-		text = fmt.Sprintf("What %s lacks is on its way, and the path from %s takes that long", l.To, l.From)
+		text = fmt.Sprintf("The backlog of %s is in flight, delayed by the network from %s", l.To, l.From)
 	}
 	if l.Compression != "zstd" {
 		return text + ".", l.set("compression", "zstd")
@@ -286,16 +284,16 @@ func (s *Status) sayPath(l *Link) (text, command string) {
 	if rate := uint64(0.95 * together); contended && rate >= LowestRate {
 		return text + ", and several logs share it.", l.set("max-rate", fmt.Sprintf("%dkB/s --first %s --for 1h", rate/1000, l.Log))
 	}
-	return text + ": a wider one would help, or less that is written.", ""
+	return text + ": add bandwidth or reduce the write rate.", ""
 }
 
-// set is the command that changes a setting where the order stands that counts for the link.
+// set returns the command that changes a setting at the scope that currently applies to the link.
 func (l *Link) set(setting, value string) string {
 	return fmt.Sprintf("geomq link set %s:%s --%s %s%s", l.Origin, l.To, setting, value, l.scope(setting))
 }
 
-// raise is the command that lets more come. Without a rate of its own a log would have that of all
-// logs, which may be lower: it gets twice as much, for as long as the order holds.
+// raise returns the command that lifts the rate limit. Removing a per-log limit would fall back to the limit for all
+// logs, which may be lower, so it is doubled for its remaining duration instead.
 func (l *Link) raise(now time.Time) string {
 	if l.scope("max-rate") == "" {
 		return fmt.Sprintf("geomq link unset %s:%s", l.Origin, l.To)
@@ -307,7 +305,7 @@ func (l *Link) raise(now time.Time) string {
 	return command
 }
 
-// lighter is the command for a compression that takes less time, if there is one.
+// lighter returns the command that selects a cheaper compression, if there is one.
 func (l *Link) lighter() string {
 	switch l.Compression {
 	case "zstd":
@@ -318,7 +316,7 @@ func (l *Link) lighter() string {
 	return l.set("compression", "none")
 }
 
-// setting is one that the link goes by, empty where it isn't told.
+// setting returns the named setting, or the zero value if it is not reported.
 func (l *Link) setting(name string) LinkSetting {
 	at := slices.IndexFunc(l.Settings, func(s LinkSetting) bool { return s.Name == name })
 	if at < 0 {
@@ -327,7 +325,7 @@ func (l *Link) setting(name string) LinkSetting {
 	return l.Settings[at]
 }
 
-// scope is the flag that an order about the link needs, if it was about its log alone.
+// scope returns the --log flag if the setting applies to this log only.
 func (l *Link) scope(setting string) string {
 	log := l.setting(setting).Log
 	if log == "" {
@@ -336,7 +334,7 @@ func (l *Link) scope(setting string) string {
 	return " --log " + string(log)
 }
 
-// until says when the order about a setting is over, if it ends by itself.
+// until describes when a setting expires, if it does.
 func (l *Link) until(setting string) string {
 	until := l.setting(setting).Until
 	if until.IsZero() {
@@ -352,43 +350,43 @@ func (l *Link) rate() float64 {
 	return l.Flow.WireRate
 }
 
-// evidence is what the sentence follows from.
+// evidence lists the measurements behind a diagnosis.
 func (l *Link) evidence(gone *float64, together float64) (all []string) {
 	switch {
 	case l.LagSeconds == nil:
-		all = append(all, "how far the copy is behind is not known")
+		all = append(all, "the replica's lag is unknown")
 	case *l.LagSeconds < keepingUp:
-		return []string{fmt.Sprintf("the oldest message that it may lack is %.1f s old", *l.LagSeconds)}
+		return []string{fmt.Sprintf("the lag is at most %.1f s", *l.LagSeconds)}
 	default:
-		all = append(all, fmt.Sprintf("the oldest message that it lacks is up to %.0f s old", *l.LagSeconds))
+		all = append(all, fmt.Sprintf("the oldest unreplicated message is up to %.0f s old", *l.LagSeconds))
 	}
 	if l.State != LinkStreaming || l.Flow == nil {
 		return all
 	}
 	if l.From != l.Origin {
-		all = append(all, fmt.Sprintf("it comes from %s, not from %s", l.From, l.Origin))
+		all = append(all, fmt.Sprintf("the source is %s, not %s", l.From, l.Origin))
 	}
 	f := l.Flow
-	came := size(f.WireRate) + " a second came lately"
+	came := size(f.WireRate) + " per second received recently"
 	if together > f.WireRate {
-		came += fmt.Sprintf(", %s with what else comes from %s", size(together), l.Origin)
+		came += fmt.Sprintf(", %s including the other logs of %s", size(together), l.Origin)
 	}
-	all = append(all, fmt.Sprintf("%s; messages a second: %.0f written here, %.0f in %s", came, f.AppliedRate, f.WrittenRate, l.Origin))
-	waits := []string{fmt.Sprintf("%.0f %% of the time an order let no more come", 100*f.Capped), fmt.Sprintf("%.0f %% much waited here to be written", 100*f.Unapplied)}
+	all = append(all, fmt.Sprintf("%s; messages per second: %.0f written here, %.0f in %s", came, f.AppliedRate, f.WrittenRate, l.Origin))
+	waits := []string{fmt.Sprintf("blocked on the rate limit: %.0f %% of the time", 100*f.Capped), fmt.Sprintf("blocked on the local disk: %.0f %% of the time", 100*f.Unapplied)}
 	if f.Starved != nil {
-		waits = append(waits, fmt.Sprintf("%.0f %% %s had more ready than may be under way", 100**f.Starved, l.From))
+		waits = append(waits, fmt.Sprintf("blocked on flow-control credit: %.0f %% of the time at %s", 100**f.Starved, l.From))
 	}
 	all = append(all, waits...)
 	switch {
 	case gone != nil:
-		all = append(all, fmt.Sprintf("as things go it has caught up in %s", ago(time.Duration(*gone*float64(time.Second)))))
+		all = append(all, fmt.Sprintf("at this rate it catches up in %s", ago(time.Duration(*gone*float64(time.Second)))))
 	case l.LagEntries != nil && l.HeldBack != HeldBySilence:
-		all = append(all, "while so much is written it does not catch up")
+		all = append(all, "at this write rate it does not catch up")
 	}
 	return all
 }
 
-// size is e.g. "4.2 MB".
+// size formats bytes like "4.2 MB".
 func size(bytes float64) string {
 	if bytes < 1e6 {
 		return fmt.Sprintf("%.0f kB", bytes/1e3)

@@ -8,7 +8,7 @@ import (
 	"geomq/geo/states"
 )
 
-// TestWhatHoldsACopyBack: a link is 90 s behind, and one thing is wrong.
+// Each case has a link that lags by 90 s for one reason.
 func TestWhatHoldsACopyBack(t *testing.T) {
 	now := time.Now()
 	for by, c := range map[Holding]struct {
@@ -32,7 +32,7 @@ func TestWhatHoldsACopyBack(t *testing.T) {
 		l := behind(now)
 		c.change(&l)
 		l.HeldBack = l.Holding(now)
-		e := (&Status{At: now.Add(-time.Hour), Links: []Link{l}}).Explain("us-east", "eu-west") // whose clock is off
+		e := (&Status{At: now.Add(-time.Hour), Links: []Link{l}}).Explain("us-east", "eu-west") // with a skewed clock
 		if e.By != by || e.Command != c.command || !strings.HasSuffix(e.Text, ".") || len(e.Evidence) == 0 {
 			t.Errorf("%s: %+v", by, e)
 		}
@@ -42,14 +42,14 @@ func TestWhatHoldsACopyBack(t *testing.T) {
 	}
 }
 
-// behind is a link that is 90 s behind and would catch up in a minute; what holds it back is the path.
+// laggingLink returns a network-bound link that lags by 90 s and would catch up in a minute.
 func behind(now time.Time) Link {
 	return Link{Log: "ORDERS", Origin: "us-east", From: "us-east", To: "eu-west", State: LinkStreaming, OriginAsked: now, LagSeconds: ptr(90.0), LagEntries: ptr(uint64(3000)), LagBytes: ptr(uint64(60 << 20)),
 		Compression: "zstd", Credit: 16 << 20, WireBytes: 100, RawBytes: 400, RTTSeconds: ptr(0.08),
 		Flow: &LinkFlow{AppliedRate: 150, WrittenRate: 100, WireRate: 5e6, Starved: ptr(0.9)}}
 }
 
-// TestWhenACopyHasCaughtUp counts what its origin has, of which the link has yet to hear.
+// The estimate includes entries at the origin that the link does not know about yet.
 func TestWhenACopyHasCaughtUp(t *testing.T) {
 	now := time.Now()
 	l := behind(now)
@@ -60,8 +60,8 @@ func TestWhenACopyHasCaughtUp(t *testing.T) {
 	if e := s.Explain("us-east", "eu-west"); e.GoneSeconds == nil || *e.GoneSeconds != 10 {
 		t.Errorf("500 messages at 50 a second: %+v", e)
 	}
-	s.Links[0].Flow.WrittenRate = 1000 // on the mean of the last seconds
-	for idle, want := range map[float64]string{0.5: "while so much is written it does not catch up", 3: "has caught up in 3 s"} {
+	s.Links[0].Flow.WrittenRate = 1000 // the recent average
+	for idle, want := range map[float64]string{0.5: "at this write rate it does not catch up", 3: "catches up in 3 s"} {
 		s.Logs[0].IdleSeconds = &idle
 		if e := s.Explain("us-east", "eu-west"); !strings.Contains(strings.Join(e.Evidence, "\n"), want) {
 			t.Errorf("nothing has been written for %v s: %+v", idle, e)
@@ -72,8 +72,7 @@ func TestWhenACopyHasCaughtUp(t *testing.T) {
 	}
 }
 
-// TestAdviceMakesNothingWorse: ORDERS and AUDIT come the same way, and what helps one of them in one
-// case would slow it down in the other.
+// ORDERS and AUDIT share a path. Advice that helps in one case would hurt in another.
 func TestAdviceMakesNothingWorse(t *testing.T) {
 	now := time.Now()
 	own := LinkSetting{Name: "max-rate", Log: "ORDERS"}
@@ -84,10 +83,10 @@ func TestAdviceMakesNothingWorse(t *testing.T) {
 		command string
 	}{
 		"both share a full path": {func(_, _ *Link) {}, HeldByPath, "geomq link set us-east:eu-west --max-rate 9500kB/s --first ORDERS --for 1h"},
-		"all that is missing is under way": {func(orders, _ *Link) {
+		"the whole backlog is in flight": {func(orders, _ *Link) {
 			orders.LagBytes, orders.Flow.Starved, orders.RTTSeconds = ptr(uint64(8<<20)), ptr(0.0), ptr(0.5)
 		}, HeldByPath, ""},
-		"beats wait behind what is under way": {func(orders, _ *Link) {
+		"heartbeats are queued behind frames": {func(orders, _ *Link) {
 			orders.LagEntries, orders.LagBytes, orders.Flow.Starved = nil, nil, ptr(0.0)
 		}, HeldByPath, ""},
 		"the other keeps up": {func(_, audit *Link) { audit.LagSeconds = ptr(1.0) }, HeldByPath, ""},
@@ -123,14 +122,13 @@ func TestAdviceMakesNothingWorse(t *testing.T) {
 	}
 }
 
-// TestACopyInASilentRegion is not heard of, and there all the same.
 func TestACopyInASilentRegion(t *testing.T) {
 	noon := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	for text, r := range map[string]Region{
-		"eu-west is down since 2026-03-01T12:00:00Z: start its nodes, or mend the path to them.":          {State: RegionUnknown, Standing: states.Standing{State: states.Down, Since: noon}},
-		"eu-west was stopped in good order at 2026-03-01T12:00:00Z: start its nodes when it is to go on.": {State: RegionUnknown, Stopped: noon, Standing: states.Standing{State: states.Down, Since: noon}},
-		"eu-west does not answer: start its nodes, or mend the path to them.":                             {State: RegionUnreachable, Standing: states.Standing{State: states.Up, Since: noon}},
-		"eu-west is too slow to answer: ask again.":                                                       {State: RegionSlow},
+		"eu-west has been down since 2026-03-01T12:00:00Z: start its nodes, or check the network.": {State: RegionUnknown, Standing: states.Standing{State: states.Down, Since: noon}},
+		"eu-west was shut down cleanly at 2026-03-01T12:00:00Z: start its nodes to resume.":        {State: RegionUnknown, Stopped: noon, Standing: states.Standing{State: states.Down, Since: noon}},
+		"eu-west does not respond: start its nodes, or check the network.":                         {State: RegionUnreachable, Standing: states.Standing{State: states.Up, Since: noon}},
+		"eu-west responds too slowly: try again.":                                                  {State: RegionSlow},
 	} {
 		s := three(held("us-east", 9), held("ap-south", 9), pulled("ap-south", 9, 9, ptr(0.1)))
 		r.Name = "eu-west"
@@ -144,10 +142,10 @@ func TestACopyInASilentRegion(t *testing.T) {
 	}
 	s := three(held("ap-south", 9), pulled("ap-south", 9, 9, ptr(9.0), func(l *Link) { l.HeldBack, l.Flow, l.LagEntries = HeldBySilence, &LinkFlow{}, ptr(uint64(0)) }))
 	s.Regions[0].State, s.Regions[0].Stopped = RegionUnknown, noon
-	if e := s.Explain("us-east", "ap-south"); !strings.HasPrefix(e.Text, "us-east was stopped in good order at 2026") || strings.Contains(strings.Join(e.Evidence, "\n"), "as things go") {
-		t.Errorf("its origin is silent: %+v", e)
+	if e := s.Explain("us-east", "ap-south"); !strings.HasPrefix(e.Text, "us-east was shut down cleanly at 2026") || strings.Contains(strings.Join(e.Evidence, "\n"), "at this rate") {
+		t.Errorf("with an unreachable origin: %+v", e)
 	}
 	if e := three(held("us-east", 9)); e.Explain("us-east", "eu-west") != nil {
-		t.Error("a region that answers tells of its links itself")
+		t.Error("a reachable region must not get synthesized links")
 	}
 }

@@ -15,20 +15,19 @@ import (
 	"geomq/geo"
 )
 
-// forwardHeader marks a request that a node has passed on; it goes no further.
+// forwardHeader marks a forwarded request, which is never forwarded again.
 const forwardHeader = "Geomq-Forwarded"
 
-// passOn answers r with what a node of region says. It tries one after the other
-// until one takes the request; body is r's, which has been read. declined is why this node
-// does not take it itself, where it is one of region.
+// forward sends r to the nodes of region in turn until one accepts it, and relays the response. body is r's body,
+// already read. declined is why this node, if it is in region, did not handle r.
 func (s *Server) passOn(w http.ResponseWriter, r *http.Request, region geo.Region, body []byte, declined ...error) {
 	if r.Header.Get(forwardHeader) != "" {
-		fail(w, fmt.Errorf("%w: this request is for %s and was passed on to a node of %s, which passes on nothing; try again",
+		fail(w, fmt.Errorf("%w: this request for %s was already forwarded to a node of %s and cannot be forwarded again; try again",
 			ErrElsewhere, region, s.region()))
 		return
 	}
 	reasons := declined
-	taken := false // by a node that did not answer then
+	taken := false // a node may have accepted it without responding
 	node := r.URL.Query().Get("node")
 	for _, n := range s.nodesOf(region) {
 		if node != "" && n.Name != node {
@@ -47,8 +46,8 @@ func (s *Server) passOn(w http.ResponseWriter, r *http.Request, region geo.Regio
 	fail(w, s.nobody(r.Method, region, reasons, taken))
 }
 
-// nobody says that no node of region answered r. An order that reached none is
-// refused; one that did may have been carried out in part.
+// forwardError returns the error for a request that no node of region answered. An operation that reached no node is
+// refused; one that did may be partly applied.
 func (s *Server) nobody(method string, region geo.Region, reasons []error, taken bool) error {
 	if known := s.regions(); len(known) > 0 && !slices.Contains(known, region) {
 		return NoRegion(region, known)
@@ -59,35 +58,35 @@ func (s *Server) nobody(method string, region geo.Region, reasons []error, taken
 	}
 	why := strings.Join(texts, "; ")
 	if why == "" {
-		why = "none is known now, as if all were stopped or cut off"
+		why = "none is known; they may all be stopped or unreachable"
 	}
 	switch {
 	case method != http.MethodPost:
-		return fmt.Errorf("%w: no node of %s answers: %s; see geomq region ls", ErrNotReady, region, why)
+		return fmt.Errorf("%w: no node of %s responds: %s; see geomq region ls", ErrNotReady, region, why)
 	case taken:
-		return fmt.Errorf("%w: no node of %s told what became of the order, which may be done in part: %s; give it again when one answers (geomq region ls)", ErrNotReady, region, why)
+		return fmt.Errorf("%w: no node of %s reported the result of the operation, so it may be partly applied: %s; run it again when a node responds (geomq region ls)", ErrNotReady, region, why)
 	case slices.ContainsFunc(reasons, func(err error) bool { return errors.Is(err, ErrElsewhere) }):
-		return fmt.Errorf("%w: no node of %s takes the order now: %s. Nothing was done. If the master has just died, the next one is elected within seconds: give the order again then", ErrRefused, region, why)
+		return fmt.Errorf("%w: no node of %s can run the operation now: %s. Nothing was done. If the master has just failed, a new one is elected within seconds: try again then", ErrRefused, region, why)
 	}
-	return fmt.Errorf("%w: no node of %s takes the order: %s. Nothing was done; give it again when one answers (geomq region ls)", ErrRefused, region, why)
+	return fmt.Errorf("%w: no node of %s accepted the operation: %s. Nothing was done; run it again when a node responds (geomq region ls)", ErrRefused, region, why)
 }
 
-// toldByNode is err without the advice for a person who has named the address.
+// peerErrorText formats err without the advice meant for command-line users.
 func toldByNode(err error) string {
 	var silent *UnreachableError
 	if errors.As(err, &silent) && errors.Is(err, syscall.ECONNREFUSED) {
-		return "nothing answers at " + silent.URL
+		return "connection refused at " + silent.URL
 	}
 	return err.Error()
 }
 
-// untaken tells whether a node did not take up what was sent to it.
+// notAccepted reports whether err proves that the node did not start on the request.
 func untaken(err error) bool {
 	var dialled *net.OpError
 	return errors.Is(err, ErrElsewhere) || errors.As(err, &dialled) && dialled.Op == "dial"
 }
 
-// regions are the names of those that this node knows, configured or seen.
+// regions returns the names of all configured or seen regions.
 func (s *Server) regions() (names []geo.Region) {
 	for _, r := range s.cfg.Backend.Regions() {
 		names = append(names, r.Name)
@@ -99,7 +98,7 @@ func (s *Server) regions() (names []geo.Region) {
 	return slices.Compact(names)
 }
 
-// nodesOf lists the other nodes of region, first those that gossip sees alive.
+// nodesOf lists the other nodes of region, live ones first.
 func (s *Server) nodesOf(region geo.Region) []Node {
 	var alive, silent []Node
 	for _, n := range s.cfg.Backend.Peers() {
@@ -114,8 +113,7 @@ func (s *Server) nodesOf(region geo.Region) []Node {
 	return append(alive, silent...)
 }
 
-// another is a region of the deployment, other than this node's, of which a node answers;
-// nothing where there is none.
+// otherLiveRegion returns another configured region with a live node, or "".
 func (s *Server) another() geo.Region {
 	for _, r := range s.cfg.Backend.Regions() {
 		answers := func(n Node) bool { return n.Answering }
@@ -126,8 +124,7 @@ func (s *Server) another() geo.Region {
 	return ""
 }
 
-// relay sends r to n. The error says that n did not take it up, so that another
-// node may be tried.
+// relay sends r to n. After an error, another node may be tried.
 func (s *Server) relay(r *http.Request, n Node, body []byte) (*http.Response, error) {
 	client, err := newClient(n.Admin, s.peers.of(n.Region))
 	if err != nil {
@@ -155,7 +152,7 @@ func (s *Server) relay(r *http.Request, n Node, body []byte) (*http.Response, er
 	return response, nil
 }
 
-// copyAnswer hands on what another node answers, each piece as it comes.
+// copyResponse relays a response without buffering.
 func copyAnswer(w http.ResponseWriter, response *http.Response) {
 	w.Header().Set("Content-Type", response.Header.Get("Content-Type"))
 	w.WriteHeader(response.StatusCode)
@@ -165,19 +162,18 @@ func copyAnswer(w http.ResponseWriter, response *http.Response) {
 		n, err := response.Body.Read(piece)
 		out.SetWriteDeadline(time.Now().Add(2 * writeTimeout))
 		if _, failed := w.Write(piece[:n]); failed != nil || out.Flush() != nil {
-			return // whoever asked has gone
+			return // the client has disconnected
 		}
 		if err == io.EOF {
 			return
 		}
-		if err != nil { // an answer that is cut off must not look like a whole one
+		if err != nil { // a truncated response must not look complete
 			panic(http.ErrAbortHandler)
 		}
 	}
 }
 
-// region is this node's own, by gossip where that knows it, since Local asks the
-// broker.
+// region returns this node's region. It prefers gossip, because Local queries the broker.
 func (s *Server) region() geo.Region {
 	for _, n := range s.cfg.Backend.Peers() {
 		if n.Self {

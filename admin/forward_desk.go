@@ -9,25 +9,25 @@ import (
 	"strings"
 )
 
-// Forward gives a browser on this machine a node's page and API, with the rights of this process, such as
-// its certificate. All is below /KEY/, so that other users of the machine, who reach loopback, too, get
-// nothing. A cookie would be shown to the servers at all other ports.
+// Forward returns a proxy that gives a local browser access to a node's dashboard and API with this process's
+// credentials, such as its certificate. Everything is served under /KEY/, so that other users of the machine cannot use
+// it. A cookie would leak to servers on other ports.
 //
-// node is asked for the base URL with each request; gone is told of one that can't be reached.
+// node is called for the base URL on each request. gone is called with a URL that is unreachable.
 func Forward(key string, secure *tls.Config, node func() string, gone func(url string)) http.Handler {
 	return Login{}.Forward(key, secure, node, gone)
 }
 
-// Forward is the function Forward for who logs in.
+// Forward is like the function Forward but authenticates with l.
 func (l Login) Forward(key string, secure *tls.Config, node func() string, gone func(url string)) http.Handler {
 	proxy := &httputil.ReverseProxy{
 		Transport:     newHTTPClient(secure, l).Transport,
-		FlushInterval: -1, // orders tell of their steps one by one
+		FlushInterval: -1, // operations stream their progress
 		Rewrite: func(r *httputil.ProxyRequest) {
 			if target, err := url.Parse(node()); err == nil {
 				r.SetURL(target)
 			}
-			r.Out.Header.Del("Origin") // it was looked at here
+			r.Out.Header.Del("Origin") // already checked here
 		},
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
 			if r.Context().Err() == nil {
@@ -40,9 +40,9 @@ func (l Login) Forward(key string, secure *tls.Config, node func() string, gone 
 		given, _, whole := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 		switch {
 		case !meantForUs(r.Host, nil) || !sameSite(r):
-			refuse(w, http.StatusForbidden, codeForbidden, "this comes from another page or name")
+			refuse(w, http.StatusForbidden, codeForbidden, "the request has a foreign Origin or Host")
 		case !whole || subtle.ConstantTimeCompare([]byte(given), []byte(key)) != 1:
-			refuse(w, http.StatusForbidden, codeForbidden, "open the address that geomq desk has printed")
+			refuse(w, http.StatusForbidden, codeForbidden, "open the address that geomq desk printed")
 		default:
 			http.StripPrefix("/"+key, proxy).ServeHTTP(w, r)
 		}

@@ -8,9 +8,8 @@ import (
 	"geomq/geo"
 )
 
-// All is the Status of all nodes that answer within the peer timeout. Links run
-// on one node of a region, so every node is asked and not just one a region, and each
-// process where a node has two.
+// All returns the merged Status of all nodes that respond within the peer timeout. A link runs on only one node of a
+// region, so every node is queried, including both processes of a duplicate node.
 func (s *Server) All(ctx context.Context) Status {
 	own, peers := s.local(), s.cfg.Backend.Peers()
 	var others []Node
@@ -24,11 +23,11 @@ func (s *Server) All(ctx context.Context) Status {
 	answers = append(answers, askEach(ctx, timeout, hidden(own, peers, answers), s.ask)...)
 	out := merge(own, peers, answers)
 	out.Verdict = Judge(out)
-	out.countLags() // the verdict goes by what links have heard
+	out.countLags() // after Judge, which uses only the lags that links report
 	return out
 }
 
-// askEach asks all nodes at the same time, and waits for none of them longer than timeout.
+// queryAll queries the nodes concurrently, with a shared timeout.
 func askEach[T any](ctx context.Context, timeout time.Duration, nodes []Node, ask func(context.Context, Node) T) []T {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -54,7 +53,8 @@ func (s *Server) ask(ctx context.Context, n Node) answer {
 	return answer{node: n, status: status, err: err, quiet: err != nil && ctx.Err() != nil && s.quiet(n.Region, asked)}
 }
 
-// quiet tells whether this node has links from a region, none of which has heard of it since a moment.
+// noHeartbeatSince reports whether this node has links from region and none has received a heartbeat since the given
+// time.
 func (s *Server) quiet(region geo.Region, since time.Time) (quiet bool) {
 	for _, l := range s.cfg.Backend.Links() {
 		if l.From != region {

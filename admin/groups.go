@@ -9,7 +9,7 @@ import (
 	"geomq/geo/group"
 )
 
-// Group is a consumer group with its work on each log.
+// Group is a consumer group and its progress on each log.
 type Group struct {
 	Name string `json:"name"`
 	// Topic is the group's topic, or its topics separated by spaces.
@@ -17,30 +17,30 @@ type Group struct {
 	Scope group.Scope `json:"scope"`
 	// CreatedOn is the stream on which an application created the group. It is empty if an operator manages the group.
 	CreatedOn string `json:"created_on,omitempty"`
-	// AckWaitSeconds, BackoffSeconds, MaxDeliver and MaxAckPending are the settings of
-	// its consumers; MaxDeliver 0 is without limit.
+	// AckWaitSeconds, BackoffSeconds, MaxDeliver and MaxAckPending are its consumer settings. A MaxDeliver of 0 is
+	// unlimited.
 	AckWaitSeconds float64   `json:"ack_wait_seconds"`
 	BackoffSeconds []float64 `json:"backoff_seconds,omitempty"`
 	MaxDeliver     int       `json:"max_deliver,omitempty"`
 	MaxAckPending  int       `json:"max_ack_pending"`
-	// Ordered groups have strict order for each key.
+	// Ordered groups process each key's messages in order.
 	Ordered bool `json:"ordered,omitempty"`
 	// Parts are sorted by log, then by region.
 	Parts []GroupPart `json:"parts"`
 }
 
-// GroupPart is a group's work on one CommitLog: one region's turn where the scope is
-// once, or one region's own.
+// GroupPart is a group's progress on one CommitLog: in the assigned region if the scope is once, and otherwise in one
+// of the regions.
 type GroupPart struct {
 	// Log is the CommitLog's stream.
 	Log string `json:"log"`
-	// Region works on it, in a turn of that number.
+	// Region is the assigned region and Turn is the number of the assignment.
 	Region geo.Region `json:"region"`
 	Turn   uint64     `json:"turn"`
-	// Floor is the offset up to which everything is done, Above how much is done beyond.
+	// Floor is the committed offset. Above counts the acknowledged messages beyond it.
 	Floor geo.Offset `json:"floor"`
 	Above uint64     `json:"above"`
-	// Left is how many entries were not done when Region told last.
+	// Left is the backlog as last reported by Region.
 	Left uint64 `json:"left"`
 	// LeftUnknown is why the real backlog may be larger than Left, or empty.
 	LeftUnknown string `json:"left_unknown,omitempty"`
@@ -49,90 +49,82 @@ type GroupPart struct {
 	Expired uint64 `json:"expired,omitempty"`
 	// Stuck is why the group is blocked or cannot store a dead letter, or empty.
 	Stuck string `json:"stuck,omitempty"`
-	// Members are the regions whose members worked or waited for work lately.
+	// Members lists the regions that recently had active or waiting members.
 	Members []geo.Region `json:"members"`
-	// Again is how many offsets the node that answers gave out again since it was started,
-	// although they were done elsewhere.
+	// Again counts the offsets that the responding node redelivered since it started although another region had
+	// processed them.
 	Again uint64 `json:"again,omitempty"`
-	// Repeats is how many entries were left out since the group had worked on the same
-	// message in the log of another origin.
+	// Repeats counts the messages skipped because the group had processed the same message in another origin's log.
 	Repeats uint64 `json:"repeats,omitempty"`
-	// Twice is how many entries were worked on in two regions, since one of them was given up
-	// and went on, or could not tell of its last acknowledgements. They are counted when that
-	// one has its work back.
+	// Twice counts the messages processed in two regions, because one kept running after it was declared down or could
+	// not report its last acknowledgements. They are counted at failback.
 	Twice uint64 `json:"twice,omitempty"`
-	// WaitsFor is the log that is finished first for the sake of order, as the region that
-	// answers knows where it works on this one.
+	// WaitsFor is the log that must be finished first to preserve order. It is known only in the assigned region.
 	WaitsFor string `json:"waits_for,omitempty"`
-	// Problem says what keeps the group's consumer in the region that answers from being
-	// looked after.
+	// Problem is why the responding region cannot maintain the group's consumer.
 	Problem string `json:"problem,omitempty"`
 }
 
-// CreateGroupOrder defines a group, or changes the settings of one.
+// CreateGroupOrder creates a group or updates its settings.
 type CreateGroupOrder struct {
 	Name  string      `json:"name"`
 	Topic geo.Topic   `json:"topic"`
 	Scope group.Scope `json:"scope"`
-	// New has it begin with what is published from now on, not with what is there.
+	// New starts the group at the end of the log instead of the beginning.
 	New           bool            `json:"new,omitempty"`
 	AckWait       time.Duration   `json:"ack_wait"` // in nanoseconds, like Backoff
 	Backoff       []time.Duration `json:"backoff,omitempty"`
 	MaxDeliver    int             `json:"max_deliver,omitempty"`
 	MaxAckPending int             `json:"max_ack_pending"`
-	// Ordered has what has one key worked on in its order; MaxAckPending is 1 then.
+	// Ordered processes each key's messages in order. MaxAckPending is then 1.
 	Ordered bool `json:"ordered,omitempty"`
 	DryRun  bool `json:"dry_run,omitempty"`
 }
 
-// DeleteGroupOrder takes a group away, with its positions in all regions.
+// DeleteGroupOrder deletes a group and its positions in all regions.
 type DeleteGroupOrder struct {
 	Name   string `json:"name"`
 	DryRun bool   `json:"dry_run,omitempty"`
 }
 
-// ResetGroupOrder has a group go on at another place. Exactly one of Beginning, Now,
-// Offset, Time and Like is given.
+// ResetGroupOrder moves a group's position. Exactly one of Beginning, Now, Offset, Time and Like must be set.
 type ResetGroupOrder struct {
 	Name string `json:"name"`
-	// Log is the stream of the only CommitLog that is concerned; empty for all.
+	// Log restricts the reset to one CommitLog's stream.
 	Log string `json:"log,omitempty"`
-	// Region is the only region that is concerned, where each works on every entry; empty
-	// for all.
+	// Region restricts the reset to one region, for groups in which each region processes every message.
 	Region geo.Region `json:"region,omitempty"`
-	// Beginning is the oldest entry that is there, Now what is published from now on.
+	// Beginning moves to the oldest retained message and Now to the end.
 	Beginning bool `json:"beginning,omitempty"`
 	Now       bool `json:"now,omitempty"`
-	// Offset is the next entry to work on; it needs a Log.
+	// Offset is the next message to process. It requires Log.
 	Offset geo.Offset `json:"offset,omitempty"`
-	// Time has the group go on with the first entry that its origin took then or later.
+	// Time moves to the first message that the origin stored at or after that time.
 	Time *time.Time `json:"time,omitempty"`
-	// Like is a region whose position the others get.
+	// Like copies this region's position to the other regions.
 	Like   geo.Region `json:"like,omitempty"`
 	DryRun bool       `json:"dry_run,omitempty"`
 }
 
-// DeadLetter is an entry that a group has given up, as it stands in a log of dead letters.
+// DeadLetter is a message in a dead-letter log.
 type DeadLetter struct {
 	// Log is that log's stream, e.g. "ORDERS-DLQ@us-east".
 	Log    string     `json:"log"`
 	Offset geo.Offset `json:"offset"`
-	// From is where the entry stood, e.g. "ORDERS@eu-west/17", Subject what it was
-	// published to.
+	// From is the original position, such as "ORDERS@eu-west/17". Subject is the original subject.
 	From    string `json:"from"`
 	Subject string `json:"subject"`
-	// Region is whose members gave it up, at Time, when it had been delivered Deliveries
-	// times.
+	// Region dead-lettered it at Time, after Deliveries attempts.
 	Region     geo.Region `json:"region"`
 	Time       time.Time  `json:"time"`
 	Deliveries int        `json:"deliveries"`
 	Size       uint64     `json:"size"`
-	// Reason is why a member gave it up at once; empty where its deliveries ran out.
+	// Reason is why a member terminated it, or empty if it ran out of deliveries.
 	Reason string `json:"reason,omitempty"`
 }
 
-// RepublishDeadOrder publishes the dead letters of a group again that stand in Region's
-// own log, under the subjects that they had, and takes them out of it.
+// RepublishDeadOrder republishes a group's dead letters from Region's own dead-letter log to their original subjects
+// and removes them from that log.
 type RepublishDeadOrder struct {
 	Name   string     `json:"name"`
 	Region geo.Region `json:"region"`
@@ -145,12 +137,12 @@ func (RepublishDeadOrder) Verb() string { return verbRepublishDead }
 // Dry implements Order.
 func (o RepublishDeadOrder) Dry() bool { return o.DryRun }
 
-// In implements Order: the region named.
+// In implements Order.
 func (o RepublishDeadOrder) In() (geo.Region, error) {
 	return o.Region, firstError(badGroup(group.CheckName(o.Name)), checkRegion(o.Region))
 }
 
-// The words of the orders about groups.
+// Verbs of group operations.
 const (
 	verbRepublishDead = "group republish-dead"
 	verbResetGroup    = "group reset"
@@ -167,7 +159,7 @@ func (ResetGroupOrder) Verb() string { return verbResetGroup }
 // Dry implements Order.
 func (o ResetGroupOrder) Dry() bool { return o.DryRun }
 
-// In implements Order: any region can do it.
+// In implements Order. Any region can run the operation.
 func (o ResetGroupOrder) In() (geo.Region, error) {
 	err := badGroup(group.CheckName(o.Name))
 	if err == nil && o.Log != "" {
@@ -176,9 +168,9 @@ func (o ResetGroupOrder) In() (geo.Region, error) {
 	switch {
 	case err != nil:
 	case !exactlyOne(o.Beginning, o.Now, o.Offset > 0, o.Time != nil, o.Like != ""):
-		err = fmt.Errorf("%w: say where the group goes on by exactly one of beginning, now, offset, time and like", ErrBadRequest)
+		err = fmt.Errorf("%w: specify the new position with exactly one of beginning, now, offset, time and like", ErrBadRequest)
 	case o.Offset > 0 && o.Log == "":
-		err = fmt.Errorf("%w: an offset is one of a log: name that, too", ErrBadRequest)
+		err = fmt.Errorf("%w: an offset requires a log", ErrBadRequest)
 	}
 	return "", err
 }
@@ -192,10 +184,10 @@ func (o CreateGroupOrder) Dry() bool { return o.DryRun }
 // Dry implements Order.
 func (o DeleteGroupOrder) Dry() bool { return o.DryRun }
 
-// In implements Order: any region can do it.
+// In implements Order. Any region can run the operation.
 func (o CreateGroupOrder) In() (geo.Region, error) { return "", badGroup(o.Definition().Validate()) }
 
-// In implements Order: any region can do it.
+// In implements Order. Any region can run the operation.
 func (o DeleteGroupOrder) In() (geo.Region, error) { return "", badGroup(group.CheckName(o.Name)) }
 
 func badGroup(err error) error {
@@ -205,7 +197,7 @@ func badGroup(err error) error {
 	return nil
 }
 
-// Definition is the group as the order wants it.
+// Definition returns the requested group definition.
 func (o CreateGroupOrder) Definition() *group.Definition {
 	return &group.Definition{
 		Name: o.Name, Topic: o.Topic, Scope: o.Scope, AckWait: o.AckWait, Backoff: o.Backoff,
@@ -213,13 +205,12 @@ func (o CreateGroupOrder) Definition() *group.Definition {
 	}
 }
 
-// GroupKeeper is what a Backend also is where its node looks after consumer groups. Its
-// methods may be called from many goroutines; the orders are like those of an Operator.
+// GroupKeeper is an optional Backend interface for managing consumer groups. It must be safe for concurrent use. Its
+// operations behave like those of Operator.
 type GroupKeeper interface {
-	// Groups lists the groups as this region knows them: what others do is known within
-	// a second.
+	// Groups lists the groups as known in this region. Other regions' progress is up to a second old.
 	Groups(ctx context.Context) ([]Group, error)
-	// DeadLetters lists the newest dead letters of a group, at most limit, the newest last.
+	// DeadLetters lists up to limit of a group's newest dead letters, oldest first.
 	DeadLetters(ctx context.Context, name string, limit int) ([]DeadLetter, error)
 	CreateGroup(ctx context.Context, order CreateGroupOrder, report Report) (Outcome, error)
 	DeleteGroup(ctx context.Context, order DeleteGroupOrder, report Report) (Outcome, error)

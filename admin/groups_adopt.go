@@ -68,7 +68,7 @@ type Durable struct {
 	Created time.Time       `json:"created"`
 	// DeliverSubject is empty for a pull consumer.
 	DeliverSubject string `json:"deliver_subject,omitempty"`
-	// Floor is the offset through which everything is acknowledged.
+	// Floor is the committed offset.
 	Floor geo.Offset `json:"floor"`
 	// InFlight is the number of delivered messages that are not acknowledged.
 	InFlight int `json:"in_flight"`

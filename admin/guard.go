@@ -15,17 +15,15 @@ import (
 )
 
 const (
-	// orderPath is below which everything changes something, and nothing else does.
+	// orderPath is the prefix of all routes that change state, and of no others.
 	orderPath = apiPath + "do/"
-	// orderHeader goes with every order. A page in a browser can't set it on a
-	// request to another site without asking that first, which nobody answers.
+	// orderHeader is required on every operation. A browser sends it cross-site only after a preflight request, which
+	// is rejected.
 	orderHeader = "Geomq-Verb"
 )
 
-// guard lets only requests pass that are meant for this host: reading ones, and
-// orders that no web page can have sent. A page in a browser can have its own name
-// resolve to our address and read the answers; but then the request carries that
-// name.
+// guard rejects requests for other hosts, which prevents DNS rebinding, and operations that a foreign web page could
+// have sent.
 func (s *Server) guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-Content-Type-Options", "nosniff")
@@ -34,13 +32,13 @@ func (s *Server) guard(next http.Handler) http.Handler {
 		switch {
 		case !meantForUs(r.Host, s.cfg.Names):
 			refuse(w, http.StatusMisdirectedRequest, codeHost, fmt.Sprintf(
-				"this node is not called %q; use its IP address, or add the name to the node's configuration", r.Host))
+				"unknown host name %q; use the node's IP address, or add the name to its configuration", r.Host))
 		case ordering && r.Method != http.MethodPost:
 			w.Header().Set("Allow", "POST")
-			refuse(w, http.StatusMethodNotAllowed, codeMethod, "an order is sent with POST")
+			refuse(w, http.StatusMethodNotAllowed, codeMethod, "operations must be sent with POST")
 		case !ordering && r.Method != http.MethodGet && r.Method != http.MethodHead:
 			w.Header().Set("Allow", "GET, HEAD")
-			refuse(w, http.StatusMethodNotAllowed, codeMethod, "this part of the API only reads: use GET or HEAD")
+			refuse(w, http.StatusMethodNotAllowed, codeMethod, "this part of the API is read-only: use GET or HEAD")
 		case slices.Contains(openPaths, r.URL.Path):
 			next.ServeHTTP(w, r)
 		default:
@@ -51,8 +49,8 @@ func (s *Server) guard(next http.Handler) http.Handler {
 	})
 }
 
-// admit finds out who asks, and refuses who may not look, and orders that may have come from a web page.
-// Which orders somebody may give is looked at where these are served.
+// admit authenticates the caller, requires read access, and rejects possibly forged operations. The role for each
+// operation is checked by its handler.
 func (s *Server) admit(w http.ResponseWriter, r *http.Request) (asker, bool) {
 	a, err := s.who(w, r)
 	if s.users() != nil && !a.known {
@@ -65,9 +63,9 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request) (asker, bool) {
 	case err != nil:
 		fail(w, err)
 	case s.cfg.Verify && !proven(r) && !a.known:
-		const text = "this node answers who shows a certificate that its authority has signed; geomq takes one from GEOMQ_CERT and GEOMQ_KEY"
+		const text = "this node requires a client certificate signed by its CA; geomq reads one from GEOMQ_CERT and GEOMQ_KEY"
 		if s.users() != nil {
-			demand(w, text+", or a user's name and password from GEOMQ_USER and GEOMQ_PASSWORD")
+			demand(w, text+", or a user name and password from GEOMQ_USER and GEOMQ_PASSWORD")
 		} else {
 			refuse(w, http.StatusForbidden, codeForbidden, text)
 		}
@@ -83,32 +81,32 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request) (asker, bool) {
 	return a, false
 }
 
-// openPaths are for those who watch the node: they tell nothing that is in a log.
+// openPaths need no authentication. They are for monitoring and reveal no message data.
 var openPaths = []string{"/healthz", "/readyz", "/metrics"}
 
-// proven tells whether who asks has shown a certificate; only good ones get so far.
+// hasClientCert reports whether the caller presented a verified certificate.
 func proven(r *http.Request) bool { return r.TLS != nil && len(r.TLS.VerifiedChains) > 0 }
 
-// forbids says why an order of a that came as r is not taken from anybody, "" where it is.
+// forbids returns why the operation in r is rejected regardless of a's role, or "".
 func (s *Server) forbids(r *http.Request, a asker) string {
 	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	switch {
 	case r.Header.Get(orderHeader) == "" || kind != "application/json":
-		return "an order carries the headers Geomq-Verb: 1 and Content-Type: application/json, so that no web page can send it"
+		return "operations require the headers Geomq-Verb: 1 and Content-Type: application/json, to prevent cross-site requests"
 	case !sameSite(r):
-		return "this order comes from the web page of another site"
+		return "cross-site operations are not allowed"
 	case !s.trusts(r, a):
-		return fmt.Sprintf("this node listens at %s, beyond loopback, and you have shown no certificate: it takes orders there only with tls.verify, or with insecure: true, in its configuration", s.Addr())
+		return fmt.Sprintf("this node listens on the non-loopback address %s and you presented no certificate: operations there require tls.verify or insecure: true in its configuration", s.Addr())
 	}
 	return ""
 }
 
-// trusts tells whether the node takes orders that come in a's way.
+// trusts reports whether the caller is authenticated, local, or allowed by Insecure.
 func (s *Server) trusts(r *http.Request, a asker) bool {
 	return s.cfg.Insecure || a.known || proven(r) || onLoopback(s.listener.Addr())
 }
 
-// sameSite tells whether r came from no web page or from one of this host's own.
+// sameSite reports whether r has no Origin, or this host's.
 func sameSite(r *http.Request) bool {
 	origin := r.Header.Get("Origin")
 	if origin == "" {
@@ -123,8 +121,7 @@ func onLoopback(address net.Addr) bool {
 	return ok && tcp.IP.IsLoopback()
 }
 
-// meantForUs tells whether the Host of a request is an IP address, localhost or
-// one of names.
+// allowedHost reports whether hostport is an IP address, localhost or one of names.
 func meantForUs(hostport string, names []string) bool {
 	host := hostport
 	if h, _, err := net.SplitHostPort(hostport); err == nil {

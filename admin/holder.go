@@ -10,10 +10,8 @@ import (
 	"geomq/mirror/verify"
 )
 
-// Holder is the region of the node at c as one of those that verify.Verify
-// compares. Its errors wrap ErrNotFound where the region does not hold the log,
-// ErrNotReady where it can't tell yet, ErrForeign where the node belongs to
-// another region.
+// Holder returns the node's region as a verify.Holder. Its errors wrap ErrNotFound if the region does not hold the log,
+// ErrNotReady if that is not known yet, and ErrForeign if the node is in another region.
 func (c *Client) Holder(region geo.Region) verify.Holder { return holder{client: c, region: region} }
 
 type holder struct {
@@ -21,18 +19,18 @@ type holder struct {
 	region geo.Region
 }
 
-// Region is the holder's region.
+// Region implements verify.Holder.
 func (h holder) Region() geo.Region { return h.region }
 
-// Extent asks the node what its region has.
+// Extent implements verify.Holder.
 func (h holder) Extent(ctx context.Context, log geo.CommitLog) (geo.Extent, error) {
 	l, err := h.find(ctx, log)
 	return geo.Extent{First: l.First, Last: l.Last, Entries: l.Entries, Bytes: l.Bytes, LastTime: l.LastTime, Epochs: l.Epochs}, err
 }
 
-// Digests asks the node to recompute digests.
+// Digests implements verify.Holder. The node recomputes the digests.
 func (h holder) Digests(ctx context.Context, log geo.CommitLog, r geo.Range, step uint64, yield func(verify.Stretch) error) error {
-	l, err := h.find(ctx, log) // an origin may keep the log under another stream's name
+	l, err := h.find(ctx, log) // an origin may store the log under another stream name
 	if err != nil {
 		return err
 	}
@@ -40,7 +38,7 @@ func (h holder) Digests(ctx context.Context, log geo.CommitLog, r geo.Range, ste
 }
 
 func (h holder) find(ctx context.Context, log geo.CommitLog) (Log, error) {
-	status, err := h.client.status(ctx, url.Values{"scope": {string(ScopeLocal)}, "stream": {log.Stream()}}) // an older node tells of all
+	status, err := h.client.status(ctx, url.Values{"scope": {string(ScopeLocal)}, "stream": {log.Stream()}}) // older nodes return all logs
 	if err != nil {
 		return Log{}, err
 	}
@@ -52,9 +50,9 @@ func (h holder) find(ctx context.Context, log geo.CommitLog) (Log, error) {
 		switch {
 		case !same:
 		case l.State == LogConflict:
-			return Log{}, fmt.Errorf("%w: what %s has under the name %s is not this log: %s", ErrNotFound, h.region, l.Stream, l.Problem)
-		case l.State == LogWaiting && l.Problem == "": // nothing is wrong here: the others are awaited
-			return Log{}, fmt.Errorf("%w: %s has no copy of %s yet, and makes one when a region that has it answers", ErrNotReady, h.region, l.Stream)
+			return Log{}, fmt.Errorf("%w: in %s, the stream %s is not this log: %s", ErrNotFound, h.region, l.Stream, l.Problem)
+		case l.State == LogWaiting && l.Problem == "": // not a fault: it is waiting for the other regions
+			return Log{}, fmt.Errorf("%w: %s has no copy of %s yet; it creates one when a region that has the log responds", ErrNotReady, h.region, l.Stream)
 		case l.State == LogWaiting:
 			return Log{}, fmt.Errorf("%w: %s waits for %s: %s", ErrNotReady, h.region, l.Stream, l.Problem)
 		default:

@@ -8,7 +8,7 @@ import (
 	"geomq/mirror"
 )
 
-// Why the entries of a CommitLog are not safe, in LogVerdict.Reason.
+// Values of LogVerdict.Reason.
 const (
 	reasonBehind   = "behind"
 	reasonOnlyHere = "kept only here"
@@ -18,14 +18,13 @@ const (
 	reasonRival    = "in a closed process"
 )
 
-// copyOf is what one region holds of a CommitLog, which its stream's name identifies.
+// copyOf identifies one region's copy of a CommitLog.
 type copyOf struct {
 	stream string
 	region geo.Region
 }
 
-// contradictions are the replicas that are not the same log as their origin's any
-// more: how far they reach says nothing about what is safe.
+// contradictions returns the replicas that have diverged from their origin. Their offsets do not show what is safe.
 func contradictions(s Status) map[copyOf]bool {
 	found := map[copyOf]bool{}
 	for _, l := range s.Links {
@@ -36,33 +35,32 @@ func contradictions(s Status) map[copyOf]bool {
 	return found
 }
 
-// contradicts tells whether the link is halted since its replica isn't the same
-// log as its origin's any more.
+// contradicts reports whether the link is halted because its replica has diverged.
 func (l *Link) contradicts() bool {
 	return l.State == LinkHalted && mirror.Cause(l.Cause).Contradicts()
 }
 
-// evidence is what a Status says about one CommitLog.
+// evidence collects the data in a Status about one CommitLog.
 type evidence struct {
 	log    geo.LogName
 	queue  string
-	region geo.Region // with which its newest entries would be lost: the log's origin
-	origin *Log       // as that reports it, nil where it does not
-	// applied is the furthest end in another region, head the newest end heard
-	// of at the origin; fresh tells whether head is at most a heartbeat old.
+	region geo.Region // the log's origin
+	origin *Log       // the origin's own report, or nil
+	// applied is the highest last offset of any replica. head is the origin's latest known last offset, and fresh means
+	// that it is at most one heartbeat old.
 	applied, head geo.Offset
 	replicas      bool       // at least one other region reports
-	epochs        geo.Epochs // the longest table that is told
-	conflict      bool       // a replica is halted since it is not the same log any more
+	epochs        geo.Epochs // the longest reported table
+	conflict      bool       // a replica is halted because it has diverged
 	fresh         bool
-	seconds       *float64     // the age of what the most advanced replica lacks
-	bounded       bool         // seconds are never too few
+	seconds       *float64     // the lag of the most advanced replica
+	bounded       bool         // seconds is an upper bound
 	numbered      bool         // it is one of several queues
-	ended         geo.Offset   // where the origin's region knew it to end before it stood still
-	heard         *OriginHeard // the origin's last word to anybody who reports
+	ended         geo.Offset   // the last offset known in the origin's region before the log became unavailable
+	heard         *OriginHeard // the origin's latest heartbeat to any reporting link
 }
 
-// Judge computes the verdict from s alone.
+// Judge computes the safety assessment from s alone.
 func Judge(s Status) Verdict {
 	all := collect(s)
 	v := Verdict{Regions: []RegionVerdict{}, Troubles: troubles(s)}
@@ -90,8 +88,7 @@ func Judge(s Status) Verdict {
 	return v
 }
 
-// worse is the exit code once a region with this safety is added: one that is
-// known to be unsafe outweighs one that nothing is known of.
+// worse updates the exit code with one region's safety. Unsafe outweighs uncertain.
 func worse(code int, safe Safety) int {
 	switch {
 	case safe == Unsafe || code == 1:
@@ -102,7 +99,7 @@ func worse(code int, safe Safety) int {
 	return code
 }
 
-// isWitness tells whether a place only votes: nothing is lost with it.
+// isWitness reports whether name is a witness, which holds no data.
 func (s *Status) isWitness(name geo.Region) bool {
 	return slices.ContainsFunc(s.Witnesses, func(w Witness) bool { return w.Name == name })
 }
@@ -125,8 +122,7 @@ func regionsOf(s Status) []Region {
 	return regions
 }
 
-// collect sorts what s says by CommitLog, in the order of their names. Control logs
-// are left out: what is in them can be said again.
+// collect groups s by CommitLog, sorted by name. It skips control logs, whose records can be written again.
 func collect(s Status) []*evidence {
 	byStream := map[string]*evidence{}
 	of := func(stream string, log geo.LogName, queue string, origin geo.Region) *evidence {
@@ -152,7 +148,7 @@ func collect(s Status) []*evidence {
 	for i := range s.Links {
 		l := &s.Links[i]
 		if e := byStream[s.StreamOf(*l)]; e != nil && e.origin == nil && e.applied == 0 && l.From == l.Origin && l.Cause == string(mirror.CauseDenied) {
-			delete(byStream, s.StreamOf(*l)) // nothing of a log that its region does not write can be lost with it
+			delete(byStream, s.StreamOf(*l)) // the region does not write this log, so there is nothing to lose
 		}
 	}
 	s.addRetired(byStream)
@@ -174,7 +170,7 @@ func (e *evidence) addLog(l *Log) {
 		if l.State == LogWaiting && l.Region == l.Origin && !l.Unknown {
 			e.ended = max(e.ended, l.Last)
 		}
-		return // its offsets are not known, or not those of this log
+		return // its offsets are unknown or belong to another stream
 	}
 	if l.Region == l.Origin {
 		e.origin, e.head, e.fresh = l, max(e.head, l.Last), true
@@ -186,7 +182,7 @@ func (e *evidence) addLog(l *Log) {
 
 func (e *evidence) addLink(l *Link) {
 	if l.contradicts() {
-		e.conflict = true // what the replica holds says nothing about the origin's log
+		e.conflict = true // a diverged replica does not protect the origin's data
 		return
 	}
 	if l.To == l.Origin || l.State != LinkStreaming && l.Applied == 0 {
@@ -199,14 +195,14 @@ func (e *evidence) addLink(l *Link) {
 	}
 	e.addLag(l)
 	if l.From != l.Origin {
-		return // a relay's head says nothing about what the origin has beyond it
+		return // the origin may be ahead of a relay's head
 	}
 	e.head = max(e.head, l.Head)
 	e.fresh = e.fresh || l.LagEntries != nil
 }
 
-// addLag keeps the least lag. One that counts from an answer of the origin is a bound; others,
-// of nodes of older versions, are used where there is none.
+// addLag keeps the lowest lag. A lag based on a response from the origin is an upper bound and is preferred to the
+// unbounded lags of older versions.
 func (e *evidence) addLag(l *Link) {
 	bounded := !l.OriginAsked.IsZero()
 	switch {
@@ -216,8 +212,7 @@ func (e *evidence) addLag(l *Link) {
 	}
 }
 
-// judge says whether everything of the CommitLog is in another region too, but for what is
-// tolerated.
+// assess determines whether the CommitLog is replicated to another region within the tolerance.
 func (e *evidence) judge(s Status) LogVerdict {
 	v := LogVerdict{Log: e.log, Queue: e.queue, Safe: Safe, numbered: e.numbered}
 	switch {
@@ -247,9 +242,8 @@ func (e *evidence) judge(s Status) LogVerdict {
 	return v
 }
 
-// estimate says what of a log whose origin can't be heard may be nowhere else: what it had
-// more when it was heard last, and what it took in until its next word was due. How long it
-// went on after that nobody knows.
+// estimate computes the possible loss for an unreachable origin: the lag at its last heartbeat plus the writes until
+// the next one was due. Writes after that are unknown.
 func (e *evidence) estimate(v *LogVerdict) {
 	v.Safe, v.Reason, v.Estimated = Uncertain, reasonNoOrigin, true
 	e.head = max(e.head, e.ended)
@@ -261,14 +255,14 @@ func (e *evidence) estimate(v *LogVerdict) {
 	v.Entries, v.Heard, v.Seconds = e.behind()+e.heard.UnheardEntries, e.heard.At, e.heard.WindowSeconds
 }
 
-// risk gives v its verdict where at least one entry is at stake.
+// risk sets v's assessment if at least one entry is at risk.
 func (v *LogVerdict) risk(safe Safety, reason string, entries uint64) {
 	if entries > 0 {
 		v.Safe, v.Reason, v.Entries = safe, reason, entries
 	}
 }
 
-// onlyHere tells whether the log belongs into its origin's region alone.
+// onlyHere reports whether the log is meant to exist only in its origin's region.
 func (e *evidence) onlyHere(s Status) bool {
 	if e.origin == nil || e.replicas {
 		return false
@@ -282,7 +276,7 @@ func (e *evidence) onlyHere(s Status) bool {
 	return len(regionsOf(s)) == 1
 }
 
-// behind is how many entries are at most in the origin's region only.
+// lag returns an upper bound on the entries that exist only at the origin.
 func (e *evidence) behind() uint64 {
 	from := e.applied
 	if e.origin != nil && e.origin.First > 0 {

@@ -9,10 +9,10 @@ import (
 
 func ptr[T any](v T) *T { return &v }
 
-// asked is when three was.
+// statusTime is the time of the Status that threeRegionStatus returns.
 var asked = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
-// three is a Status of three regions that all answer and hold nothing.
+// threeRegionStatus returns the Status of three reachable, empty regions.
 func three(change ...func(*Status)) Status {
 	s := Status{At: asked, Region: "us-east", Node: "n1", Scope: ScopeAll}
 	for _, name := range []geo.Region{"us-east", "eu-west", "ap-south"} {
@@ -24,7 +24,7 @@ func three(change ...func(*Status)) Status {
 	return s
 }
 
-// held adds ORDERS@us-east as region holds it.
+// held adds region's copy of ORDERS@us-east.
 func held(region geo.Region, last geo.Offset, change ...func(*Log)) func(*Status) {
 	return func(s *Status) {
 		l := Log{Log: "ORDERS", Queue: "0", Origin: "us-east", Region: region, Role: RoleReplica, Stream: "ORDERS@us-east",
@@ -53,17 +53,17 @@ func pulled(region geo.Region, applied, head geo.Offset, lag *float64, change ..
 	}
 }
 
-// from has a link pull from a relay.
+// from sets a link's source.
 func from(holder geo.Region) func(*Link) { return func(l *Link) { l.From = holder } }
 
-// asks has a link count its lag from when the origin was asked.
+// boundedLag makes a link's lag an upper bound, based on a response from the origin.
 func asks(l *Link) { l.OriginAsked = asked }
 
 func tolerance(seconds float64) func(*Status) {
 	return func(s *Status) { s.ToleranceSeconds = seconds }
 }
 
-// heard has a link remember the origin's last word, 12 s ago.
+// lastHeartbeat gives a link an origin heartbeat from 12 s ago.
 func heard(last geo.Offset, unheard uint64, window float64) func(*Link) {
 	return func(l *Link) {
 		l.OriginHeard = &OriginHeard{At: asked.Add(-12 * time.Second), Last: last, UnheardEntries: unheard, WindowSeconds: &window}
@@ -77,7 +77,7 @@ func halted(region geo.Region, cause string) func(*Status) {
 	}
 }
 
-// unreachable has ap-south ask, and region not answer.
+// unreachable makes region unreachable, as seen from ap-south.
 func unreachable(region geo.Region) func(*Status) {
 	return func(s *Status) {
 		s.Region = "ap-south"
@@ -100,69 +100,69 @@ func TestTheVerdictOnUsEast(t *testing.T) {
 		text   string
 		code   int
 	}{
-		"nothing there": {three(), "yes, every entry is elsewhere too, up to the last heartbeat", 0},
+		"nothing there": {three(), "yes, every entry is replicated, as of the last heartbeat", 0},
 		"all replicas equal": {three(held("us-east", 9), held("eu-west", 9), held("ap-south", 9)),
-			"yes, every entry is elsewhere too, up to the last heartbeat", 0},
+			"yes, every entry is replicated, as of the last heartbeat", 0},
 		"one other region has everything": {three(held("us-east", 9), held("eu-west", 9), held("ap-south", 2)),
-			"yes, every entry is elsewhere too, up to the last heartbeat", 0},
+			"yes, every entry is replicated, as of the last heartbeat", 0},
 		"the most advanced replica counts": {three(held("us-east", 1412), held("eu-west", 1000), held("ap-south", 500),
-			pulled("eu-west", 1000, 1412, ptr(0.8)), pulled("ap-south", 500, 1412, ptr(4.0))), "no, ≤ 412 entries (0.8 s) are nowhere else", 1},
-		"entries are under way": {three(tolerance(5), held("us-east", 1412), held("eu-west", 1000), held("ap-south", 500),
+			pulled("eu-west", 1000, 1412, ptr(0.8)), pulled("ap-south", 500, 1412, ptr(4.0))), "no, ≤ 412 entries (0.8 s) are not replicated", 1},
+		"entries are in flight": {three(tolerance(5), held("us-east", 1412), held("eu-west", 1000), held("ap-south", 500),
 			pulled("eu-west", 1000, 1412, ptr(0.8), asks), pulled("ap-south", 500, 1412, ptr(9.0), asks)),
-			"yes, every entry is elsewhere too, but for the last 0.8 s at most", 0},
+			"yes, every entry is replicated, except for at most the last 0.8 s", 0},
 		"behind for longer than is tolerated": {three(tolerance(5), held("us-east", 1412), held("eu-west", 1000),
-			pulled("eu-west", 1000, 1412, ptr(5.2), asks)), "no, ≤ 412 entries (5.2 s) are nowhere else", 1},
+			pulled("eu-west", 1000, 1412, ptr(5.2), asks)), "no, ≤ 412 entries (5.2 s) are not replicated", 1},
 		"a relay brings what the origin was asked for": {three(tolerance(5), held("us-east", 1412), held("eu-west", 1000),
-			pulled("eu-west", 1000, 1000, ptr(0.8), from("ap-south"), asks)), "yes, every entry is elsewhere too, but for the last 0.8 s at most", 0},
+			pulled("eu-west", 1000, 1000, ptr(0.8), from("ap-south"), asks)), "yes, every entry is replicated, except for at most the last 0.8 s", 0},
 		"an older node's lag is no bound": {three(tolerance(5), held("us-east", 1412), held("eu-west", 1000),
-			pulled("eu-west", 1000, 1412, ptr(0.8))), "no, ≤ 412 entries (0.8 s) are nowhere else", 1},
+			pulled("eu-west", 1000, 1412, ptr(0.8))), "no, ≤ 412 entries (0.8 s) are not replicated", 1},
 		"a replica that contradicts is not tolerated": {three(tolerance(5), held("us-east", 9), held("eu-west", 12, in(LogConflict)), halted("eu-west", "ahead"),
 			func(s *Status) { s.Links[0].LagSeconds, s.Links[0].OriginAsked = ptr(0.1), asked }),
-			"no, the replicas of ORDERS contradict it and are halted (≤ 9 entries are nowhere else): see geomq link ls", 1},
-		"one entry, its age unknown": {three(held("us-east", 3), held("eu-west", 2)), "no, ≤ 1 entry is nowhere else", 1},
+			"no, the replicas of ORDERS have diverged and are halted (≤ 9 entries are not replicated): see geomq link ls", 1},
+		"one entry, its age unknown": {three(held("us-east", 3), held("eu-west", 2)), "no, ≤ 1 entry is not replicated", 1},
 		"trimmed entries are no loss": {three(held("us-east", 100, func(l *Log) { l.First = 91 }), held("eu-west", 50)),
-			"no, ≤ 10 entries are nowhere else", 1},
+			"no, ≤ 10 entries are not replicated", 1},
 		"a new epoch leaves offsets out": {three(held("us-east", 50_011, func(l *Log) {
 			l.Epochs = geo.Epochs{{Number: 1, First: 1}, {Number: 2, PrevEnd: 9, First: 50_010}}
-		}), held("eu-west", 8)), "no, ≤ 3 entries are nowhere else", 1},
+		}), held("eu-west", 8)), "no, ≤ 3 entries are not replicated", 1},
 		"no replica reports": {three(held("us-east", 9)), "unknown, no replica of ORDERS reports", 2},
 		"it has no such log": {three(held("eu-west", 0, in(LogHalted)), halted("eu-west", "denied")),
-			"yes, every entry is elsewhere too, up to the last heartbeat", 0},
+			"yes, every entry is replicated, as of the last heartbeat", 0},
 		"a conflict is no replica": {three(held("us-east", 9), held("eu-west", 9, in(LogConflict))),
 			"unknown, no replica of ORDERS reports", 2},
-		"a halted replica still holds": {three(held("us-east", 9), held("eu-west", 5, in(LogHalted))), "no, ≤ 4 entries are nowhere else", 1},
+		"a halted replica still holds": {three(held("us-east", 9), held("eu-west", 5, in(LogHalted))), "no, ≤ 4 entries are not replicated", 1},
 		"a replica that contradicts its origin": {three(held("us-east", 9), held("eu-west", 12, in(LogConflict)), halted("eu-west", "ahead")),
-			"no, the replicas of ORDERS contradict it and are halted (≤ 9 entries are nowhere else): see geomq link ls", 1},
+			"no, the replicas of ORDERS have diverged and are halted (≤ 9 entries are not replicated): see geomq link ls", 1},
 		"a replica that contradicts and can be read": {three(held("us-east", 9), held("eu-west", 12, in(LogHalted)), halted("eu-west", "ahead")),
-			"no, the replicas of ORDERS contradict it and are halted (≤ 9 entries are nowhere else): see geomq link ls", 1},
+			"no, the replicas of ORDERS have diverged and are halted (≤ 9 entries are not replicated): see geomq link ls", 1},
 		"one replica contradicts, one is fine": {three(held("us-east", 9), held("eu-west", 12, in(LogConflict)), halted("eu-west", "conflict"), held("ap-south", 8)),
-			"no, ≤ 1 entry is nowhere else", 1},
+			"no, ≤ 1 entry is not replicated", 1},
 		"halted by retention is still a replica": {three(held("us-east", 9), held("eu-west", 5, in(LogHalted)), halted("eu-west", "trimmed")),
-			"no, ≤ 4 entries are nowhere else", 1},
+			"no, ≤ 4 entries are not replicated", 1},
 		"a link into the origin is no replica": {three(held("us-east", 9), pulled("us-east", 9, 9, ptr(0.0))),
 			"unknown, no replica of ORDERS reports", 2},
 		"kept only here": {three(held("us-east", 9, alone)), "no, ORDERS is kept only here (≤ 9 entries)", 1},
 		"a control log is behind": {three(held("us-east", 9), held("eu-west", 9), held("us-east", 50, control), held("eu-west", 40, control)),
-			"yes, every entry is elsewhere too, up to the last heartbeat", 0},
-		"kept only here and empty": {three(held("us-east", 0, alone)), "yes, every entry is elsewhere too, up to the last heartbeat", 0},
+			"yes, every entry is replicated, as of the last heartbeat", 0},
+		"kept only here and empty": {three(held("us-east", 0, alone)), "yes, every entry is replicated, as of the last heartbeat", 0},
 		"silent, its links still fresh": {three(unreachable("us-east"), held("eu-west", 5), pulled("eu-west", 5, 8, ptr(1.0))),
-			"no, ≤ 3 entries (1.0 s) are nowhere else, up to the last heartbeat; none of its nodes answers", 1},
+			"no, ≤ 3 entries (1.0 s) are not replicated, as of the last heartbeat; none of its nodes responds", 1},
 		"silent under load": {three(unreachable("us-east"), held("eu-west", 5), pulled("eu-west", 5, 8, nil, heard(8, 2000, 1.2))),
-			"unknown, it was heard last 12 s ago: about 2003 entries of its last 1.2 s (estimated from its rate) may be nowhere else, and what it took in unheard after that; none of its nodes answers", 2},
+			"unknown, it was last seen 12 s ago: about 2003 entries of its last 1.2 s (estimated from its rate) may not be replicated, nor any later writes; none of its nodes responds", 2},
 		"silent and level, under load": {three(unreachable("us-east"), held("eu-west", 8), pulled("eu-west", 8, 8, nil, heard(8, 2000, 1))),
-			"unknown, it was heard last 12 s ago: about 2000 entries of its last 1.0 s (estimated from its rate) may be nowhere else, and what it took in unheard after that; none of its nodes answers", 2},
+			"unknown, it was last seen 12 s ago: about 2000 entries of its last 1.0 s (estimated from its rate) may not be replicated, nor any later writes; none of its nodes responds", 2},
 		"silent and idle": {three(unreachable("us-east"), held("eu-west", 8), pulled("eu-west", 8, 8, nil, heard(8, 0, 1))),
-			"unknown, it was heard last 12 s ago, when every entry was elsewhere too; what it took in after that may be nowhere else; none of its nodes answers", 2},
+			"unknown, it was last seen 12 s ago, when every entry was replicated; later writes may not be; none of its nodes responds", 2},
 		"its leader has died, and its link was paused before": {three(held("us-east", 2008, in(LogWaiting)), held("eu-west", 8), pulled("eu-west", 8, 8, nil, heard(8, 0, 1))),
-			"unknown, 1 log was heard last 12 s ago: about 2000 entries of its last 1.0 s (estimated from its rate) may be nowhere else, and what it took in unheard after that", 2},
+			"unknown, 1 log was last seen 12 s ago: about 2000 entries of its last 1.0 s (estimated from its rate) may not be replicated, nor any later writes", 2},
 		"silent since before anybody was started": {three(unreachable("us-east"), held("eu-west", 5), pulled("eu-west", 5, 5, nil)),
-			"unknown, nobody who answers remembers its last word, so how many entries are nowhere else is not known; none of its nodes answers", 2},
+			"unknown, no reachable region knows its last offset, so the number of unreplicated entries is unknown; none of its nodes responds", 2},
 		"silent, and a replica is level with its relay": {three(unreachable("us-east"), held("eu-west", 8), held("ap-south", 8),
 			pulled("eu-west", 8, 8, nil), pulled("ap-south", 8, 8, ptr(0.0), from("eu-west"), heard(9, 100, 1))),
-			"unknown, it was heard last 12 s ago: about 101 entries of its last 1.0 s (estimated from its rate) may be nowhere else, and what it took in unheard after that; none of its nodes answers", 2},
-		"silent and nothing known": {three(unreachable("us-east")), "unknown, none of its nodes answers", 2},
+			"unknown, it was last seen 12 s ago: about 101 entries of its last 1.0 s (estimated from its rate) may not be replicated, nor any later writes; none of its nodes responds", 2},
+		"silent and nothing known": {three(unreachable("us-east")), "unknown, none of its nodes responds", 2},
 		"not asked": {three(local, func(s *Status) { s.Region = "eu-west" }, held("eu-west", 8), pulled("eu-west", 8, 8, ptr(0.0))),
-			"unknown, it was not asked", 2},
+			"unknown, it was not queried", 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			v := Judge(c.status)
@@ -187,7 +187,7 @@ func TestARegionAloneKeepsEverythingOnlyHere(t *testing.T) {
 func TestTheSumOverLogsIsTold(t *testing.T) {
 	second := func(l *Log) { l.Log, l.Stream = "PAYMENTS", "PAYMENTS@us-east" }
 	v := Judge(three(held("us-east", 9), held("eu-west", 4), held("us-east", 20, second), held("eu-west", 13, second))).Regions[0]
-	if v.Entries != 12 || len(v.Logs) != 2 || v.Text != "SAFE to lose us-east: no, ≤ 12 entries are nowhere else" {
+	if v.Entries != 12 || len(v.Logs) != 2 || v.Text != "SAFE to lose us-east: no, ≤ 12 entries are not replicated" {
 		t.Errorf("%+v", v)
 	}
 }
@@ -200,7 +200,7 @@ func TestUnsafeOutweighsUnknownInTheCode(t *testing.T) {
 	}
 }
 
-// TestAWitnessIsNoRegionToLose, though it has a control log that others hold.
+// A witness has a replicated control log but no data to lose.
 func TestAWitnessIsNoRegionToLose(t *testing.T) {
 	v := Judge(three(held("us-east", 9), held("eu-west", 9), witness(0), func(s *Status) {
 		s.Regions = append(s.Regions, Region{Name: "office"})

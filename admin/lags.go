@@ -11,29 +11,29 @@ import (
 )
 
 const (
-	// lagStep is how long one value of a LagCurve stands for, lagSteps how many are kept.
+	// lagStep is the interval per LagCurve value. lagSteps is the number of values kept.
 	lagStep  = 30 * time.Second
 	lagSteps = 120
-	// lagLook is how often lag is looked at: the worst within a step counts.
+	// lagSampleInterval is how often lag is sampled. Each step keeps its maximum.
 	lagLook = 5 * time.Second
 )
 
-// LagCurve is how far a region was behind another one's logs in the last hour.
+// LagCurve is the replication lag from one region to another over the last hour.
 type LagCurve struct {
 	From geo.Region `json:"from"`
 	To   geo.Region `json:"to"`
-	// Seconds are the worst lags of each step, the newest last; nil where it was not known. Nodes
-	// that were started later have told less.
+	// Seconds has the maximum lag of each step, oldest first, with nil for unknown. It is shorter if the nodes started
+	// recently.
 	Seconds []*float64 `json:"seconds"`
 }
 
-// LagHistory is what /api/v1/lags answers.
+// LagHistory is the response of /api/v1/lags.
 type LagHistory struct {
 	StepSeconds float64    `json:"step_seconds"`
 	Curves      []LagCurve `json:"curves"`
 }
 
-// Of is the curve of one copy, nil where there is none.
+// Of returns the curve for a pair of regions, or nil.
 func (h *LagHistory) Of(from, to geo.Region) *LagCurve {
 	at := slices.IndexFunc(h.Curves, func(c LagCurve) bool { return c.From == from && c.To == to })
 	if at < 0 {
@@ -42,15 +42,14 @@ func (h *LagHistory) Of(from, to geo.Region) *LagCurve {
 	return &h.Curves[at]
 }
 
-// lags remembers the lag of the links that a node runs. It is in memory only: after a restart
-// the curves begin anew.
+// lags records the lag of a node's links. It is not persisted.
 type lags struct {
-	mu   sync.Mutex // guards what follows
-	step time.Time  // when the newest one began
+	mu   sync.Mutex // guards the fields below
+	step time.Time  // start of the current step
 	LagHistory
 }
 
-// look takes in how things stand.
+// sample records the current lags.
 func (h *lags) look(now time.Time, copies []DeskCopy) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -74,7 +73,7 @@ func (h *lags) look(now time.Time, copies []DeskCopy) {
 	}
 }
 
-// later is the larger of two lags, as far as they are known.
+// maxLag returns the larger of two optional lags.
 func later(a, b *float64) *float64 {
 	if a == nil || b != nil && *b > *a {
 		return b
@@ -82,7 +81,7 @@ func later(a, b *float64) *float64 {
 	return a
 }
 
-// history is a copy of what is remembered.
+// history returns a copy of the recorded lags.
 func (h *lags) history() LagHistory {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -94,7 +93,7 @@ func (h *lags) history() LagHistory {
 	return all
 }
 
-// with adds what another node remembers: the newest steps stand for the same time.
+// merge adds another node's history, aligning the newest steps.
 func (h *LagHistory) with(other LagHistory) {
 	for _, c := range other.Curves {
 		known := h.Of(c.From, c.To)
@@ -114,7 +113,7 @@ func (h *LagHistory) with(other LagHistory) {
 	}
 }
 
-// watchLags remembers lags until ctx ends.
+// watchLags samples lags until ctx is cancelled.
 func (s *Server) watchLags(ctx context.Context) {
 	tick := time.NewTicker(lagLook)
 	defer tick.Stop()
@@ -140,7 +139,7 @@ func (s *Server) serveLags(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, all)
 }
 
-// askLags asks another node. Who doesn't answer in time, or is too old to know, has nothing to add.
+// queryLags returns another node's history, which is empty if the node times out or is too old.
 func (s *Server) askLags(ctx context.Context, n Node) (told LagHistory) {
 	if client, err := newClient(n.Admin, s.peers.of(n.Region)); err == nil {
 		told, _ = client.Lags(ctx, ScopeLocal)
@@ -148,7 +147,7 @@ func (s *Server) askLags(ctx context.Context, n Node) (told LagHistory) {
 	return told
 }
 
-// Lags asks how far copies were behind in the last hour: those that the node's own links bring, or all.
+// Lags returns the last hour's replication lag for this node's links or for all links.
 func (c *Client) Lags(ctx context.Context, scope Scope) (LagHistory, error) {
 	var all LagHistory
 	err := c.read(ctx, apiPath+"lags?scope="+string(scope), &all)

@@ -11,45 +11,45 @@ import (
 	"geomq/geo"
 )
 
-// Waiting is how much waits in a log for later.
+// Waiting summarizes a log's pending delayed and transactional messages.
 type Waiting struct {
 	Messages int `json:"messages"`
-	// LateSeconds is for how long the first of them should have come; 0: none is late.
+	// LateSeconds is how long the first of them is overdue, or 0.
 	LateSeconds float64 `json:"late_seconds"`
-	// Problem says why something that is due can't be sent.
+	// Problem is why a due message cannot be delivered.
 	Problem string `json:"problem,omitempty"`
 	// UnconfirmedDrops counts the requests that were answered with 504 because a region did not confirm a drop, since
 	// this node began to lead the log.
 	UnconfirmedDrops int `json:"unconfirmed_drops,omitempty"`
 }
 
-// LaterMessage is one that waits.
+// LaterMessage is a pending delayed or transactional message.
 type LaterMessage struct {
-	// Log is the stream in which it waits, e.g. "SHOP-LATER@us-east".
+	// Log is the stream that stores it, such as "SHOP-LATER@us-east".
 	Log     string     `json:"log"`
 	Offset  geo.Offset `json:"offset"`
 	Subject string     `json:"subject"`
 	ID      string     `json:"id,omitempty"`
-	// Due is when it comes; of one that waits for its Producer's commit, when that one is asked next. It was Asked
-	// so often.
+	// Due is the delivery time or, for an uncommitted transaction, the time of the next check-back with Producer. Asked
+	// counts the check-backs so far.
 	Due      time.Time `json:"due"`
 	Producer string    `json:"producer,omitempty"`
 	Asked    int       `json:"asked,omitempty"`
 }
 
-// LaterList is what Later answers.
+// LaterList is the result of Later.
 type LaterList struct {
-	// Waiting counts all that there are, Messages are those that are due first.
+	// Waiting is the total count. Messages lists those that are due first.
 	Waiting  int            `json:"waiting"`
 	Messages []LaterMessage `json:"messages"`
-	// Outcome is what has become of the one message that was asked for: sent, dropped or lapsed. It is empty while
-	// that waits, and where it was too long ago.
+	// Outcome is the fate of a single requested message: sent, dropped or lapsed. It is empty if the message is pending
+	// or no longer remembered.
 	Outcome string `json:"outcome,omitempty"`
 }
 
-// DropLaterOrder has a message that waits never come.
+// DropLaterOrder cancels a pending message.
 type DropLaterOrder struct {
-	// Log is the stream in which it waits.
+	// Log is the stream that stores it.
 	Log    string     `json:"log"`
 	Offset geo.Offset `json:"offset"`
 	DryRun bool       `json:"dry_run,omitempty"`
@@ -61,24 +61,24 @@ func (DropLaterOrder) Verb() string { return "later drop" }
 // Dry implements Order.
 func (o DropLaterOrder) Dry() bool { return o.DryRun }
 
-// In implements Order: any region can do it.
+// In implements Order. Any region can run the operation.
 func (o DropLaterOrder) In() (geo.Region, error) {
 	_, err := originOf(o.Log)
 	if err == nil && o.Offset == 0 {
-		err = fmt.Errorf("%w: say at which offset the message waits", ErrBadRequest)
+		err = fmt.Errorf("%w: specify the offset of the pending message", ErrBadRequest)
 	}
 	return "", err
 }
 
-// LaterKeeper is what a Backend also is whose node has messages wait.
+// LaterKeeper is an optional Backend interface for delayed and transactional messages.
 type LaterKeeper interface {
-	// Later lists what waits in a log's name for all regions, or in one stream, what is due first standing first; in all
-	// logs where name is empty. A name such as SHOP-LATER@us-east/17 asks for that message alone.
+	// Later lists pending messages by due time. name is a log (in all regions), a stream, a single message such as
+	// SHOP-LATER@us-east/17, or empty for all logs.
 	Later(ctx context.Context, name string, limit int) (LaterList, error)
 	DropLater(ctx context.Context, order DropLaterOrder, report Report) (Outcome, error)
 }
 
-var errNoLater = fmt.Errorf("%w: this node has no messages wait", ErrNotReady)
+var errNoLater = fmt.Errorf("%w: this node does not handle delayed messages", ErrNotReady)
 
 func (s *Server) serveLater(w http.ResponseWriter, r *http.Request) {
 	keeper, ok := s.cfg.Backend.(LaterKeeper)
@@ -104,7 +104,7 @@ func (s *Server) serveLater(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, list)
 }
 
-// Later lists messages that wait, at most limit: see LaterKeeper.
+// Later lists up to limit pending messages. See LaterKeeper.
 func (c *Client) Later(ctx context.Context, name string, limit int) (list LaterList, err error) {
 	err = c.read(ctx, fmt.Sprintf("%slater?log=%s&limit=%d", apiPath, url.QueryEscape(name), limit), &list)
 	return list, err

@@ -12,16 +12,16 @@ import (
 type Leaf struct {
 	Region geo.Region `json:"region"`
 	Node   string     `json:"node"`
-	// Name and ID are the server's own, Domain is that of its JetStream.
+	// Name and ID identify the server. Domain is its JetStream domain.
 	Name   string `json:"name"`
 	ID     string `json:"id"`
 	Domain string `json:"domain,omitempty"`
-	// Streams are those there that take topics of logs. Unknown says that there may be some.
+	// Streams lists its streams whose subjects overlap a log's topics. Unknown means that there may be such streams.
 	Streams []string `json:"streams,omitempty"`
 	Unknown bool     `json:"unknown,omitempty"`
 }
 
-// leafTroubles tells of leaf nodes by which messages are stored twice.
+// leafProblems reports leaf nodes that cause messages to be stored twice.
 func (s *Status) leafTroubles() (all []Trouble) {
 	for i, l := range s.Leafs {
 		add := func(format string, args ...any) {
@@ -33,11 +33,11 @@ func (s *Status) leafTroubles() (all []Trouble) {
 		streams := slices.DeleteFunc(slices.Clone(l.Streams), func(stream string) bool { return s.takesOver(l.Region, stream) })
 		switch {
 		case len(streams) > 0:
-			add("streams of JetStream's domain %s, at leaf nodes of %s, take messages that logs take, too: %s; these are stored twice, and producers may get the other acknowledgement; "+
-				"take the logs' topics out of the streams there", l.Domain, l.Region, strings.Join(streams, ", "))
+			add("streams in JetStream domain %s, at leaf nodes of %s, overlap with logs: %s; messages are stored twice, and producers may get the wrong acknowledgement; "+
+				"remove the logs' topics from those streams", l.Domain, l.Region, strings.Join(streams, ", "))
 		case l.Unknown:
-			add("%s, a leaf node of %s, listens to topics of logs, and its JetStream has no domain, so that geomq can't ask whether a stream there stores these messages a second time; "+
-				"give it one (jetstream {domain: …})", l.Name, l.Region)
+			add("%s, a leaf node of %s, subscribes to topics of logs and has no JetStream domain, so geomq cannot check whether it stores these messages a second time; "+
+				"set one (jetstream {domain: …})", l.Name, l.Region)
 		}
 		for _, other := range s.Leafs[:i] {
 			if other.ID == l.ID && other.Region != l.Region {
@@ -49,7 +49,7 @@ func (s *Status) leafTroubles() (all []Trouble) {
 	return all
 }
 
-// takesOver tells whether a log of a region takes over a stream of that name, and so nothing from producers.
+// migrating reports whether a log in region is migrating the named stream, and therefore rejects producers.
 func (s *Status) takesOver(region geo.Region, stream string) bool {
 	return slices.ContainsFunc(s.Logs, func(l Log) bool {
 		return l.Region == region && l.Taking != nil && strings.HasPrefix(l.Taking.From, "stream "+stream+" of ")

@@ -5,19 +5,19 @@ import (
 	"testing"
 )
 
-// TestLeafNodesThatStoreTwice are told once each, however many nodes of a region see them.
+// Each problem is reported once, however many nodes of a region see it.
 func TestLeafNodesThatStoreTwice(t *testing.T) {
 	s := Status{Leafs: []Leaf{
 		{Region: "us-east", Node: "us-east-1", Name: "old-1", ID: "A", Domain: "old", Streams: []string{"SALES"}},
 		{Region: "us-east", Node: "us-east-2", Name: "old-2", ID: "B", Domain: "old", Streams: []string{"SALES"}},
 		{Region: "us-east", Node: "us-east-2", Name: "bare", ID: "C", Unknown: true},
 		{Region: "eu-west", Node: "eu-west-1", Name: "old-2", ID: "B", Domain: "old"},
-		{Region: "eu-west", Node: "eu-west-1", Name: "old-1", ID: "D"}, // another one of that name
+		{Region: "eu-west", Node: "eu-west-1", Name: "old-1", ID: "D"}, // a different server with the same name
 	}}
-	want := []string{"domain old, at leaf nodes of us-east, take", "bare, a leaf node of us-east, listens", "old-2 is a leaf node of us-east and of eu-west"}
+	want := []string{"domain old, at leaf nodes of us-east, overlap", "bare, a leaf node of us-east, subscribes", "old-2 is a leaf node of us-east and of eu-west"}
 	all := s.leafTroubles()
 	if len(all) != len(want) {
-		t.Fatalf("told %+v", all)
+		t.Fatalf("got %+v", all)
 	}
 	for i, trouble := range all {
 		if !strings.Contains(trouble.Text, want[i]) || trouble.Grave {
@@ -26,7 +26,7 @@ func TestLeafNodesThatStoreTwice(t *testing.T) {
 	}
 }
 
-// TestAStreamThatIsTakenOverIsNotStoredTwice: its log is closed, and the stream is to keep its subjects until the cut-over.
+// During a migration the log is closed, and the stream keeps its subjects until the cut-over.
 func TestAStreamThatIsTakenOverIsNotStoredTwice(t *testing.T) {
 	s := Status{
 		Logs: []Log{{Region: "us-east", State: LogTaking, Taking: &Taking{From: "stream SALES of nats://old:4222"}}},
@@ -36,7 +36,7 @@ func TestAStreamThatIsTakenOverIsNotStoredTwice(t *testing.T) {
 		},
 	}
 	all := s.leafTroubles()
-	if len(all) != 2 || !strings.Contains(all[0].Text, "too: SALE;") || !strings.Contains(all[1].Text, "too: SALES;") {
-		t.Errorf("told %+v", all)
+	if len(all) != 2 || !strings.Contains(all[0].Text, "logs: SALE;") || !strings.Contains(all[1].Text, "logs: SALES;") {
+		t.Errorf("got %+v", all)
 	}
 }

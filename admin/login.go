@@ -15,18 +15,18 @@ import (
 )
 
 const (
-	// nodeHeader has the signature by which nodes know each other, userHeader who gave a node what it passes
-	// on; the signature covers that.
+	// nodeHeader carries the signature that authenticates a node. userHeader names the original caller of a forwarded
+	// request and is covered by the signature.
 	nodeHeader = "Geomq-Node"
 	userHeader = "Geomq-User"
 )
 
-// Login is how a Client shows who asks, besides the certificate of its TLS: a person by User and Password,
-// a node by the Secret of its deployment. The zero Login shows nothing.
+// Login holds a Client's credentials other than its TLS certificate: User and Password for a person, or the
+// deployment's Secret for a node. The zero Login is anonymous.
 type Login struct {
 	User, Password string
 	Secret         []byte
-	// Now gives the Secret for each request, where it changes.
+	// Now, if set, returns the current Secret for each request.
 	Now func() []byte
 }
 
@@ -37,19 +37,20 @@ func (l Login) secret() []byte {
 	return l.Secret
 }
 
-// Client is NewSecureClient for who logs in. No password goes in clear to another machine.
+// Client is like NewSecureClient but authenticates with l. It refuses to send a password in plaintext to another
+// machine.
 func (l Login) Client(base string, secure *tls.Config) (*Client, error) {
 	if secure != nil && !strings.Contains(base, "://") {
 		base = "https://" + base
 	}
 	c, err := newClient(base, newHTTPClient(secure, l))
 	if err == nil && l.User != "" && strings.HasPrefix(c.base, "http:") && !isLoopback(strings.TrimPrefix(c.base, "http://")) {
-		return nil, fmt.Errorf("%w: a password goes only over TLS, or to this machine, and %s is neither: write https:// in front of its address", ErrBadRequest, c.base)
+		return nil, fmt.Errorf("%w: passwords are sent only over TLS or to this machine, and %s is neither: prefix its address with https://", ErrBadRequest, c.base)
 	}
 	return c, err
 }
 
-// proving has each request show who asks.
+// authTransport adds credentials to each request.
 type proving struct {
 	*http.Transport
 	login Login
@@ -77,15 +78,15 @@ func (p proving) RoundTrip(r *http.Request) (*http.Response, error) {
 	return p.Transport.RoundTrip(r)
 }
 
-// signature is what only a node of the deployment can make. It holds for one question or order alone: who
-// listens in where nodes speak in clear can send that once more, and nothing else.
+// signature authenticates one request as coming from a node. An eavesdropper on a plaintext connection can replay that
+// request but cannot forge another.
 func signature(secret []byte, method, uri, user string, body []byte) string {
 	mac := hmac.New(sha256.New, secret)
 	fmt.Fprintf(mac, "geomq admin 1: %q %q %q %x", method, uri, user, sha256.Sum256(body))
 	return hex.EncodeToString(mac.Sum(nil))
 }
 
-// signed tells whether a node of this deployment sent r.
+// signed reports whether a node of this deployment sent r.
 func (s *Server) signed(w http.ResponseWriter, r *http.Request) (bool, error) {
 	given := r.Header.Get(nodeHeader)
 	secrets := s.cfg.secrets()
@@ -94,7 +95,7 @@ func (s *Server) signed(w http.ResponseWriter, r *http.Request) (bool, error) {
 	}
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxOrder))
 	if err != nil {
-		return false, fmt.Errorf("%w: the order can't be read: %w", ErrBadRequest, err)
+		return false, fmt.Errorf("%w: cannot read the request body: %w", ErrBadRequest, err)
 	}
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	return slices.ContainsFunc(secrets, func(secret []byte) bool {
@@ -102,7 +103,7 @@ func (s *Server) signed(w http.ResponseWriter, r *http.Request) (bool, error) {
 	}), nil
 }
 
-// secrets are those that count; none where nodes don't know each other.
+// secrets returns the valid secrets, or nil if nodes do not authenticate each other.
 func (cfg *Config) secrets() [][]byte {
 	switch {
 	case cfg.Secrets != nil:
@@ -113,7 +114,7 @@ func (cfg *Config) secrets() [][]byte {
 	return nil
 }
 
-// login is how the server shows other nodes that it is one.
+// login returns the credentials for requests to other nodes.
 func (cfg *Config) login() Login {
 	return Login{Now: func() []byte {
 		if all := cfg.secrets(); len(all) > 0 {
@@ -123,7 +124,7 @@ func (cfg *Config) login() Login {
 	}}
 }
 
-// isLoopback tells whether an address, with a port or without, is one of this machine.
+// isLoopback reports whether address, with or without a port, is a loopback address.
 func isLoopback(address string) bool {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {

@@ -9,18 +9,18 @@ import (
 	"geomq/geo"
 )
 
-// answer is what one node said when it was asked for its local Status.
+// peerStatus is one node's response to a request for its local Status.
 type answer struct {
 	node   Node
 	status Status
 	err    error
-	// quiet says that links of the asking node pull from its region, and have heard nothing since it was asked.
+	// quiet means that this node has links from the peer's region and none has received a heartbeat since the request
+	// was sent.
 	quiet bool
 }
 
-// merge makes one Status out of a node's own and the answers of all others. A
-// node speaks for its own region only; of several nodes' words about the same
-// log or link the better informed counts.
+// merge combines this node's Status with those of its peers. Each node is trusted only about its own region. If several
+// report the same log or link, the best-informed report wins.
 func merge(own Status, peers []Node, answers []answer) Status {
 	own, answers, closed := part(own, peers, answers)
 	out := own
@@ -59,10 +59,10 @@ func merge(own Status, peers []Node, answers []answer) Status {
 	return out
 }
 
-// heardLately is how old a region's last heartbeat may be for it to live: three are missed then.
+// heartbeatTimeout is the time after which three heartbeats have been missed.
 const heardLately = 3 * time.Second
 
-// hears tells whether a link of the region that was asked pulls from another one now.
+// receivingFrom reports whether the responding region has a live link from region.
 func (s *Status) hears(region geo.Region) bool {
 	return slices.ContainsFunc(s.Links, func(l Link) bool {
 		return l.From == region && l.To == s.Region && l.State == LinkStreaming && s.At.Sub(l.LastHeartbeat) < heardLately
@@ -76,7 +76,7 @@ type nodeID struct {
 
 func (n Node) id() nodeID { return nodeID{n.Region, n.Name} }
 
-// withAbsent adds to peers the brokers that their regions miss, by the word of those that are there.
+// withAbsent adds the brokers that other nodes of their region report as missing.
 func withAbsent(own Status, peers []Node, answers []answer) []Node {
 	peers = slices.Clone(peers)
 	for _, st := range append([]Status{own}, statuses(answers)...) {
@@ -100,8 +100,7 @@ func statuses(answers []answer) (all []Status) {
 	return all
 }
 
-// refusals says which of its region's logs a node does not let its own clients write, though other
-// brokers take entries.
+// refusals lists the logs that a node rejects writes to while other brokers of its region accept them.
 func (s *Status) refusals(node Status) (texts []string) {
 	open := map[string]bool{}
 	for _, l := range s.Logs {
@@ -111,13 +110,13 @@ func (s *Status) refusals(node Status) (texts []string) {
 	}
 	for _, l := range node.Logs {
 		if l.Region == node.Region && l.Origin == l.Region && !l.Control() && (l.State == LogOpening || l.State == LogWaiting) && open[l.Stream] {
-			texts = append(texts, fmt.Sprintf("%s/%s: its clients can't publish to %s now, those of other brokers can: %s", node.Region, node.Node, l.Stream, firstText(l.Problem, "it is being opened there")))
+			texts = append(texts, fmt.Sprintf("%s/%s: its clients cannot publish to %s now, but those of other brokers can: %s", node.Region, node.Node, l.Stream, firstText(l.Problem, "the log is being recovered there")))
 		}
 	}
 	return texts
 }
 
-// byNode are a node's rows, with a mark at the logs that it leads.
+// byNode returns a copy of logs with led set on those that node leads.
 func byNode(logs []Log, node string) []Log {
 	logs = slices.Clone(logs)
 	for i := range logs {
@@ -126,7 +125,7 @@ func byNode(logs []Log, node string) []Log {
 	return logs
 }
 
-// takeFrom adds what a says about its own region.
+// mergePeer adds a's data about its own region.
 func (s *Status) takeFrom(a answer) {
 	for _, l := range byNode(a.status.Logs, a.node.Name) {
 		if l.Region == a.node.Region {
@@ -164,7 +163,7 @@ func (s *Status) takeFrom(a answer) {
 	}
 }
 
-// ofItself appends to all what the node own tells of itself, and not what it has heard of others.
+// appendOwn appends the items that describe the node own itself.
 func ofItself[T any](all, told []T, own nodeID, of func(T) nodeID) []T {
 	for _, t := range told {
 		if of(t) == own {
@@ -194,7 +193,7 @@ func regionsFrom(own Status, peers []Node, answering map[nodeID]bool) []Region {
 		r.Nodes = append(r.Nodes, n)
 	}
 	if r := at(own.Region); len(r.Nodes) == 0 {
-		r.State = RegionUp // it answers, though gossip does not list it yet
+		r.State = RegionUp // it is responding, although gossip does not list it yet
 	}
 	for i := range regions {
 		regions[i].judge()
@@ -202,7 +201,7 @@ func regionsFrom(own Status, peers []Node, answering map[nodeID]bool) []Region {
 	return regions
 }
 
-// judge sets r's state by its nodes and puts them in order.
+// updateState sorts r's nodes and derives r's state from them.
 func (r *Region) judge() {
 	slices.SortFunc(r.Nodes, func(a, b Node) int { return cmp.Compare(a.Name, b.Name) })
 	switch {
@@ -214,24 +213,24 @@ func (r *Region) judge() {
 	}
 }
 
-// problems says which of r's nodes did not answer.
+// problems describes the nodes of r that did not respond.
 func (r Region) problems(answers []answer) []string {
 	switch {
 	case r.State == RegionSlow:
-		return []string{fmt.Sprintf("%s: it is slow: its entries come, but none of its %d nodes has answered this question in time, so what it holds is not shown; ask again, or ask one of its nodes with --admin", r.Name, len(r.Nodes))}
+		return []string{fmt.Sprintf("%s: it is slow: it is still replicating, but none of its %d nodes responded in time, so its logs are not shown; try again, or query one of its nodes with --admin", r.Name, len(r.Nodes))}
 	case r.State == RegionUnreachable:
-		return []string{fmt.Sprintf("%s: none of its %d nodes answers, what it holds is not shown: %s", r.Name, len(r.Nodes), whyNot(r.Nodes[0], answers))}
+		return []string{fmt.Sprintf("%s: none of its %d nodes responds, so its logs are not shown: %s", r.Name, len(r.Nodes), whyNot(r.Nodes[0], answers))}
 	case r.State == RegionUnknown && !r.Stopped.IsZero():
-		return []string{fmt.Sprintf("%s: it was stopped in good order at %s; start its nodes when it is to go on", r.Name, r.Stopped.UTC().Format(time.RFC3339))}
-	case r.State == RegionUnknown && !r.Standing.Since.IsZero(): // it was there: it has joined
-		return []string{fmt.Sprintf("%s: no node of it is heard any more; start it, or look whether the path to it lives", r.Name)}
+		return []string{fmt.Sprintf("%s: it was shut down cleanly at %s; start its nodes to resume", r.Name, r.Stopped.UTC().Format(time.RFC3339))}
+	case r.State == RegionUnknown && !r.Standing.Since.IsZero(): // it has joined before
+		return []string{fmt.Sprintf("%s: no node is reachable; start one, or check the network", r.Name)}
 	case r.State == RegionUnknown && r.Configured:
-		return []string{fmt.Sprintf("%s: no node of it has been seen yet; is one running, and does it name a member of another region to join, and has it the same gossip.key?", r.Name)}
+		return []string{fmt.Sprintf("%s: no node has been seen yet; check that one is running, joins a node of another region, and has the same gossip.key", r.Name)}
 	}
 	var out []string
 	for _, n := range r.Nodes {
 		if !n.Answering {
-			out = append(out, fmt.Sprintf("%s/%s does not answer, links that it runs are not shown: %s", r.Name, n.Name, whyNot(n, answers)))
+			out = append(out, fmt.Sprintf("%s/%s does not respond, so its links are not shown: %s", r.Name, n.Name, whyNot(n, answers)))
 		}
 	}
 	return out
@@ -246,11 +245,11 @@ func whyNot(n Node, answers []answer) string {
 	return ErrNoAnswer.Error()
 }
 
-// logRank orders what nodes of one region say about a log. That it takes entries outweighs that
-// it doesn't at some broker, and a fault of the log itself both.
+// logRank ranks the states that a region's nodes report for a log. Being open outranks being unavailable at one broker,
+// and a fault of the log itself outranks both.
 var logRank = map[LogState]int{LogWaiting: 1, LogOpening: 2, LogOpen: 3, LogClosed: 3, LogRetired: 4, LogTaking: 4, LogFenced: 4, LogHalted: 5, LogConflict: 6}
 
-// better is the row whose State counts. Of a log with one master that one knows.
+// better returns the row with the authoritative State. If the log has a single master, that is the master's row.
 func better(a, b Log) Log {
 	sole := a.Election != nil || len(a.Copies) == 1 && len(b.Copies) == 1
 	switch {
@@ -264,8 +263,7 @@ func better(a, b Log) Log {
 	return a
 }
 
-// dedupeLogs keeps one row per log and holder: the one that reaches furthest, with the state
-// that counts.
+// dedupeLogs keeps one row per log and holder, with the highest offset and the authoritative state.
 func dedupeLogs(logs []Log) []Log {
 	return dedupe(logs, func(l Log) copyOf { return copyOf{l.Stream, l.Region} }, func(a, b Log) Log {
 		newest, said := a, better(a, b)
@@ -287,8 +285,7 @@ func dedupeLogs(logs []Log) []Log {
 	})
 }
 
-// fill takes over what only one node of a region knows: the one that leads the log
-// scrubs it, and their files may differ.
+// fill copies the fields that only one node of a region knows: only the leader scrubs, and the nodes' files may differ.
 func (l *Log) fill(other Log) {
 	if l.Scrub == nil {
 		l.Scrub = other.Scrub
@@ -327,8 +324,7 @@ func dedupeDisks(disks []Disk) []Disk {
 	})
 }
 
-// linkRank orders what nodes of one region say about a link: whoever runs it
-// knows more than those that wait or have given it up.
+// linkRank ranks the states that a region's nodes report for a link. The node that runs the link is the best informed.
 var linkRank = map[LinkState]int{LinkStreaming: 5, LinkHalted: 4, LinkHandshake: 3, LinkConnecting: 2, LinkWaiting: 1}
 
 func dedupeLinks(links []Link) []Link {
@@ -342,7 +338,7 @@ func dedupeLinks(links []Link) []Link {
 	})
 }
 
-// dedupe joins the rows of equal key and returns them sorted, never nil.
+// dedupe joins rows with equal keys and returns a sorted, non-nil slice.
 func dedupe[T any, K comparable](rows []T, key func(T) K, join func(a, b T) T, order func(a, b T) int) []T {
 	byKey := map[K]T{}
 	for _, row := range rows {

@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// TestWhatBrokersOfARegionSayTogether: a log that some brokers take entries for is open, and who
-// leads the only copy of one knows best.
+// A log is open if any broker accepts writes. For a single copy, the leader's report wins.
 func TestWhatBrokersOfARegionSayTogether(t *testing.T) {
 	kept := func(by ...string) func(*Log) { // the first leads
 		return func(l *Log) {
@@ -24,7 +23,7 @@ func TestWhatBrokersOfARegionSayTogether(t *testing.T) {
 		refuses string // the broker whose clients can't publish, though others can
 	}{
 		"one broker is being started": {held("us-east", 9, kept("a", "b", "c")), held("us-east", 9, kept("a", "b", "c"), in(LogOpening)), LogOpen, "us-east/b"},
-		"one can't use its folder":    {held("us-east", 9, kept("a", "b", "c")), held("us-east", 0, in(LogWaiting)), LogOpen, "us-east/b"},
+		"one can't use its directory": {held("us-east", 9, kept("a", "b", "c")), held("us-east", 0, in(LogWaiting)), LogOpen, "us-east/b"},
 		"a majority is away":          {held("us-east", 9, kept("a", "b", "c"), in(LogWaiting), why), held("us-east", 9, kept("a", "b", "c"), in(LogWaiting)), LogWaiting, ""},
 		"it is fenced":                {held("us-east", 9, kept("a", "b", "c")), held("us-east", 9, kept("a", "b", "c"), in(LogFenced)), LogFenced, ""},
 		"its only broker opens it":    {held("us-east", 9, kept("a"), in(LogOpening)), held("us-east", 9, kept("a")), LogOpening, ""},
@@ -39,7 +38,7 @@ func TestWhatBrokersOfARegionSayTogether(t *testing.T) {
 			if len(out.Logs) != 1 || out.Logs[0].State != c.want || c.want == LogWaiting && out.Logs[0].Problem == "" {
 				t.Errorf("%s: %+v, want %s", name, out.Logs, c.want)
 			}
-			refused := strings.Contains(strings.Join(out.Problems, "\n"), c.refuses+": its clients can't publish")
+			refused := strings.Contains(strings.Join(out.Problems, "\n"), c.refuses+": its clients cannot publish")
 			if refused != (c.refuses != "") {
 				t.Errorf("%s: %q", name, out.Problems)
 			}
@@ -47,7 +46,7 @@ func TestWhatBrokersOfARegionSayTogether(t *testing.T) {
 	}
 }
 
-// TestABrokerThatGossipHasForgottenIsShown: those of its region miss it.
+// The other nodes of its region report it as missing.
 func TestABrokerThatGossipHasForgottenIsShown(t *testing.T) {
 	own := three()
 	own.Region, own.Node = "eu-west", "n1"
@@ -58,7 +57,7 @@ func TestABrokerThatGossipHasForgottenIsShown(t *testing.T) {
 	if r := out.Regions[at]; r.State != RegionUp || len(r.Nodes) != 2 || r.Nodes[1].Name != "b" || r.Nodes[1].Answering {
 		t.Errorf("%+v", r)
 	}
-	if text := strings.Join(out.Problems, "\n"); !strings.Contains(text, "us-east/b does not answer") {
+	if text := strings.Join(out.Problems, "\n"); !strings.Contains(text, "us-east/b does not respond") {
 		t.Errorf("b is not named: %s", text)
 	}
 }

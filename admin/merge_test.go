@@ -67,14 +67,14 @@ func TestSilentNodesAndRegionsAreTold(t *testing.T) {
 		t.Errorf("%s, want %s", got, want)
 	}
 	text := strings.Join(out.Problems, "\n")
-	for _, part := range []string{"eu-west/b does not answer", "ap-south: no node of it has been seen", "sa-west: none of its 1 nodes answers"} {
+	for _, part := range []string{"eu-west/b does not respond", "ap-south: no node has been seen", "sa-west: none of its 1 nodes responds"} {
 		if !strings.Contains(text, part) {
 			t.Errorf("%q is missing in %s", part, text)
 		}
 	}
 }
 
-// TestASlowRegionIsNotDead: its entries come, and only its admin API is late.
+// Replication continues and only the admin API is slow.
 func TestASlowRegionIsNotDead(t *testing.T) {
 	for want, last := range map[RegionState]time.Time{RegionSlow: asked.Add(-time.Second), RegionUnreachable: asked.Add(-10 * time.Second)} {
 		beat := func(l *Link) { l.From, l.To, l.LastHeartbeat = "eu-west", "us-east", last }
@@ -87,13 +87,13 @@ func TestASlowRegionIsNotDead(t *testing.T) {
 	}
 }
 
-// TestARegionThatIsNotThereIsToldAsItWent: stopped, gone without a word, or never there.
+// The message distinguishes a clean shutdown, a failure and a region that never joined.
 func TestARegionThatIsNotThereIsToldAsItWent(t *testing.T) {
 	joined := states.Standing{State: states.Up, Since: time.Unix(1, 0)}
 	for part, r := range map[string]Region{
-		"was stopped in good order at 2026-07-01T12:00:00Z": {Standing: joined, Stopped: time.Date(2026, 7, 1, 12, 0, 0, 0, time.UTC)},
-		"no node of it is heard any more":                   {Standing: joined},
-		"no node of it has been seen yet":                   {},
+		"was shut down cleanly at 2026-07-01T12:00:00Z": {Standing: joined, Stopped: time.Date(2026, 7, 1, 12, 0, 0, 0, time.UTC)},
+		"no node is reachable":                          {Standing: joined},
+		"no node has been seen yet":                     {},
 	} {
 		r.Name, r.Configured, r.State = "ap-south", true, RegionUnknown
 		if text := strings.Join(r.problems(nil), "\n"); !strings.Contains(text, part) {
@@ -102,8 +102,8 @@ func TestARegionThatIsNotThereIsToldAsItWent(t *testing.T) {
 	}
 }
 
-// TestQueuesAreToldApartByTheirStreams: a log has had one queue, then two. Nodes may differ in
-// whether they know, and those of an older version don't name the streams of links.
+// The log had one queue and then two. Nodes may differ in what they know, and older versions do not report the streams
+// of links.
 func TestQueuesAreToldApartByTheirStreams(t *testing.T) {
 	first := func(l *Log) { l.Stream = "ORDERS-0@us-east" }
 	replicas := func(s *Status) {

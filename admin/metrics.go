@@ -15,8 +15,7 @@ import (
 	"geomq/geo/states"
 )
 
-// newMetrics is the handler of /metrics. The error says which of the configured
-// collectors does not fit.
+// newMetrics returns the /metrics handler. It fails if a configured collector cannot be registered.
 func newMetrics(cfg Config) (http.Handler, error) {
 	registry := prometheus.NewRegistry()
 	all := append([]prometheus.Collector{
@@ -32,11 +31,10 @@ func newMetrics(cfg Config) (http.Handler, error) {
 	return promhttp.HandlerFor(registry, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError}), nil
 }
 
-// labels of every metric of a log or link; region is the holder's, for a link
-// the one it copies into.
+// labels apply to every log and link metric. region is the holder, or a link's destination.
 var labels = []string{"log", "queue", "origin", "region"}
 
-// metric is one figure of a T that may be absent.
+// metric is an optional value derived from a T.
 type metric[T any] struct {
 	desc  *prometheus.Desc
 	kind  prometheus.ValueType
@@ -56,7 +54,7 @@ func counter[T any](name, help string, value func(*T) uint64) metric[T] {
 		func(t *T) (float64, bool) { return float64(value(t)), true }}
 }
 
-// holding is absent where no broker has told what the region holds.
+// storedGauge is a gauge that is absent if no broker reported on the log.
 func holding(name, help string, value func(*Log) float64) metric[Log] {
 	return optional(name, help, func(l *Log) (float64, bool) { return value(l), !l.Unknown })
 }
@@ -71,7 +69,7 @@ func ofLedger(value func(*LedgerCount) uint64) func(*Log) (float64, bool) {
 	}
 }
 
-// ofWaiting is absent where no messages wait for later.
+// ofWaiting is absent for logs without delayed messages.
 func ofWaiting(value func(*Waiting) float64) func(*Log) (float64, bool) {
 	return func(l *Log) (float64, bool) {
 		if l.Waiting == nil {
@@ -81,7 +79,7 @@ func ofWaiting(value func(*Waiting) float64) func(*Log) (float64, bool) {
 	}
 }
 
-// scrubbed is a counter that is absent where scrubbing is off.
+// scrubbed is a counter that is absent if scrubbing is disabled.
 func scrubbed(name, help string, value func(*Scrub) uint64) metric[Log] {
 	m := optional(name, help, func(l *Log) (float64, bool) {
 		if l.Scrub == nil {
@@ -107,16 +105,16 @@ func known[N uint64 | float64](n *N) (float64, bool) {
 	return float64(*n), true
 }
 
-// stamp is t in seconds since 1970, absent where t is zero.
+// stamp returns t in Unix seconds, and is absent if t is zero.
 func stamp(t time.Time) (float64, bool) { return float64(t.UnixMilli()) / 1000, !t.IsZero() }
 
-// collector reads the metrics off a Backend whenever it is asked.
+// collector reads metrics from a Backend on each scrape.
 type collector struct {
 	backend Backend
 	version string
 }
 
-// Describe sends every description, so that a name used twice shows at once.
+// Describe sends all descriptions, so that duplicate names are detected at registration.
 func (collector) Describe(out chan<- *prometheus.Desc) {
 	for _, m := range logMetrics {
 		out <- m.desc
@@ -140,13 +138,12 @@ func (collector) Describe(out chan<- *prometheus.Desc) {
 	out <- buildDesc
 }
 
-// Collect sends what Local says at the moment. Rows are deduplicated first: two
-// of the same labels would make the whole scrape fail.
+// Collect exports the result of Local. It deduplicates rows, because duplicate labels would fail the whole scrape.
 func (c collector) Collect(out chan<- prometheus.Metric) {
 	local := c.backend.Local()
 	for _, l := range dedupeLogs(local.Logs) {
 		if l.State == LogRetired || l.State == LogTaking {
-			continue // nobody is to be woken since it takes nothing from producers
+			continue // it is closed on purpose and must not trigger alerts
 		}
 		send(out, logMetrics, &l, string(l.Log), l.Queue, string(l.Origin), string(l.Region))
 	}
@@ -204,7 +201,7 @@ func send[T any](out chan<- prometheus.Metric, metrics []metric[T], row *T, valu
 	}
 }
 
-// graveTroubles counts those that wake somebody by kind, with a 0 for a kind of which there are none.
+// criticalProblems counts the problems that should alert, by kind, including zero counts.
 func graveTroubles(local Status) map[TroubleKind]int {
 	count := map[TroubleKind]int{}
 	for _, kind := range troubleKinds {
@@ -216,21 +213,20 @@ func graveTroubles(local Status) map[TroubleKind]int {
 	return count
 }
 
-// Waking are the troubles that somebody is woken for: the grave ones. Logs that an order has closed with
-// their region wake nobody.
+// Waking returns the critical problems, which should page an operator. It excludes logs that are closed because their
+// region is drained.
 func (s *Status) Waking() []Trouble {
 	return append(slices.DeleteFunc(troubles(*s), func(t Trouble) bool { return !t.Grave || t.Kind == TroubleLog && s.handsOver(t.Region) }), s.risks()...)
 }
 
-// handsOver tells whether a region hands its work over by order, or has done so.
+// draining reports whether region is draining or drained.
 func (s *Status) handsOver(region geo.Region) bool {
 	return slices.ContainsFunc(s.Regions, func(r Region) bool {
 		return r.Name == region && (r.Standing.State == states.Draining || r.Standing.State == states.Drained)
 	})
 }
 
-// aliveNodes counts the nodes that answer by gossip's judgement, with a 0 for a
-// region that has none.
+// aliveNodes counts each region's live nodes according to gossip, including zero counts.
 func aliveNodes(local Status, peers []Node) map[geo.Region]int {
 	alive := map[geo.Region]int{}
 	for _, r := range local.Regions {

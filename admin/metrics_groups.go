@@ -10,10 +10,10 @@ import (
 	"geomq/geo"
 )
 
-// groupLabels are those of a group's work on one log in one region.
+// groupLabels identify a group, a log and a region.
 var groupLabels = []string{"group", "log", "queue", "origin", "region"}
 
-// groupMetric is one figure of a group's work on a log.
+// groupMetric is a value derived from a GroupPart.
 type groupMetric struct {
 	desc  *prometheus.Desc
 	kind  prometheus.ValueType
@@ -25,7 +25,7 @@ func ofGroup(name, help string, kind prometheus.ValueType, value func(*GroupPart
 }
 
 var groupMetrics = []groupMetric{
-	ofGroup("geomq_group_left_entries", "Entries that are left for the group where it works in this region.", prometheus.GaugeValue,
+	ofGroup("geomq_group_left_entries", "Backlog of the group on the logs that it processes in this region.", prometheus.GaugeValue,
 		func(p *GroupPart) float64 {
 			if p.Left == 0 && p.LeftUnknown != "" {
 				return math.NaN()
@@ -36,21 +36,21 @@ var groupMetrics = []groupMetric{
 		func(p *GroupPart) float64 { return float64(p.Expired) }),
 	ofGroup("geomq_group_stuck", "Whether the group is blocked or cannot store a dead letter (1) or not (0).", prometheus.GaugeValue,
 		func(p *GroupPart) float64 { return truth(p.Stuck != "") }),
-	ofGroup("geomq_group_done_offset", "Offset up to which the group is done with everything.", prometheus.GaugeValue,
+	ofGroup("geomq_group_done_offset", "Committed offset of the group.", prometheus.GaugeValue,
 		func(p *GroupPart) float64 { return float64(p.Floor) }),
-	ofGroup("geomq_group_members", "Whether any region has members of the group at work or waiting (1) or none has (0).", prometheus.GaugeValue,
+	ofGroup("geomq_group_members", "Whether the group has active or waiting members in any region (1) or not (0).", prometheus.GaugeValue,
 		func(p *GroupPart) float64 { return truth(len(p.Members) > 0) }),
-	ofGroup("geomq_group_moves_total", "Times the work went from one region to another.", prometheus.CounterValue,
+	ofGroup("geomq_group_moves_total", "Times the log was reassigned to another region.", prometheus.CounterValue,
 		func(p *GroupPart) float64 { return float64(p.Turn) }),
-	ofGroup("geomq_group_again_total", "Offsets that this node gave out again although they were done elsewhere.", prometheus.CounterValue,
+	ofGroup("geomq_group_again_total", "Offsets that this node redelivered although another region had processed them.", prometheus.CounterValue,
 		func(p *GroupPart) float64 { return float64(p.Again) }),
-	ofGroup("geomq_group_repeats_total", "Entries left out: the group had worked on the same message in another origin's log.", prometheus.CounterValue,
+	ofGroup("geomq_group_repeats_total", "Entries skipped because the group had processed the same message in another origin's log.", prometheus.CounterValue,
 		func(p *GroupPart) float64 { return float64(p.Repeats) }),
-	ofGroup("geomq_group_twice_total", "Entries worked on in two regions, one of which had been given up.", prometheus.CounterValue,
+	ofGroup("geomq_group_twice_total", "Entries processed in two regions, one of which had been declared down.", prometheus.CounterValue,
 		func(p *GroupPart) float64 { return float64(p.Twice) }),
 }
 
-// collectGroups sends what this region works on; other regions tell of theirs.
+// collectGroups exports the groups' progress in this region only.
 func collectGroups(backend Backend, local *Status, out chan<- prometheus.Metric) {
 	keeper, ok := backend.(GroupKeeper)
 	if !ok {

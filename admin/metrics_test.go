@@ -13,8 +13,7 @@ import (
 	"geomq/geo"
 )
 
-// metricNames is what dashboards and alerts rely on: names are added, never
-// changed.
+// metricNames are relied on by dashboards and alerts. Names may be added but never changed.
 var metricNames = []string{
 	"geomq_build_info", "geomq_disk_free_ratio", "geomq_disk_state", "geomq_ledger_entries", "geomq_ledger_open_entries",
 	"geomq_link_applied_offset", "geomq_link_credit_bytes", "geomq_link_credit_used_bytes", "geomq_link_entries_total",
@@ -98,16 +97,16 @@ geomq_disk_state{node="n1",region="eu-west",state="failing"} 0
 geomq_disk_state{node="n1",region="eu-west",state="full"} 0
 geomq_disk_state{node="n1",region="eu-west",state="low"} 1
 geomq_disk_state{node="n1",region="eu-west",state="ok"} 0
-# HELP geomq_link_lag_seconds Age of the oldest entry that the replica may lack, never too small; absent where it is not known.
+# HELP geomq_link_lag_seconds Upper bound on the age of the oldest unreplicated entry; absent if unknown.
 # TYPE geomq_link_lag_seconds gauge
 geomq_link_lag_seconds{log="ORDERS",origin="us-east",queue="0",region="eu-west"} 1.5
-# HELP geomq_link_missing_offsets Offsets that a halted link can't get from anyone.
+# HELP geomq_link_missing_offsets Offsets that a halted link cannot get from any holder.
 # TYPE geomq_link_missing_offsets gauge
 geomq_link_missing_offsets{log="ORDERS",origin="us-east",queue="0",region="eu-west"} 2
 # HELP geomq_link_refused_total Frames and entries that were refused, by cause.
 # TYPE geomq_link_refused_total counter
 geomq_link_refused_total{cause="checksum",log="ORDERS",origin="us-east",queue="0",region="eu-west"} 2
-# HELP geomq_region_nodes Nodes of the region that gossip sees alive.
+# HELP geomq_region_nodes Live nodes of the region according to gossip.
 # TYPE geomq_region_nodes gauge
 geomq_region_nodes{region="ap-south"} 0
 geomq_region_nodes{region="eu-west"} 1
@@ -120,8 +119,7 @@ geomq_region_nodes{region="us-east"} 1
 	}
 }
 
-// TestALinkThatIsListedTwiceDoesNotBreakTheScrape: one row for the run before a
-// restart, one for that behind it.
+// A link can have one row from before a restart and one from after it.
 func TestALinkThatIsListedTwiceDoesNotBreakTheScrape(t *testing.T) {
 	b := full()
 	b.status.Links = append(b.status.Links, b.status.Links[0])

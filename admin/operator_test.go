@@ -9,7 +9,7 @@ import (
 	"geomq/geo"
 )
 
-// operator is a node that takes orders, and keeps a ledger and events.
+// operator is a node that runs operations and has a ledger and events.
 type operator struct {
 	*node
 	do func(context.Context, Order, Report) (Outcome, error)
@@ -19,11 +19,11 @@ type operator struct {
 	ledger []LedgerRecord
 	events []Event
 	kept   []OrderRecord
-	// looked is closed when the events are read next.
+	// polled is closed on the next read of the events.
 	looked chan struct{}
 }
 
-// asked is closed when somebody asks for events.
+// nextPoll returns a channel that is closed on the next read of the events.
 func (o *operator) asked() <-chan struct{} {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -107,7 +107,7 @@ func (o *operator) Republish(ctx context.Context, order RepublishOrder, report R
 	return o.note(ctx, order, report)
 }
 
-// LedgerEntries has a cursor that is the number of records before the page.
+// LedgerEntries uses the number of preceding records as its cursor.
 func (o *operator) LedgerEntries(_ context.Context, q LedgerQuery) (LedgerPage, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -172,7 +172,7 @@ func (o *operator) happen(events ...Event) {
 	o.events = append(o.events, events...)
 }
 
-// operators are nodes of two regions that know each other.
+// operators returns one operator per region.
 func operators(regions ...geo.Region) map[geo.Region]*operator {
 	all := map[geo.Region]*operator{}
 	for _, region := range regions {

@@ -11,53 +11,49 @@ import (
 	"geomq/geo"
 )
 
-// OrderRecord is what is kept of an order that was carried out, or broken off on the way.
+// OrderRecord is the audit record of an operation that completed or was interrupted.
 type OrderRecord struct {
 	Verb string `json:"verb"`
-	// Region is the one that the order is about; of a failover, the lost one; of an order that names
-	// none, the one that carried it out.
+	// Region is the operation's target: the failed region for a failover, or the region that ran it if it names none.
 	Region geo.Region `json:"region"`
-	// To is the region whose copies an order about links concerns, and Log, Name (of a group or
-	// bucket) and Node are what else an order is about.
+	// To is the destination of a link operation. Log, Name (of a group or bucket) and Node are other targets.
 	To   geo.Region `json:"to,omitempty"`
 	Log  string     `json:"log,omitempty"`
 	Name string     `json:"name,omitempty"`
 	Node string     `json:"node,omitempty"`
-	// User gave it: a name of the users file, else what is known, such as a certificate's subject.
+	// User is the caller: a name from the users file, or else a description such as a certificate's subject.
 	User   string    `json:"user,omitempty"`
 	Reason string    `json:"reason,omitempty"`
 	Began  time.Time `json:"began"`
-	// Seconds is how long it took, Done whether it came to its end, Text its outcome or
-	// what ended it.
+	// Seconds is the duration, Done reports whether it completed, and Text is its outcome or error.
 	Seconds float64 `json:"seconds"`
 	Done    bool    `json:"done"`
 	Text    string  `json:"text"`
-	// Steps are those that were planned, the first 50 of them, each with how long it took.
+	// Steps lists the first 50 planned steps with their durations.
 	Steps []Step `json:"steps"`
 }
 
-// OrderKeeper is what an Operator also is that keeps records of orders. KeepOrder does not
-// wait.
+// OrderKeeper is an optional Operator interface that stores audit records. KeepOrder must not block.
 type OrderKeeper interface{ KeepOrder(OrderRecord) }
 
 const (
-	// keptText is how many characters of a text a record has room for, keptSteps how many steps.
+	// maxRecordText (in characters) and maxRecordSteps limit the size of a record.
 	keptText  = 400
 	keptSteps = 50
 )
 
-// recordOf is the record of an order that has ended, of which body is the text. There is none of one that was
-// only planned, or refused before it had begun.
+// recordOf returns the audit record of a finished operation whose request body is body. There is none for a dry run or
+// an operation that was refused before it started.
 func recordOf(order Order, body []byte, steps []Step, text string, err error, began time.Time) (OrderRecord, bool) {
 	changed := slices.ContainsFunc(steps, func(s Step) bool { return s.State != StepPlanned })
 	if order.Dry() || err != nil && !changed {
 		return OrderRecord{}, false
 	}
-	var about struct { // what it is about has the same names in all orders
+	var about struct { // all operations use the same field names for their targets
 		Region, From, To                geo.Region
 		Log, Name, Bucket, Node, Reason string
 	}
-	_ = json.Unmarshal(body, &about) // it was read before
+	_ = json.Unmarshal(body, &about) // already validated
 	if err != nil {
 		text = err.Error()
 	}
@@ -78,16 +74,16 @@ func shortened(text string) string {
 	return text
 }
 
-// String is the record as a sentence.
+// String formats the record as a sentence.
 func (r OrderRecord) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s %s", r.Verb, r.about())
 	if r.Reason != "" {
 		fmt.Fprintf(&b, " (%s)", r.Reason)
 	}
-	end := "was broken off after"
+	end := "was interrupted after"
 	if r.Done {
-		end = "was done in"
+		end = "completed in"
 	}
 	fmt.Fprintf(&b, " %s %.1f s", end, r.Seconds)
 	if r.User != "" {
@@ -100,7 +96,7 @@ func (r OrderRecord) String() string {
 		case StepDone:
 			steps = append(steps, fmt.Sprintf("%s %.1f s", s.Name, s.Seconds))
 		case StepPlanned:
-			steps = append(steps, s.Name+" not begun")
+			steps = append(steps, s.Name+" not started")
 		default:
 			steps = append(steps, fmt.Sprintf("%s not done after %.1f s", s.Name, s.Seconds))
 		}
@@ -111,7 +107,7 @@ func (r OrderRecord) String() string {
 	return b.String()
 }
 
-// about is what the order was about, as commands name it.
+// target names the operation's target as commands do.
 func (r OrderRecord) about() string {
 	where := string(r.Region)
 	if strings.HasPrefix(r.Verb, "link ") && r.To != "" {

@@ -10,8 +10,7 @@ import (
 
 var duration = regexp.MustCompile(`[0-9]+\.[0-9] s`)
 
-// TestOrdersAreKept with the time of each step, also where they were broken off. One
-// that changed nothing leaves no record.
+// Records have step durations, also for interrupted operations. An operation that changed nothing has no record.
 func TestOrdersAreKept(t *testing.T) {
 	drain := DrainRegionOrder{Region: "us-east", Reason: "a new kernel"}
 	dry := drain
@@ -35,13 +34,13 @@ func TestOrdersAreKept(t *testing.T) {
 		do    func(context.Context, Order, Report) (Outcome, error)
 		text  string
 	}{
-		"done":           {drain, run(StepDone, nil), "region drain us-east (a new kernel) was done in T s by somebody at 127.0.0.1: it may be stopped. Steps: close the logs T s, wait for others T s"},
-		"broken off":     {drain, run(StepRunning, gone), "region drain us-east (a new kernel) was broken off after T s by somebody at 127.0.0.1: whoever asked has gone. Steps: close the logs T s, wait for others not done after T s"},
+		"done":           {drain, run(StepDone, nil), "region drain us-east (a new kernel) completed in T s by anonymous at 127.0.0.1: it may be stopped. Steps: close the logs T s, wait for others T s"},
+		"interrupted":    {drain, run(StepRunning, gone), "region drain us-east (a new kernel) was interrupted after T s by anonymous at 127.0.0.1: whoever asked has gone. Steps: close the logs T s, wait for others not done after T s"},
 		"refused":        {drain, run(StepPlanned, gone), ""},
 		"only planned":   {dry, run(StepPlanned, nil), ""},
-		"about a log":    {purge, run(StepDone, nil), "log purge ORDERS@us-east was done in T s by somebody at 127.0.0.1: it may be stopped. Steps: close the logs T s, wait for others T s"},
-		"about a bucket": {DeleteBucketOrder{Bucket: "conf"}, run(StepDone, nil), "bucket delete conf in us-east was done in T s by somebody at 127.0.0.1: it may be stopped. Steps: close the logs T s, wait for others T s"},
-		"about a link":   {PauseLinksOrder{From: "eu-west", To: "us-east"}, run(StepDone, nil), "link resume eu-west:us-east was done in T s by somebody at 127.0.0.1: it may be stopped. Steps: close the logs T s, wait for others T s"},
+		"about a log":    {purge, run(StepDone, nil), "log purge ORDERS@us-east completed in T s by anonymous at 127.0.0.1: it may be stopped. Steps: close the logs T s, wait for others T s"},
+		"about a bucket": {DeleteBucketOrder{Bucket: "conf"}, run(StepDone, nil), "bucket delete conf in us-east completed in T s by anonymous at 127.0.0.1: it may be stopped. Steps: close the logs T s, wait for others T s"},
+		"about a link":   {PauseLinksOrder{From: "eu-west", To: "us-east"}, run(StepDone, nil), "link resume eu-west:us-east completed in T s by anonymous at 127.0.0.1: it may be stopped. Steps: close the logs T s, wait for others T s"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := &operator{node: orders("us-east", 5), do: c.do}

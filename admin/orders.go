@@ -6,14 +6,14 @@ import (
 	"geomq/geo"
 )
 
-// PurgeOrder removes entries of a log for good, in every region. It is carried
-// out in the origin's region. Exactly one of Before, Keep and Subject is given.
+// PurgeOrder permanently removes entries of a log in every region. It runs in the origin's region. Exactly one of
+// Before, Keep and Subject must be set.
 type PurgeOrder struct {
 	// Log is the CommitLog's stream, e.g. "ORDERS@us-east".
 	Log string `json:"log"`
-	// Before is the offset that will be the first one.
+	// Before becomes the first offset.
 	Before geo.Offset `json:"before,omitempty"`
-	// Keep is how many of the newest entries stay.
+	// Keep is the number of newest entries to retain.
 	Keep *uint64 `json:"keep,omitempty"`
 	// Subject is a filter with NATS wildcards.
 	Subject string `json:"subject,omitempty"`
@@ -23,8 +23,7 @@ type PurgeOrder struct {
 	AcceptLoss string `json:"accept_loss,omitempty"`
 }
 
-// DeleteOrder removes single entries of a log for good, in every region. It is
-// carried out in the origin's region.
+// DeleteOrder permanently removes individual entries of a log in every region. It runs in the origin's region.
 type DeleteOrder struct {
 	Log     string     `json:"log"`
 	Offsets geo.Ranges `json:"offsets"`
@@ -34,9 +33,8 @@ type DeleteOrder struct {
 	AcceptLoss string `json:"accept_loss,omitempty"`
 }
 
-// RepairOrder makes what Region holds of a log equal to what it should be, from
-// another holder: damaged blocks, lacking entries, a replica that contradicts its
-// origin. What only Region holds goes to its ledger first.
+// RepairOrder repairs Region's copy of a log from another holder. It fixes corrupt blocks, missing entries and a
+// diverged replica. Entries that only Region has are first saved to its ledger.
 type RepairOrder struct {
 	Log    string     `json:"log"`
 	Region geo.Region `json:"region"`
@@ -45,71 +43,66 @@ type RepairOrder struct {
 	DryRun bool       `json:"dry_run,omitempty"`
 }
 
-// AcceptGapOrder lets Region's replica go on without offsets that nobody has.
+// AcceptGapOrder lets Region's replica skip offsets that no holder has.
 type AcceptGapOrder struct {
 	Log    string     `json:"log"`
 	Region geo.Region `json:"region"`
-	// Ranges are given up; empty stands for what the halted link says is missing.
+	// Ranges are the offsets to skip. Empty means those that the halted link reports as missing.
 	Ranges geo.Ranges `json:"ranges,omitempty"`
 	Reason string     `json:"reason,omitempty"`
 	DryRun bool       `json:"dry_run,omitempty"`
 }
 
-// AdmitOrder lets producers write a log for a while although more of its entries than
-// max_unreplicated allows are in too few other regions.
+// AdmitOrder temporarily lets producers write a log that exceeds max_unreplicated.
 type AdmitOrder struct {
 	Log string `json:"log"`
-	// Seconds is for how long.
+	// Seconds is the duration.
 	Seconds uint64 `json:"seconds"`
 	Reason  string `json:"reason,omitempty"`
 	DryRun  bool   `json:"dry_run,omitempty"`
 }
 
-// EvenOrder spreads what Region holds of a log evenly over its brokers (mode multi-master
-// or sync).
+// EvenOrder rebalances a log's queues across Region's brokers (mode multi-master or sync).
 type EvenOrder struct {
 	Log    geo.LogName `json:"log"`
 	Region geo.Region  `json:"region"`
 	DryRun bool        `json:"dry_run,omitempty"`
 }
 
-// RepublishOrder publishes entries of Region's ledger again, each under its key,
-// into the log of the same name whose origin is Region. Exactly one of IDs, Log
-// and Elsewhere is given.
+// RepublishOrder republishes entries from Region's ledger, with their keys, to Region's own log of the same name.
+// Exactly one of IDs, Log and Elsewhere must be set.
 type RepublishOrder struct {
 	Region geo.Region `json:"region"`
-	// Node is the one of Region whose own ledger is meant, as its records say; empty where
-	// the region's nodes share one. Whoever can publish carries the order out.
+	// Node selects a node's ledger, as in LedgerRecord.Node. It is empty for a shared ledger. Any node that can publish
+	// runs the operation.
 	Node string   `json:"node,omitempty"`
 	IDs  []string `json:"ids,omitempty"`
-	// Log stands for all entries of that CommitLog that are still open.
+	// Log selects all entries of that CommitLog that have not been republished.
 	Log string `json:"log,omitempty"`
-	// Elsewhere are entries that another region's ledger held, too, and that were
-	// published again there: Region's records take note of it, nothing is published.
+	// Elsewhere lists entries that another region has republished from its own ledger. Region only marks them as
+	// republished.
 	Elsewhere []Republished `json:"elsewhere,omitempty"`
 	DryRun    bool          `json:"dry_run,omitempty"`
 }
 
-// DrainRegionOrder hands a region's work over, so that it may be stopped: its logs are
-// closed to producers, the other regions get all entries, another one stands in. It
-// is carried out in Region. One that is broken off opens the logs again.
+// DrainRegionOrder prepares Region for shutdown: it closes the region's logs to producers, waits for the other regions
+// to catch up, and fails over. It runs in Region. If it is cancelled, the logs are reopened.
 type DrainRegionOrder struct {
 	Region geo.Region `json:"region"`
-	// Without are regions that need not have all entries.
+	// Without lists regions that need not catch up.
 	Without []geo.Region `json:"without,omitempty"`
 	Reason  string       `json:"reason,omitempty"`
 	DryRun  bool         `json:"dry_run,omitempty"`
 }
 
-// RebuildRegionOrder waits until Region, which began with empty disks, has got back its
-// own logs and its replicas of others. It is carried out in Region.
+// RebuildRegionOrder waits until Region, started with empty disks, has recovered its own logs and its replicas. It runs
+// in Region.
 type RebuildRegionOrder struct {
 	Region geo.Region `json:"region"`
-	// SetAside has Region hand its work over and begin with nothing, though its disks are
-	// there: what is on them is kept beside, and not used any more. The order ends when
-	// that begins; one without SetAside tells how it goes on.
+	// SetAside drains Region, moves its existing data aside and restarts it empty. The operation ends when the rebuild
+	// begins; send it again without SetAside to follow the progress.
 	SetAside bool `json:"set_aside,omitempty"`
-	// Without are regions that need not have all of Region's entries before.
+	// Without lists regions that need not catch up first.
 	Without []geo.Region `json:"without,omitempty"`
 	Reason  string       `json:"reason,omitempty"`
 	DryRun  bool         `json:"dry_run,omitempty"`
@@ -117,24 +110,23 @@ type RebuildRegionOrder struct {
 	AcceptLoss string `json:"accept_loss,omitempty"`
 }
 
-// AddRegionOrder takes Region, whose nodes have been started, into the deployment. Any
-// region may carry it out.
+// AddRegionOrder adds Region, whose nodes must be running, to the deployment. Any region may run it.
 type AddRegionOrder struct {
 	Region geo.Region `json:"region"`
-	// Spared are logs that Region does without, though all other regions have them.
+	// Spared lists logs that all other regions have but Region will not.
 	Spared []geo.LogName `json:"spared,omitempty"`
 	Reason string        `json:"reason,omitempty"`
 	DryRun bool          `json:"dry_run,omitempty"`
 }
 
-// RemoveRegionOrder takes Region out of the deployment for good. It is carried out in By:
-// in Region itself, which hands its work over, or in another one where Region is lost.
+// RemoveRegionOrder permanently removes Region from the deployment. It runs in By: Region itself, which is drained, or
+// another region if Region is lost.
 type RemoveRegionOrder struct {
 	Region geo.Region `json:"region"`
 	By     geo.Region `json:"by"`
-	// Lost says that Region's disks are gone for good, with what only they had.
+	// Lost declares that Region's disks, and any unreplicated data, are permanently lost.
 	Lost bool `json:"lost,omitempty"`
-	// Without are regions that need not have all of Region's entries.
+	// Without lists regions that need not catch up.
 	Without []geo.Region `json:"without,omitempty"`
 	Reason  string       `json:"reason,omitempty"`
 	DryRun  bool         `json:"dry_run,omitempty"`
@@ -142,12 +134,11 @@ type RemoveRegionOrder struct {
 	AcceptLoss string `json:"accept_loss,omitempty"`
 }
 
-// FailoverOrder has To stand in for From, which is lost. It is carried out in To.
+// FailoverOrder fails the lost region From over to To. It runs in To.
 type FailoverOrder struct {
 	From geo.Region `json:"from"`
 	To   geo.Region `json:"to"`
-	// Stopped says that whoever does not answer is known to be stopped: then the
-	// others decide, also where they are no majority.
+	// Stopped asserts that all unreachable regions are stopped, so that the others can decide without a majority.
 	Stopped bool `json:"stopped,omitempty"`
 	// Force fails From over even if it answers and reports no fault, and disables its automatic failback.
 	Force  bool   `json:"force,omitempty"`
@@ -155,7 +146,7 @@ type FailoverOrder struct {
 	DryRun bool   `json:"dry_run,omitempty"`
 }
 
-// FailbackOrder has Region take its work back now. It is carried out there.
+// FailbackOrder fails back to Region immediately. It runs in Region.
 type FailbackOrder struct {
 	Region geo.Region `json:"region"`
 	// Stopped is as for a FailoverOrder.
@@ -164,67 +155,64 @@ type FailbackOrder struct {
 	DryRun  bool   `json:"dry_run,omitempty"`
 }
 
-// StepState says how far a step is.
+// StepState is the state of a Step.
 type StepState string
 
 const (
-	// StepPlanned will be done; the only state of a dry run.
+	// StepPlanned has not started. It is the only state in a dry run.
 	StepPlanned StepState = "planned"
-	// StepRunning is being done.
+	// StepRunning is in progress.
 	StepRunning StepState = "running"
-	// StepDone is done, or had been before.
+	// StepDone is complete, possibly from an earlier run.
 	StepDone StepState = "done"
-	// StepFailed ended with the order's error.
+	// StepFailed ended with the operation's error.
 	StepFailed StepState = "failed"
 )
 
-// Step is one thing that an order does.
+// Step is one step of an operation.
 type Step struct {
-	// Name says what, e.g. "record the deletions"; it is unique in its order.
+	// Name, such as "record the deletions", is unique within the operation.
 	Name  string    `json:"name"`
 	State StepState `json:"state"`
-	// Done of Total are through, where they can be counted.
+	// Done and Total measure progress, if it is countable.
 	Done  uint64 `json:"done,omitempty"`
 	Total uint64 `json:"total,omitempty"`
-	// Note is what there is to know about it besides.
+	// Note has additional details.
 	Note string `json:"note,omitempty"`
 	// Feature is set if the step is no action, but a consequence for that feature, which Note describes.
 	Feature string `json:"feature,omitempty"`
-	// Seconds is how long it took, once it is done or has failed. The Server fills it
-	// in.
+	// Seconds is the duration of a finished or failed step. The Server fills it in.
 	Seconds float64 `json:"seconds,omitempty"`
 }
 
-// Report takes news of a step. It may be called as often as there are news, from
-// one goroutine at a time, and does not block for long.
+// Report receives progress updates. It may be called any number of times, from one goroutine at a time, and does not
+// block for long.
 type Report func(Step)
 
-// Outcome is what an order came to, or would come to.
+// Outcome is the result of an operation or a dry run.
 type Outcome struct {
-	// Verb, Region, Node, DryRun and Steps are filled in by the Server: what was
-	// asked for, who did it, and the last word on each step.
+	// Verb, Region, Node, DryRun and Steps are filled in by the Server. Region and Node identify the node that ran the
+	// operation, and Steps has each step's final state.
 	Verb   string     `json:"verb"`
 	Region geo.Region `json:"region"`
 	Node   string     `json:"node"`
 	DryRun bool       `json:"dry_run"`
 	Steps  []Step     `json:"steps"`
-	// Entries is how many entries were concerned.
+	// Entries is the number of entries affected.
 	Entries uint64 `json:"entries"`
-	// Text is the outcome as a sentence.
+	// Text describes the outcome.
 	Text string `json:"text"`
-	// Undo are the commands that bring back what was before, empty where the order doesn't tell.
+	// Undo lists the commands that restore the previous state, if known.
 	Undo []string `json:"undo,omitempty"`
-	// Again are the places of entries that were published again.
+	// Again lists the new positions of republished entries.
 	Again []Republished `json:"again,omitempty"`
 }
 
-// Operator is what a Backend also is where its node can change things. Its
-// methods may be called from many goroutines at once. They report each step as it
-// is planned, under way and done; with DryRun they plan only and change nothing.
-// Doing again what was done, or cut off in the middle, finishes it. Errors wrap
-// ErrNotFound, ErrBadRequest, ErrNotReady, ErrRefused where things are such that
-// the order can't be carried out, and ErrElsewhere where another node of this
-// region has to do it.
+// Operator is an optional Backend interface that runs operations. It must be safe for concurrent use.
+//
+// Methods report each step when it is planned, running and done. With DryRun they change nothing. They are idempotent:
+// repeating an interrupted operation completes it. Errors wrap ErrNotFound, ErrBadRequest, ErrNotReady, ErrRefused if a
+// precondition is not met, or ErrElsewhere if another node of this region must run the operation.
 type Operator interface {
 	QueueOperator
 	ReplicaOperator
@@ -240,7 +228,7 @@ type Operator interface {
 	Failback(ctx context.Context, order FailbackOrder, report Report) (Outcome, error)
 }
 
-// ReplicaOperator carries out the orders about replicas.
+// ReplicaOperator runs operations on replicas and links.
 type ReplicaOperator interface {
 	Repair(ctx context.Context, order RepairOrder, report Report) (Outcome, error)
 	AcceptGap(ctx context.Context, order AcceptGapOrder, report Report) (Outcome, error)
@@ -248,7 +236,7 @@ type ReplicaOperator interface {
 	SetLinks(ctx context.Context, order SetLinksOrder, report Report) (Outcome, error)
 }
 
-// QueueOperator carries out the orders about the queues of logs.
+// QueueOperator runs operations on a log's queues.
 type QueueOperator interface {
 	Even(ctx context.Context, order EvenOrder, report Report) (Outcome, error)
 	Queues(ctx context.Context, order QueuesOrder, report Report) (Outcome, error)

@@ -6,19 +6,18 @@ import (
 	"geomq/geo"
 )
 
-// Order is one of PurgeOrder, DeleteOrder, RepairOrder, AcceptGapOrder, AdmitOrder,
-// EvenOrder, RepublishOrder, and those about regions and groups.
+// Order is an administrative operation, such as a PurgeOrder or a FailoverOrder.
 type Order interface {
-	// Verb is the command's words, e.g. "log purge".
+	// Verb returns the command name, such as "log purge".
 	Verb() string
-	// In is the region whose nodes carry the order out; empty for any. The error wraps
-	// ErrBadRequest and says what is wrong with the order.
+	// In validates the operation and returns the region that must run it, or "" for any region. The error wraps
+	// ErrBadRequest.
 	In() (geo.Region, error)
-	// Dry tells whether the order is only to be planned.
+	// Dry reports whether this is a dry run.
 	Dry() bool
 }
 
-// The words of the orders.
+// Verbs of operations.
 const (
 	verbPurge     = "log purge"
 	verbDelete    = "log delete"
@@ -71,32 +70,32 @@ func (o EvenOrder) Dry() bool { return o.DryRun }
 // Dry implements Order.
 func (o RepublishOrder) Dry() bool { return o.DryRun }
 
-// In implements Order: the origin's region.
+// In implements Order. It returns the origin's region.
 func (o PurgeOrder) In() (geo.Region, error) {
 	if !exactlyOne(o.Before > 0, o.Keep != nil, o.Subject != "") {
-		return "", fmt.Errorf("%w: say what to purge by exactly one of before, keep and subject", ErrBadRequest)
+		return "", fmt.Errorf("%w: specify exactly one of before, keep and subject", ErrBadRequest)
 	}
 	return wholeLog(o.Log)
 }
 
-// In implements Order: the origin's region.
+// In implements Order. It returns the origin's region.
 func (o DeleteOrder) In() (geo.Region, error) {
 	if err := checkRanges(o.Offsets); err != nil || len(o.Offsets) == 0 {
-		return "", fmt.Errorf("%w: name the offsets to delete, from 1 on and ascending", ErrBadRequest)
+		return "", fmt.Errorf("%w: specify the offsets to delete in ascending order; offsets start at 1", ErrBadRequest)
 	}
 	return wholeLog(o.Log)
 }
 
-// In implements Order: the region named.
+// In implements Order.
 func (o RepairOrder) In() (geo.Region, error) {
 	if o.From != "" && o.From == o.Region {
 		return "", fmt.Errorf("%w: %s can't be repaired from itself; name another holder", ErrBadRequest, o.Region)
 	}
-	_, err := anyLog(o.Log) // a control log's replica may be made anew, too
+	_, err := anyLog(o.Log) // a control log's replica can be rebuilt too
 	return o.Region, firstError(err, checkRegion(o.Region))
 }
 
-// In implements Order: the region named.
+// In implements Order.
 func (o AcceptGapOrder) In() (geo.Region, error) {
 	origin, err := originOf(o.Log)
 	if err == nil && origin == o.Region {
@@ -105,18 +104,18 @@ func (o AcceptGapOrder) In() (geo.Region, error) {
 	return o.Region, firstError(err, checkRegion(o.Region), checkRanges(o.Ranges))
 }
 
-// In implements Order: the origin's region.
+// In implements Order. It returns the origin's region.
 func (o AdmitOrder) In() (geo.Region, error) {
 	if o.Seconds == 0 || o.Seconds > mostAdmitted {
-		return "", fmt.Errorf("%w: say for how long, from 1 s to 24 h", ErrBadRequest)
+		return "", fmt.Errorf("%w: specify a duration from 1 s to 24 h", ErrBadRequest)
 	}
 	return originOf(o.Log)
 }
 
-// mostAdmitted is a day: who needs longer changes the limit.
+// maxAdmitSeconds is one day. For longer, change max_unreplicated.
 const mostAdmitted = 24 * 60 * 60
 
-// In implements Order: the region named.
+// In implements Order.
 func (o EvenOrder) In() (geo.Region, error) {
 	_, err := geo.ParseLogName(string(o.Log))
 	if err != nil {
@@ -125,10 +124,10 @@ func (o EvenOrder) In() (geo.Region, error) {
 	return o.Region, firstError(err, checkRegion(o.Region))
 }
 
-// In implements Order: the region named.
+// In implements Order.
 func (o RepublishOrder) In() (geo.Region, error) {
 	if !exactlyOne(len(o.IDs) > 0, o.Log != "", len(o.Elsewhere) > 0) {
-		return "", fmt.Errorf("%w: name either ids of the ledger or a log", ErrBadRequest)
+		return "", fmt.Errorf("%w: specify either ledger ids or a log", ErrBadRequest)
 	}
 	var err error
 	if o.Log != "" {
@@ -156,16 +155,16 @@ func firstError(errs ...error) error {
 	return nil
 }
 
-// originOf is the origin of a log that people may change.
+// originOf returns the origin of a log that operators may change.
 func originOf(stream string) (geo.Region, error) {
 	log, err := anyLog(stream)
 	if err == nil && log.Control() {
-		err = fmt.Errorf("%w: %s is kept by geomq itself and can't be changed", ErrBadRequest, stream)
+		err = fmt.Errorf("%w: %s is managed by geomq and cannot be changed", ErrBadRequest, stream)
 	}
 	return log.Origin, err
 }
 
-// wholeLog is the origin of a log whose entries people may remove.
+// purgeableOrigin returns the origin of a log whose entries operators may remove.
 func wholeLog(stream string) (geo.Region, error) {
 	origin, err := originOf(stream)
 	if log, _ := anyLog(stream); err == nil && log.Compacted() {
@@ -190,12 +189,12 @@ func checkRegion(region geo.Region) error {
 	return nil
 }
 
-// checkRanges refuses what is no set of offsets in canonical form.
+// checkRanges rejects ranges that are not in canonical form.
 func checkRanges(ranges geo.Ranges) error {
 	end := geo.Offset(0)
 	for i, r := range ranges {
 		if r.First == 0 || r.Len() == 0 || i > 0 && r.First <= end {
-			return fmt.Errorf("%w: %v is out of place among the offsets, which begin with 1 and ascend", ErrBadRequest, r)
+			return fmt.Errorf("%w: invalid range %v: offsets must start at 1 and ascend", ErrBadRequest, r)
 		}
 		end = r.Last
 	}

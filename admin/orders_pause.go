@@ -6,18 +6,18 @@ import (
 	"geomq/geo"
 )
 
-// longestPause is 30 days: what is to rest for longer is a matter of configuration.
+// maxPauseSeconds is 30 days. For longer, change the configuration.
 const longestPause = 30 * 24 * 60 * 60
 
-// PauseLinksOrder has To get nothing new of From's logs for a while, or go on.
+// PauseLinksOrder pauses or resumes replication of From's logs to To.
 type PauseLinksOrder struct {
 	From geo.Region `json:"from"`
 	To   geo.Region `json:"to"`
-	// Log is one of them; empty stands for all.
+	// Log selects one log. Empty means all.
 	Log geo.LogName `json:"log,omitempty"`
-	// Seconds is for how long; 0 lets the links go on now.
+	// Seconds is the duration of the pause. Zero resumes the links.
 	Seconds uint64 `json:"seconds"`
-	// Anyway pauses links though nobody else has what From took in last.
+	// Anyway pauses even if no other region has From's latest entries.
 	Anyway bool   `json:"anyway,omitempty"`
 	Reason string `json:"reason,omitempty"`
 	DryRun bool   `json:"dry_run,omitempty"`
@@ -29,11 +29,11 @@ func (PauseLinksOrder) Verb() string { return "link pause" }
 // Dry implements Order.
 func (o PauseLinksOrder) Dry() bool { return o.DryRun }
 
-// In implements Order: the region whose copies rest.
+// In implements Order. It returns To.
 func (o PauseLinksOrder) In() (geo.Region, error) {
 	err := checkPath(o.From, o.To)
 	if err == nil && o.Seconds > longestPause {
-		err = fmt.Errorf("%w: links are paused for 30 days at most", ErrBadRequest)
+		err = fmt.Errorf("%w: links can be paused for at most 30 days", ErrBadRequest)
 	}
 	return o.To, err
 }

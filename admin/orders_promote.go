@@ -9,15 +9,13 @@ import (
 	"geomq/geo/users"
 )
 
-// PromoteOrder is a person's word that a node may become its region's master without the
-// votes of others, which can't be asked.
+// PromoteOrder lets a node become its region's master without the votes of unreachable nodes.
 type PromoteOrder struct {
 	Region geo.Region `json:"region"`
 	Node   string     `json:"node"`
-	// Without are the voters to do without.
+	// Without lists the voters to exclude.
 	Without []string `json:"without"`
-	// Stopped says that the person has made sure that these serve nobody. It is needed
-	// where they could be a majority.
+	// Stopped asserts that the excluded voters serve no clients. It is required if they could form a majority.
 	Stopped bool   `json:"stopped,omitempty"`
 	Reason  string `json:"reason"`
 	DryRun  bool   `json:"dry_run,omitempty"`
@@ -31,16 +29,15 @@ func (PromoteOrder) Verb() string { return verbPromote }
 // Dry implements Order.
 func (o PromoteOrder) Dry() bool { return o.DryRun }
 
-// In implements Order: the region named.
+// In implements Order.
 func (o PromoteOrder) In() (geo.Region, error) {
 	if o.Node == "" || len(o.Without) == 0 || o.Reason == "" {
-		return "", fmt.Errorf("%w: name the node, the voters to do without, and a reason", ErrBadRequest)
+		return "", fmt.Errorf("%w: specify the node, the voters to exclude, and a reason", ErrBadRequest)
 	}
 	return o.Region, checkRegion(o.Region)
 }
 
-// Promoter is what an Operator also is where a region's nodes elect their master. Errors are
-// those of Operator.
+// Promoter is an optional Operator interface for regions that elect a master. Errors are as for Operator.
 type Promoter interface {
 	Promote(ctx context.Context, order PromoteOrder, report Report) (Outcome, error)
 }
@@ -49,7 +46,7 @@ func servePromote(s *Server, needed users.Role) http.HandlerFunc {
 	return serveOrder(s, needed, func(o Operator, ctx context.Context, order PromoteOrder, report Report) (Outcome, error) {
 		p, ok := o.(Promoter)
 		if !ok {
-			return Outcome{}, fmt.Errorf("%w: the nodes of %s elect no master", ErrRefused, order.Region)
+			return Outcome{}, fmt.Errorf("%w: the nodes of %s do not elect a master", ErrRefused, order.Region)
 		}
 		return p.Promote(ctx, order, report)
 	})

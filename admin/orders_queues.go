@@ -6,17 +6,16 @@ import (
 	"geomq/geo"
 )
 
-// QueuesOrder spreads what Region's producers write of a log over another number of
-// queues, or by another key, while they write. It is carried out in Region. Entries of
-// the queues before are read first.
+// QueuesOrder changes the number of queues or the partition key of Region's log while producers keep writing. Consumers
+// finish the old queues first. It runs in Region.
 type QueuesOrder struct {
 	Log    geo.LogName `json:"log"`
 	Region geo.Region  `json:"region"`
 	Queues int         `json:"queues"`
-	// KeyToken is which token of the subject is the key, counted from 1; 0 is the whole
-	// subject, and none leaves it as it is.
+	// KeyToken is the 1-based subject token to use as the key. Zero means the whole subject, and nil keeps the current
+	// key.
 	KeyToken *int `json:"key_token,omitempty"`
-	// KeyHeader names the header that is the key from now on, instead.
+	// KeyHeader names a header to use as the key instead.
 	KeyHeader string `json:"key_header,omitempty"`
 	DryRun    bool   `json:"dry_run,omitempty"`
 }
@@ -27,7 +26,7 @@ func (QueuesOrder) Verb() string { return "log queues" }
 // Dry implements Order.
 func (o QueuesOrder) Dry() bool { return o.DryRun }
 
-// In implements Order: the region named.
+// In implements Order.
 func (o QueuesOrder) In() (geo.Region, error) {
 	var err error
 	if o.Queues < 1 || o.Queues > geo.MaxQueues || o.KeyToken != nil && *o.KeyToken < 0 {

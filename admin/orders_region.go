@@ -43,7 +43,7 @@ func (o FailoverOrder) Dry() bool { return o.DryRun }
 // Dry implements Order.
 func (o FailbackOrder) Dry() bool { return o.DryRun }
 
-// In implements Order: the region to be drained.
+// In implements Order.
 func (o DrainRegionOrder) In() (geo.Region, error) {
 	if slices.Contains(o.Without, o.Region) {
 		return "", fmt.Errorf("%w: %s can't be drained without itself", ErrBadRequest, o.Region)
@@ -51,29 +51,29 @@ func (o DrainRegionOrder) In() (geo.Region, error) {
 	return o.Region, checkRegion(o.Region)
 }
 
-// In implements Order: the region to be rebuilt.
+// In implements Order.
 func (o RebuildRegionOrder) In() (geo.Region, error) {
 	return DrainRegionOrder{Region: o.Region, Without: o.Without}.In()
 }
 
-// In implements Order: any region but Region, which no vote of the deployment counts yet.
+// In implements Order. Any region except Region, which cannot vote yet, can run the operation.
 func (o AddRegionOrder) In() (geo.Region, error) { return "", checkRegion(o.Region) }
 
-// In implements Order: the region that is to carry it out.
+// In implements Order. It returns By.
 func (o RemoveRegionOrder) In() (geo.Region, error) {
 	if slices.Contains(o.Without, o.Region) {
-		return "", fmt.Errorf("%w: %s is taken out; name others that need not have its entries", ErrBadRequest, o.Region)
+		return "", fmt.Errorf("%w: %s is the region being removed; name other regions that need not catch up", ErrBadRequest, o.Region)
 	}
 	return o.By, firstError(checkRegion(o.Region), checkRegion(o.By))
 }
 
-// In implements Order: the region that is to stand in.
+// In implements Order. It returns To.
 func (o FailoverOrder) In() (geo.Region, error) {
 	if o.From == o.To {
-		return "", fmt.Errorf("%w: %s can't stand in for itself; name another region", ErrBadRequest, o.From)
+		return "", fmt.Errorf("%w: %s cannot fail over to itself; name another region", ErrBadRequest, o.From)
 	}
 	return o.To, firstError(checkRegion(o.From), checkRegion(o.To))
 }
 
-// In implements Order: the region that takes its work back.
+// In implements Order.
 func (o FailbackOrder) In() (geo.Region, error) { return o.Region, checkRegion(o.Region) }

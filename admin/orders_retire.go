@@ -7,26 +7,26 @@ import (
 	"geomq/geo"
 )
 
-// RetireOrder closes a log to the producers of Region for good, and waits until other regions
-// have all its entries. They can be read on. It is carried out in Region.
+// RetireOrder closes a log to Region's producers and waits until the other regions have all its entries. The log
+// remains readable. It runs in Region.
 type RetireOrder struct {
 	Log    geo.LogName `json:"log"`
 	Region geo.Region  `json:"region"`
-	// Undo opens it again.
+	// Undo reopens the log.
 	Undo bool `json:"undo,omitempty"`
-	// Node is one of Region whose own copies alone are meant; empty: the whole region's.
+	// Node restricts the operation to one node's copies.
 	Node   string `json:"node,omitempty"`
 	Reason string `json:"reason,omitempty"`
 	DryRun bool   `json:"dry_run,omitempty"`
 }
 
-// RemoveLogOrder removes from Region's disks what is there of a log that the region is not to
-// have, or not any more. What other regions have stays. It is carried out in Region.
+// RemoveLogOrder deletes a log that Region is not configured to hold from its disks. Other regions keep their copies.
+// It runs in Region.
 type RemoveLogOrder struct {
 	// Log is a log's name, or one CommitLog.
 	Log    string     `json:"log"`
 	Region geo.Region `json:"region"`
-	// LastCopy allows that of entries that no other region has.
+	// LastCopy allows deleting entries that no other region has.
 	LastCopy bool `json:"last_copy,omitempty"`
 	// Node is as for a RetireOrder.
 	Node   string `json:"node,omitempty"`
@@ -46,7 +46,7 @@ func (o RetireOrder) Dry() bool { return o.DryRun }
 // Dry implements Order.
 func (o RemoveLogOrder) Dry() bool { return o.DryRun }
 
-// In implements Order: the region named.
+// In implements Order.
 func (o RetireOrder) In() (geo.Region, error) {
 	_, err := geo.ParseLogName(string(o.Log))
 	if err != nil {
@@ -55,7 +55,7 @@ func (o RetireOrder) In() (geo.Region, error) {
 	return o.Region, firstError(err, checkRegion(o.Region))
 }
 
-// In implements Order: the region named.
+// In implements Order.
 func (o RemoveLogOrder) In() (geo.Region, error) {
 	_, err := geo.ParseLogName(o.Log)
 	if log, wrong := geo.ParseCommitLog(o.Log); wrong == nil && !log.Control() {
@@ -67,7 +67,7 @@ func (o RemoveLogOrder) In() (geo.Region, error) {
 	return o.Region, firstError(err, checkRegion(o.Region))
 }
 
-// Retirer is what an Operator also is whose node can close logs for good.
+// Retirer is an optional Operator interface for retiring and removing logs.
 type Retirer interface {
 	RetireLog(ctx context.Context, order RetireOrder, report Report) (Outcome, error)
 	RemoveLog(ctx context.Context, order RemoveLogOrder, report Report) (Outcome, error)

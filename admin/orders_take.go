@@ -10,47 +10,45 @@ import (
 	"geomq/geo"
 )
 
-// TakeOrder has the log of Region's producers take over a stream of another NATS server: the same
-// messages at the same offsets. The log follows the stream, closed to producers, until an order says
-// CutOver. It is carried out in Region.
+// TakeOrder migrates a stream from another NATS server into Region's log, preserving offsets. The log follows the
+// stream and rejects producers until an operation with CutOver. It runs in Region.
 type TakeOrder struct {
 	Log    geo.LogName `json:"log"`
 	Region geo.Region  `json:"region"`
-	// From is the other server, by one or more URLs parted by commas, and Stream its stream. They may
-	// be left out of an order about what has begun.
+	// From is a comma-separated list of the source server's URLs, and Stream is its stream. Both are optional once the
+	// migration has started.
 	From   string  `json:"from,omitempty"`
 	Stream string  `json:"stream,omitempty"`
 	Access *Access `json:"access,omitempty"`
-	// CutOver takes the stream's subjects from it, reads it to its end and opens the log.
+	// CutOver removes the stream's subjects, copies the remaining messages and opens the log.
 	CutOver bool `json:"cut_over,omitempty"`
-	// Lost, with CutOver, opens the log with what it has: the other server is gone for good.
+	// Lost, with CutOver, opens the log as it is because the source server is permanently gone.
 	Lost bool `json:"lost,omitempty"`
-	// Abort gives up before the log is open, and leaves the stream to its clients.
+	// Abort cancels the migration before the log opens and leaves the stream to its clients.
 	Abort  bool   `json:"abort,omitempty"`
 	Reason string `json:"reason,omitempty"`
 	DryRun bool   `json:"dry_run,omitempty"`
 }
 
-// Access is how a node gets into a server of somebody else's. A node keeps it in memory alone, and
-// shows it to nobody.
+// Access holds the credentials for the source server. Nodes keep them only in memory and never reveal them.
 type Access struct {
 	User     string `json:"user,omitempty"`
 	Password string `json:"password,omitempty"`
 	Token    string `json:"token,omitempty"`
-	// Credentials is what a .creds file holds; CA, Certificate and Key are PEM.
+	// Credentials is the content of a .creds file. CA, Certificate and Key are PEM.
 	Credentials string `json:"credentials,omitempty"`
 	CA          string `json:"ca,omitempty"`
 	Certificate string `json:"certificate,omitempty"`
 	Key         string `json:"key,omitempty"`
 }
 
-// Taking is how far a log is with a stream that it takes over.
+// Taking is the progress of a stream migration.
 type Taking struct {
-	// From is e.g. "stream SALES of nats://old:4222", Behind how many of its messages the log had
-	// yet to take when the node heard of it last.
+	// From describes the source, such as "stream SALES of nats://old:4222". Behind is the last known number of messages
+	// left to copy.
 	From   string `json:"from"`
 	Behind uint64 `json:"behind"`
-	// Problem is why it goes no further, and what to do; empty while it does.
+	// Problem explains why the migration is stalled and what to do.
 	Problem string `json:"problem,omitempty"`
 }
 
@@ -60,25 +58,25 @@ func (TakeOrder) Verb() string { return "log take" }
 // Dry implements Order.
 func (o TakeOrder) Dry() bool { return o.DryRun }
 
-// In implements Order: the region named.
+// In implements Order.
 func (o TakeOrder) In() (geo.Region, error) {
 	var err error
 	switch {
 	case o.CutOver && o.Abort:
 		err = fmt.Errorf("%w: cut over or abort, not both", ErrBadRequest)
 	case o.Lost && !o.CutOver:
-		err = fmt.Errorf("%w: that the other server is lost counts for a cut-over", ErrBadRequest)
+		err = fmt.Errorf("%w: declaring the source server lost requires a cut-over", ErrBadRequest)
 	case o.From == "" && !o.CutOver && !o.Abort:
 		err = fmt.Errorf("%w: name the server that has the stream, e.g. nats://old:4222", ErrBadRequest)
 	case strings.ContainsAny(o.Stream, " .*>/\\\t\r\n"):
-		err = fmt.Errorf("%w: %q is no name of a stream", ErrBadRequest, o.Stream)
+		err = fmt.Errorf("%w: %q is not a valid stream name", ErrBadRequest, o.Stream)
 	}
 	_, named := EvenOrder{Log: o.Log, Region: o.Region}.In()
 	return o.Region, firstError(err, checkServers(o.From), named)
 }
 
-// checkServers refuses what is no list of NATS servers, and what would show a password to who looks
-// at the log.
+// checkServers validates a list of NATS URLs. It rejects embedded credentials, because the URLs appear in status
+// output.
 func checkServers(list string) error {
 	if list == "" {
 		return nil
@@ -87,15 +85,15 @@ func checkServers(list string) error {
 		u, err := url.Parse(server)
 		switch {
 		case err != nil || u.Host == "" || !slices.Contains([]string{"nats", "tls", "ws", "wss"}, u.Scheme):
-			return fmt.Errorf("%w: a server is written like nats://old:4222", ErrBadRequest)
+			return fmt.Errorf("%w: invalid server URL; expected a value like nats://old:4222", ErrBadRequest)
 		case u.User != nil:
-			return fmt.Errorf("%w: the address of a server is shown to others: give the user and the password apart from it", ErrBadRequest)
+			return fmt.Errorf("%w: the server URL is visible to others: pass the user and password separately", ErrBadRequest)
 		}
 	}
 	return nil
 }
 
-// Taker is what an Operator also is whose node can take over streams of other servers.
+// Taker is an optional Operator interface for migrating streams from other servers.
 type Taker interface {
 	TakeLog(ctx context.Context, order TakeOrder, report Report) (Outcome, error)
 }

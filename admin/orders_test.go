@@ -18,7 +18,7 @@ import (
 
 var purge = PurgeOrder{Log: "ORDERS@us-east", Before: 3}
 
-// post sends body as an order with the given headers on top of those it needs.
+// post sends body as an operation, with extra headers.
 func post(t *testing.T, url, body string, headers ...string) (int, string) {
 	t.Helper()
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, url, strings.NewReader(body))
@@ -45,8 +45,7 @@ func post(t *testing.T, url, body string, headers ...string) (int, string) {
 	return response.StatusCode, string(text)
 }
 
-// TestAWebPageCanNotGiveOrders: what a form or a script of another site can make a
-// browser send, by our name or by one that it had resolved to us.
+// The cases are requests that a foreign page can make a browser send, including by DNS rebinding.
 func TestAWebPageCanNotGiveOrders(t *testing.T) {
 	b := &operator{node: orders("us-east", 5)}
 	s := serve(t, b)
@@ -82,7 +81,7 @@ func TestAWebPageCanNotGiveOrders(t *testing.T) {
 	}
 }
 
-// exposed is a listener at an address of the network.
+// exposed is a listener with a non-loopback address.
 type exposed struct{ net.Listener }
 
 func (exposed) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(10, 0, 0, 5), Port: 8300} }
@@ -115,19 +114,19 @@ func TestOrdersThatMeanNothingAreRefused(t *testing.T) {
 		{"log/purge", `{"log":"ORDERS@us-east"}`, "exactly one of"},
 		{"log/purge", `{"log":"ORDERS@us-east","before":1,"keep":0}`, "exactly one of"},
 		{"log/purge", `{"log":"ORDERS","before":1}`, "ORDERS@us-east"},
-		{"log/purge", `{"log":"GEOMQ@us-east","before":1}`, "kept by geomq itself"},
+		{"log/purge", `{"log":"GEOMQ@us-east","before":1}`, "managed by geomq"},
 		{"log/purge", `{"log":"ORDERS@us-east","before":1,"dryrun":true}`, "unknown field"},
-		{"log/purge", `log=ORDERS`, "no order to log purge"},
-		{"log/delete", `{"log":"ORDERS@us-east"}`, "name the offsets"},
-		{"log/delete", `{"log":"ORDERS@us-east","offsets":[{"first":5,"last":9},{"first":9,"last":9}]}`, "name the offsets"},
+		{"log/purge", `log=ORDERS`, "invalid log purge request"},
+		{"log/delete", `{"log":"ORDERS@us-east"}`, "specify the offsets"},
+		{"log/delete", `{"log":"ORDERS@us-east","offsets":[{"first":5,"last":9},{"first":9,"last":9}]}`, "specify the offsets"},
 		{"log/repair", `{"log":"ORDERS@us-east"}`, "not a region name"},
 		{"log/repair", `{"log":"ORDERS@us-east","region":"eu-west","from":"eu-west"}`, "from itself"},
-		{"log/admit", `{"log":"ORDERS@us-east"}`, "for how long"},
+		{"log/admit", `{"log":"ORDERS@us-east"}`, "specify a duration"},
 		{"log/even", `{"log":"ORDERS@us-east","region":"us-east"}`, "without a region"},
 		{"link/accept-gap", `{"log":"ORDERS@us-east","region":"us-east"}`, "is the origin"},
-		{"link/accept-gap", `{"log":"ORDERS@us-east","region":"eu-west","ranges":[{"first":0,"last":1}]}`, "out of place"},
-		{"ledger/republish", `{"region":"us-east"}`, "either ids"},
-		{"ledger/republish", `{"region":"us-east","ids":["x"],"log":"ORDERS@us-east"}`, "either ids"},
+		{"link/accept-gap", `{"log":"ORDERS@us-east","region":"eu-west","ranges":[{"first":0,"last":1}]}`, "invalid range"},
+		{"ledger/republish", `{"region":"us-east"}`, "either ledger ids"},
+		{"ledger/republish", `{"region":"us-east","ids":["x"],"log":"ORDERS@us-east"}`, "either ledger ids"},
 	} {
 		if code, answer := post(t, s.URL()+"/api/v1/do/"+c.path, c.body); code != 400 || !strings.Contains(answer, c.part) {
 			t.Errorf("%s %s: %d %s", c.path, c.body, code, answer)
@@ -155,7 +154,7 @@ func join(t *testing.T, all map[geo.Region]*operator) map[geo.Region]*Server {
 	return servers
 }
 
-// introduce has the nodes know each other.
+// introduce makes the nodes peers of each other.
 func introduce(all map[geo.Region]*operator, servers map[geo.Region]*Server) {
 	for region, b := range all {
 		b.node.mu.Lock()
@@ -168,7 +167,7 @@ func introduce(all map[geo.Region]*operator, servers map[geo.Region]*Server) {
 	}
 }
 
-// TestAnyNodeTakesAnyOrder: each is carried out once, in the region that can.
+// Each operation runs once, in the right region.
 func TestAnyNodeTakesAnyOrder(t *testing.T) {
 	all := operators("us-east", "eu-west", "ap-south")
 	servers := join(t, all)
@@ -199,7 +198,7 @@ func TestAnyNodeTakesAnyOrder(t *testing.T) {
 	}
 }
 
-// TestARegionIsAddedByAnotherOne, also where its own node is asked.
+// This holds even if the request goes to the new region's own node.
 func TestARegionIsAddedByAnotherOne(t *testing.T) {
 	all := operators("us-east", "eu-west")
 	for asked, s := range join(t, all) {
@@ -218,7 +217,7 @@ func TestAnOrderForASilentRegionSaysSo(t *testing.T) {
 	b := &operator{node: orders("us-east", 5)}
 	b.peers = []Node{{Region: "us-east", Name: "n1", Self: true}, {Region: "eu-west", Name: "n1", Admin: "http://127.0.0.1:1"}}
 	c := dial(t, serve(t, b).URL())
-	for region, part := range map[geo.Region]string{"eu-west": "nothing answers at http://127.0.0.1:1", "ap-south": "none is known now"} {
+	for region, part := range map[geo.Region]string{"eu-west": "connection refused at http://127.0.0.1:1", "ap-south": "none is known"} {
 		_, err := c.Do(t.Context(), RepairOrder{Log: "ORDERS@us-east", Region: region}, nil)
 		if !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "no node of "+string(region)) || !strings.Contains(err.Error(), part) {
 			t.Errorf("%s: %v", region, err)
@@ -227,19 +226,18 @@ func TestAnOrderForASilentRegionSaysSo(t *testing.T) {
 	if _, err := c.Do(t.Context(), RepairOrder{Log: "ORDERS@us-east", Region: "nowhere"}, nil); !errors.Is(err, ErrBadRequest) || !strings.Contains(err.Error(), "no region nowhere") {
 		t.Errorf("a region that does not exist: %v", err)
 	}
-	// A node that takes the order and dies may have done some of it.
+	// A node that fails after accepting the operation may have applied part of it.
 	dies := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
 	defer dies.Close()
 	b.node.mu.Lock()
 	b.peers[1].Admin = dies.URL
 	b.node.mu.Unlock()
-	if _, err := c.Do(t.Context(), RepairOrder{Log: "ORDERS@us-east", Region: "eu-west"}, nil); !errors.Is(err, ErrNotReady) || !strings.Contains(err.Error(), "may be done in part") {
+	if _, err := c.Do(t.Context(), RepairOrder{Log: "ORDERS@us-east", Region: "eu-west"}, nil); !errors.Is(err, ErrNotReady) || !strings.Contains(err.Error(), "may be partly applied") {
 		t.Errorf("a node that dies: %v", err)
 	}
 }
 
-// TestTheNodeThatLeadsCarriesItOut: two nodes of a region, the first of which says
-// that the other has to do it; the region is asked from another one and from itself.
+// The first of two nodes returns ErrElsewhere. The request comes from both regions.
 func TestTheNodeThatLeadsCarriesItOut(t *testing.T) {
 	follower, leader, far := &operator{node: orders("us-east", 5)}, &operator{node: orders("us-east", 5)}, &operator{node: orders("eu-west", 5)}
 	follower.do = func(context.Context, Order, Report) (Outcome, error) {
@@ -264,8 +262,7 @@ func TestTheNodeThatLeadsCarriesItOut(t *testing.T) {
 	}
 }
 
-// TestAnOrderWhileAMasterIsElectedSaysSo: the master has died, and its slave is none yet. It is
-// asked, or a node of another region.
+// The master has failed and its slave is not elected yet. The request goes to the slave or to another region.
 func TestAnOrderWhileAMasterIsElectedSaysSo(t *testing.T) {
 	slave, far := &operator{node: orders("us-east", 5)}, &operator{node: orders("eu-west", 5)}
 	slave.do = func(context.Context, Order, Report) (Outcome, error) {
@@ -284,7 +281,7 @@ func TestAnOrderWhileAMasterIsElectedSaysSo(t *testing.T) {
 		if !errors.Is(err, ErrRefused) {
 			t.Fatalf("asked at %s: %v", name, err)
 		}
-		for _, part := range []string{"n2 is not the master", "nothing answers at http://127.0.0.1:1", "elected within seconds: give the order again"} {
+		for _, part := range []string{"n2 is not the master", "connection refused at http://127.0.0.1:1", "elected within seconds: try again"} {
 			if !strings.Contains(err.Error(), part) {
 				t.Errorf("asked at %s, %q is missing: %v", name, part, err)
 			}
@@ -313,7 +310,7 @@ func TestStepsAreToldAsTheyHappen(t *testing.T) {
 	told := 0
 	got, err := dial(t, servers["eu-west"].URL()).Do(t.Context(), purge, func(s Step) {
 		if told++; s == (Step{Name: "record", State: StepDone}) {
-			close(goOn) // it would hang if news came only at the end
+			close(goOn) // this would hang if progress were buffered
 		}
 	})
 	if err != nil || got.Entries != 1000 || got.Text != "1,000 entries are gone" {
@@ -322,11 +319,11 @@ func TestStepsAreToldAsTheyHappen(t *testing.T) {
 	if len(got.Steps) == 2 && got.Steps[1].Seconds > 0 {
 		got.Steps[1].Seconds = 0
 	} else {
-		t.Errorf("nobody has taken the time of %+v", got.Steps)
+		t.Errorf("no duration in %+v", got.Steps)
 	}
 	want := []Step{{Name: "record", State: StepDone}, {Name: "remove", State: StepDone, Done: 1000, Total: 1000}}
 	if len(got.Steps) != 2 || got.Steps[0] != want[0] || got.Steps[1] != want[1] || told > 100 {
-		t.Errorf("told %d times, at last %+v", told, got.Steps)
+		t.Errorf("%d updates, final steps %+v", told, got.Steps)
 	}
 }
 
@@ -350,8 +347,7 @@ func TestAnOrderThatFails(t *testing.T) {
 	}
 }
 
-// TestWhoeverGivesUpEndsTheOrder: Ctrl-C at the command line reaches the node that
-// works, through the one that passed the order on.
+// Cancellation reaches the executing node through the forwarding one.
 func TestWhoeverGivesUpEndsTheOrder(t *testing.T) {
 	all := operators("us-east", "eu-west")
 	begun, ended := make(chan struct{}), make(chan struct{})
@@ -371,7 +367,7 @@ func TestWhoeverGivesUpEndsTheOrder(t *testing.T) {
 	select {
 	case <-ended:
 	case <-time.After(10 * time.Second):
-		t.Fatal("the order goes on")
+		t.Fatal("the operation was not cancelled")
 	}
 }
 

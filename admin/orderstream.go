@@ -10,22 +10,20 @@ import (
 )
 
 const (
-	// newsEvery is how often the news of running steps are written at most,
-	// lifeEvery how often something is written at least.
+	// progressInterval is the minimum time between progress updates. keepaliveInterval is the maximum time between
+	// lines.
 	newsEvery = 100 * time.Millisecond
 	lifeEvery = 2 * time.Second
 )
 
-// orderLine is one line of the answer to an order: a step, the outcome, an error,
-// or none of them as a mere sign of life.
+// orderLine is one line of an operation's response: a step, the outcome, an error, or an empty keepalive.
 type orderLine struct {
 	Step    *Step      `json:"step,omitempty"`
 	Outcome *Outcome   `json:"outcome,omitempty"`
 	Error   *errorText `json:"error,omitempty"`
 }
 
-// orderStream writes the answer to one order. Its report may be called from
-// another goroutine than the rest.
+// orderStream writes an operation's response. Only report may be called concurrently with the other methods.
 type orderStream struct {
 	w     http.ResponseWriter
 	lines *json.Encoder
@@ -33,9 +31,9 @@ type orderStream struct {
 	wrote bool
 	last  time.Time
 
-	mu    sync.Mutex // guards what follows
-	steps []Step     // the last word on each, in the order in which they came up
-	fresh []int      // the steps with news, by their place
+	mu    sync.Mutex // guards the fields below
+	steps []Step     // the latest state of each step, in order of first report
+	fresh []int      // indexes of steps with unsent updates
 	began map[string]time.Time
 }
 
@@ -43,7 +41,7 @@ func newOrderStream(w http.ResponseWriter, order Order) *orderStream {
 	return &orderStream{w: w, lines: json.NewEncoder(w), order: order, last: time.Now()}
 }
 
-// report is the Report of the order.
+// report is the operation's Report function.
 func (o *orderStream) report(s Step) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -67,7 +65,7 @@ func (o *orderStream) report(s Step) {
 	}
 }
 
-// news are the steps that were not written yet.
+// takeUpdates returns the steps with unsent updates.
 func (o *orderStream) news() []Step {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -79,7 +77,7 @@ func (o *orderStream) news() []Step {
 	return news
 }
 
-// timed are the steps with how long each took, also the one in which the order was broken off.
+// timed returns the steps with their durations, including that of an interrupted step.
 func (o *orderStream) timed() []Step {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -92,21 +90,20 @@ func (o *orderStream) timed() []Step {
 	return steps
 }
 
-// seconds since then, to the millisecond.
+// seconds returns the time since then, rounded up to a millisecond.
 func seconds(then time.Time) float64 { return math.Ceil(time.Since(then).Seconds()*1000) / 1000 }
 
-// due fires when something may have to be written.
+// due fires when write should be called.
 func (o *orderStream) due() <-chan time.Time { return time.After(newsEvery) }
 
-// begun tells whether anything has been written, or is to be.
+// begun reports whether anything has been written or reported.
 func (o *orderStream) begun() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.wrote || len(o.steps) > 0
 }
 
-// write writes what is new, or a sign of life where there has been nothing for
-// long.
+// write sends pending updates, or a keepalive if one is due.
 func (o *orderStream) write() {
 	news := o.news()
 	for i := range news {
@@ -124,13 +121,12 @@ func (o *orderStream) line(l orderLine) {
 	o.wrote, o.last = true, time.Now()
 	out := http.NewResponseController(o.w)
 	out.SetWriteDeadline(time.Now().Add(2 * writeTimeout))
-	if o.lines.Encode(l) == nil { // else whoever asked has gone, and the order's context ends
+	if o.lines.Encode(l) == nil { // on error the client has disconnected, which cancels the operation
 		out.Flush()
 	}
 }
 
-// end writes the last line. An order that failed before it had done anything is
-// answered as a failed question is.
+// end writes the last line. An operation that failed before its first step gets a plain error response.
 func (o *orderStream) end(outcome Outcome, err error) {
 	if err != nil && !o.begun() {
 		fail(o.w, err)

@@ -6,19 +6,17 @@ import (
 	"geomq/geo"
 )
 
-// OwnStreams are streams, buckets and object stores that clients have made for themselves in a
-// region. They live there alone.
+// OwnStreams lists the streams, buckets and object stores that clients created in a region. They are not replicated.
 type OwnStreams struct {
 	Region geo.Region `json:"region"`
-	// Streams are their names as JetStream has them: KV_conf is the bucket conf.
+	// Streams are JetStream stream names: KV_conf is the bucket conf.
 	Streams []string `json:"streams"`
-	// More is how many are not named.
+	// More is the number of streams omitted from the list.
 	More  int    `json:"more,omitempty"`
 	Bytes uint64 `json:"bytes"`
 }
 
-// takeOwn takes what a node says of its region's, in place of what others heard of them last. Nodes of one
-// region say the same.
+// mergeOwn replaces the cached list for a region with a report from one of its nodes. All its nodes report the same.
 func (s *Status) takeOwn(of geo.Region, all []OwnStreams) {
 	there := func(o OwnStreams) bool { return o.Region == of }
 	s.Own = slices.DeleteFunc(s.Own, there)
@@ -27,11 +25,11 @@ func (s *Status) takeOwn(of geo.Region, all []OwnStreams) {
 	}
 }
 
-// ownSentence says what is lost besides with a region, or nothing.
+// ownSentence lists the unreplicated client streams of a region, or returns "".
 func (s *Status) ownSentence(region geo.Region) string {
 	at := slices.IndexFunc(s.Own, func(o OwnStreams) bool { return o.Region == region })
 	if at < 0 {
 		return ""
 	}
-	return "; clients' own streams live there alone: " + someOf(s.Own[at].Streams, s.Own[at].More)
+	return "; these client-created streams are not replicated: " + someOf(s.Own[at].Streams, s.Own[at].More)
 }

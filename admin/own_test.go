@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestTheVerdictNamesClientsOwnStreams: they are lost with their region, whatever else is elsewhere.
+// They are lost with their region even if all logs are replicated.
 func TestTheVerdictNamesClientsOwnStreams(t *testing.T) {
 	own := []OwnStreams{{Region: "eu-west", Streams: []string{"KV_conf", "MINE", "OBJ_files", "OTHER"}}}
 	second := Status{Region: "eu-west", Node: "n2", Own: own}
@@ -14,10 +14,10 @@ func TestTheVerdictNamesClientsOwnStreams(t *testing.T) {
 		{node: Node{Region: "eu-west", Name: "n2"}, status: second},
 	})
 	if len(s.Own) != 1 {
-		t.Fatalf("two nodes of a region tell of %+v", s.Own)
+		t.Fatalf("two nodes of a region reported %+v", s.Own)
 	}
 	for _, r := range Judge(s).Regions {
-		if tells := strings.HasSuffix(r.Text, "; clients' own streams live there alone: KV_conf, MINE, OBJ_files and 1 more"); tells != (r.Region == "eu-west") {
+		if tells := strings.HasSuffix(r.Text, "; these client-created streams are not replicated: KV_conf, MINE, OBJ_files and 1 more"); tells != (r.Region == "eu-west") {
 			t.Errorf("%s", r.Text)
 		}
 	}

@@ -5,12 +5,12 @@ import (
 	"net/http"
 )
 
-// page is for people: one file that needs nothing from elsewhere, and asks this API only.
+// page is the dashboard, a self-contained file that calls only this API.
 //
 //go:embed desk.html
 var page []byte
 
-// pagePolicy keeps a browser from loading anything else into the page, and the page out of others.
+// pagePolicy blocks external resources and framing.
 const pagePolicy = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
 func servePage(w http.ResponseWriter, _ *http.Request) {

@@ -16,7 +16,7 @@ import (
 	"geomq/geo/states"
 )
 
-// copying is a node of a region that has copies of the other two regions' logs, so far behind that of us-east.
+// copying returns a node that replicates the other two regions' logs, with the given lag for us-east's.
 func copying(region geo.Region, lag float64, change ...func(*Link)) *lively {
 	b := orders(region, 9)
 	for _, origin := range []geo.Region{"us-east", "eu-west", "ap-south"} {
@@ -33,7 +33,7 @@ func copying(region geo.Region, lag float64, change ...func(*Link)) *lively {
 	return &lively{node: b, began: time.Now()}
 }
 
-// lively is a node whose region gets messages all the time.
+// activeNode is a node whose region receives messages continuously.
 type lively struct {
 	*node
 	began time.Time
@@ -56,7 +56,7 @@ func (b *lively) Local() Status {
 	return s
 }
 
-// threeRegions serves the page at us-east; a region without a node is lost.
+// threeRegions serves the dashboard at us-east. A region without a node is down.
 func threeRegions(t *testing.T, others map[geo.Region]Backend, change ...func(*Config)) *Server {
 	t.Helper()
 	us := copying("us-east", 0)
@@ -80,7 +80,6 @@ func threeRegions(t *testing.T, others map[geo.Region]Backend, change ...func(*C
 	return serve(t, us, change...)
 }
 
-// TestSlowThePageInABrowser has Chromium show the page as people may find it, asked at us-east.
 func TestSlowThePageInABrowser(t *testing.T) {
 	capped := func(l *Link) { l.MaxRate, l.HeldBack = 5e6, HeldByCap }
 	halted := func(l *Link) { l.State, l.Reason = LinkHalted, `<img src=x onerror="document.title='taken'">` }
@@ -89,10 +88,10 @@ func TestSlowThePageInABrowser(t *testing.T) {
 		ap   Backend
 		want []string
 	}{
-		"calm":          {copying("ap-south", 0.6), []string{"All is well.", "us-east → eu-west", "0.4 s"}},
-		"behind":        {copying("ap-south", 1230, capped), []string{"by a limit", "geomq link unset us-east:ap-south", "Lift the limit…", "ap-south is 20 min behind us-east.", "No message is in danger: eu-west has everything"}},
-		"a lost region": {nil, []string{"ap-south does not answer.", "eu-west does the work of ap-south", "start its nodes"}},
-		"a halted link": {copying("ap-south", 9, halted), []string{"Copying ORDERS@us-east to ap-south has stopped", "<img src=x onerror", "Repair…"}},
+		"calm":          {copying("ap-south", 0.6), []string{"All regions are healthy.", "us-east → eu-west", "0.4 s"}},
+		"behind":        {copying("ap-south", 1230, capped), []string{"a rate limit", "geomq link unset us-east:ap-south", "Remove limit…", "ap-south is 20 min behind us-east.", "No message is at risk: eu-west has all messages"}},
+		"a lost region": {nil, []string{"ap-south is unreachable.", "ap-south has failed over to eu-west", "start its nodes"}},
+		"a halted link": {copying("ap-south", 9, halted), []string{"Replication of ORDERS@us-east to ap-south has halted", "<img src=x onerror", "Repair…"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b.t = t
@@ -102,7 +101,7 @@ func TestSlowThePageInABrowser(t *testing.T) {
 				b.until("document.querySelector('main').innerText.includes(`" + part + "`)")
 			}
 			if title := b.js("document.title"); title != "geomq" {
-				t.Errorf("a script of somebody else ran: %v", title)
+				t.Errorf("an injected script ran: %v", title)
 			}
 			b.open(url, 390, "zh", "dark")
 			b.until("desk")
@@ -116,7 +115,7 @@ func TestSlowThePageInABrowser(t *testing.T) {
 	}
 }
 
-// TestSlowWhoMayOnlyLookSeesNoButtons, and a browser logs in by itself, also before anybody has to.
+// The test also covers browser login while unlisted users are still allowed.
 func TestSlowWhoMayOnlyLookSeesNoButtons(t *testing.T) {
 	b := browse(t)
 	for _, refuse := range []bool{true, false} {
@@ -133,7 +132,7 @@ func TestSlowWhoMayOnlyLookSeesNoButtons(t *testing.T) {
 	}
 }
 
-// ordered is a lively node that takes orders.
+// activeOperator is an activeNode that runs operations.
 type ordered struct {
 	*operator
 	lively *lively
@@ -141,8 +140,7 @@ type ordered struct {
 
 func (o *ordered) Local() Status { return o.lively.Local() }
 
-// TestSlowACapInABrowser: what would put messages in danger needs the name of their region, and what
-// takes a cap back says how to have it again.
+// A risky limit requires typing the region's name, and removing a limit shows how to restore it.
 func TestSlowACapInABrowser(t *testing.T) {
 	const danger, again = "no other region has them", "geomq link set us-east:ap-south --max-rate 5MB/s --until 2100-01-02T06:00:00Z --reason 'backup'"
 	ap := copying("ap-south", 0.4)
@@ -186,30 +184,29 @@ func TestSlowACapInABrowser(t *testing.T) {
 		t.Helper()
 		b.js("field = document.getElementById('" + field + "'); field.value = `" + text + "`; field.oninput(); field.onchange()")
 	}
-	fill("kilobytes", "5") // less than a link needs
+	fill("kilobytes", "5") // below the minimum
 	says("It would be refused:")
 	fill("kilobytes", "1500")
 	fill("hours", "1.5")
 	fill("reason", "Ann's backup")
 	says(`--max-rate 1500kB/s --for 90m --reason 'Ann'\\''s backup' --anyway`)
 	if b.js("document.getElementById('typed').value") != "" {
-		t.Error("what was confirmed was another order")
+		t.Error("the confirmation was kept after the operation changed")
 	}
 	b.js("typed = document.getElementById('typed'); typed.value = 'us-east'; typed.oninput()")
-	press("#order", "Do it")
+	press("#order", "Apply")
 	says("To undo it: " + again)
 	if given.MaxRate != 1_500_000 || given.Seconds != 5400 || given.Reason != "Ann's backup" {
 		t.Errorf("%+v", given)
 	}
 	press("#order", "Close")
-	press("#side", "Lift the limit…")
+	press("#side", "Remove limit…")
 	says("To undo it later: " + again)
-	press("#order", "Do it")
+	press("#order", "Apply")
 	says("To undo it: " + again)
 }
 
-// TestSlowPicturesOfThePage takes the screenshots of the documentation. With GEOMQ_SHOTS=1 it
-// replaces those in docs/images.
+// This test takes the screenshots for the documentation. With GEOMQ_SHOTS=1 it replaces those in docs/images.
 func TestSlowPicturesOfThePage(t *testing.T) {
 	dir := t.TempDir()
 	if os.Getenv("GEOMQ_SHOTS") != "" {

@@ -9,15 +9,14 @@ import (
 	"geomq/geo/certs"
 )
 
-// peers ask nodes of all regions. Who answers for a region proves by its certificate to be of it, where that
-// names one.
+// peers holds HTTP clients for other nodes. If a node's certificate names a region, it must be the expected one.
 type peers struct {
-	secure *tls.Config // nil: they are asked in clear
+	secure *tls.Config // nil for plaintext
 	login  Login
 	known  sync.Map // an *http.Client by region
 }
 
-// of are those of one region.
+// of returns the client for a region.
 func (p *peers) of(region geo.Region) *http.Client {
 	if known, ok := p.known.Load(region); ok {
 		return known.(*http.Client)

@@ -10,52 +10,51 @@ import (
 	"geomq/geo"
 )
 
-// Ports are the addresses by which others reach a node, and which process of it is meant.
+// Ports identifies a node process and its advertised addresses.
 type Ports struct {
 	Region geo.Region `json:"region"`
 	Node   string     `json:"node"`
 	Boot   string     `json:"boot"`
-	// NATS and Gossip are host:port, Admin is a URL. What is empty is not known.
+	// NATS and Gossip are host:port and Admin is a URL. Empty means unknown.
 	NATS   string `json:"nats"`
 	Gossip string `json:"gossip"`
 	Admin  string `json:"admin"`
 }
 
-// Reached is how a node says that it can be reached, and whether it reaches another one.
+// Reached has a node's own addresses and the results of its connectivity checks.
 type Reached struct {
 	Ports
 
 	// At is the time by the node's clock.
 	At time.Time `json:"at"`
-	// Tried has what came of each port that the node was asked to try.
+	// Tried has one result for each requested port.
 	Tried []Attempt `json:"tried,omitempty"`
 }
 
-// Attempt is what came of trying to reach a port.
+// Attempt is the result of a connectivity check.
 type Attempt struct {
-	// Port is what it is for: "NATS", "admin", "gossip (TCP)" or "gossip (UDP)".
+	// Port is "NATS", "admin", "gossip (TCP)" or "gossip (UDP)".
 	Port    string `json:"port"`
 	Address string `json:"address"`
-	// Problem says why the node was not reached; empty where it was.
+	// Problem is why the check failed, if it did.
 	Problem string `json:"problem,omitempty"`
 }
 
-// Reacher is a Backend that tries whether it reaches other nodes.
+// Reacher is an optional Backend interface for connectivity checks.
 type Reacher interface {
-	// Reach tells the node's own ports, and tries those of to that are not empty.
+	// Reach checks the non-empty addresses of to, and returns the node's own.
 	Reach(ctx context.Context, to Ports) Reached
 }
 
-// serveReach answers only nodes of the deployment: somebody else could have a node find out what
-// listens in its network.
+// serveReach is restricted to nodes, because others could use it to scan the node's network.
 func (s *Server) serveReach(w http.ResponseWriter, r *http.Request) {
 	reacher, able := s.cfg.Backend.(Reacher)
 	q := r.URL.Query()
 	switch {
 	case !askerOf(r.Context()).node:
-		refuse(w, http.StatusForbidden, codeForbidden, "only nodes of this deployment may ask that, and they have the same gossip.key")
+		refuse(w, http.StatusForbidden, codeForbidden, "only nodes of this deployment, with the same gossip.key, may make this request")
 	case !able:
-		fail(w, fmt.Errorf("%w: this node tries no ports of others", ErrNotReady))
+		fail(w, fmt.Errorf("%w: this node does not support connectivity checks", ErrNotReady))
 	default:
 		writeJSON(w, http.StatusOK, reacher.Reach(r.Context(), Ports{
 			Region: geo.Region(q.Get("region")), Node: q.Get("node"), Boot: q.Get("boot"),
@@ -64,9 +63,8 @@ func (s *Server) serveReach(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// Reach has the node try whether it reaches the ports of to that are not empty, and tell its own.
-// Only nodes may ask (Login.Secret). Errors wrap ErrNoAnswer, ErrForeign, ErrForbidden, or
-// ErrNotFound for a node of an earlier version.
+// Reach makes the node check the non-empty addresses of to, and return its own. It requires Login.Secret. Errors wrap
+// ErrNoAnswer, ErrForeign, ErrForbidden, or ErrNotFound for an older node.
 func (c *Client) Reach(ctx context.Context, to Ports) (Reached, error) {
 	q := url.Values{}
 	for name, value := range map[string]string{

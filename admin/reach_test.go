@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// reaching is a node that says whose ports it was asked to try.
+// reaching is a node that echoes the ports it was asked to check.
 type reaching struct{ *node }
 
 func (reaching) Reach(_ context.Context, to Ports) Reached {
 	return Reached{Ports: Ports{Node: "here"}, At: time.Unix(1, 0), Tried: []Attempt{{Port: "NATS", Address: to.NATS, Problem: to.Node}}}
 }
 
-// TestOnlyNodesHavePortsTried: others could have a node find out what listens in its network.
+// Other callers could use it to scan the node's network.
 func TestOnlyNodesHavePortsTried(t *testing.T) {
 	s := serve(t, reaching{orders("us-east", 1)}, func(cfg *Config) { cfg.Secret = []byte("ours") })
 	for name, login := range map[string]Login{"node": {Secret: []byte("ours")}, "other key": {Secret: []byte("theirs")}, "somebody": {}} {

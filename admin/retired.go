@@ -9,11 +9,11 @@ import (
 	"geomq/geo"
 )
 
-// View tells whether l is a merged view, and nothing that can't be made again.
+// View reports whether l is a merged view, which can always be rebuilt.
 func (l *Log) View() bool { return l.Origin == "all" }
 
-// dedupeRetired keeps one row for each retired log and region, and none where another node of
-// the region has the log in its configuration.
+// dedupeRetired keeps one row per retired log and region. It drops logs that another node of the region still
+// configures.
 func (s *Status) dedupeRetired() {
 	type key struct {
 		stream string
@@ -34,9 +34,8 @@ func (s *Status) dedupeRetired() {
 	}, func(a, b Log) int { return cmp.Or(cmp.Compare(a.Stream, b.Stream), cmp.Compare(a.Region, b.Region)) })
 }
 
-// addRetired adds what is retired to the evidence; copies of a log that its origin still writes
-// don't count. Where the origin has nothing of a log any more, the region with most of it stands
-// for it: those entries would be lost with that one.
+// addRetired adds retired logs to the evidence, ignoring copies of logs that their origin still writes. If the origin
+// has no copy left, the region with the most entries takes its place.
 func (s *Status) addRetired(byStream map[string]*evidence) {
 	rows := slices.SortedFunc(slices.Values(s.Retired), func(a, b Log) int {
 		if (a.Region == a.Origin) != (b.Region == b.Origin) {
@@ -51,7 +50,7 @@ func (s *Status) addRetired(byStream map[string]*evidence) {
 		case e != nil && (l.Region == l.Origin || e.origin != nil && e.origin.State == LogRetired):
 			e.addLog(l)
 		case e == nil && (l.Region == l.Origin || l.Entries > 0):
-			c, _ := geo.ParseCommitLog(l.Stream) // it is one, by what its region says
+			c, _ := geo.ParseCommitLog(l.Stream) // validated by its region
 			byStream[l.Stream] = &evidence{
 				log: l.Log, queue: l.Queue, region: l.Region, origin: l, head: l.Last, fresh: true, epochs: l.Epochs, numbered: c.Queue != geo.SoleQueue,
 			}
@@ -59,24 +58,24 @@ func (s *Status) addRetired(byStream map[string]*evidence) {
 	}
 }
 
-// everybodySpoke tells whether all regions have said what they hold.
+// allResponded reports whether all configured regions responded.
 func (s *Status) everybodySpoke() bool {
 	return s.Scope == ScopeAll && !slices.ContainsFunc(s.Regions, func(r Region) bool { return r.Configured && r.State != RegionUp })
 }
 
-// leftover is what a region keeps of a log that it is not to have.
+// leftover is a region's data for a log that it is not configured to hold.
 type leftover struct {
 	entries uint64
 	streams []string
 	why     string
-	// alone are entries that it wrote itself and no other region has.
+	// alone counts its own entries that no other region has.
 	alone uint64
-	// foreign says that regions outside the deployment wrote all of it.
+	// foreign means that all its origins have left the deployment.
 	foreign bool
 }
 
-// retired tells of entries that lie in regions which are not to have their log. Where a region has
-// the log, what regions that were taken out of it wrote is part of it.
+// retired reports entries in regions that are not configured to hold their log. If a region holds the log, entries from
+// removed origins are part of it.
 func (s *Status) retired() (all []Trouble) {
 	type place struct {
 		log    geo.LogName
@@ -106,7 +105,7 @@ func (s *Status) retired() (all []Trouble) {
 	return all
 }
 
-// onlyThere is how many entries of a retired log only its origin has, as far as everybody tells.
+// onlyThere counts the entries of a retired log that only its origin has. It returns 0 unless all regions responded.
 func (s *Status) onlyThere(l *Log) uint64 {
 	if l.Region != l.Origin || !s.everybodySpoke() {
 		return 0
@@ -124,10 +123,10 @@ func (s *Status) onlyThere(l *Log) uint64 {
 }
 
 func (f *leftover) sentence(log geo.LogName, region geo.Region) string {
-	text := fmt.Sprintf("%s keeps %s of %s, which it is not to have: %s; ", region, geo.Entries(f.entries), namedOf(f.streams), f.why)
+	text := fmt.Sprintf("%s still stores %s of %s, which it is not configured to hold: %s; ", region, geo.Entries(f.entries), namedOf(f.streams), f.why)
 	if f.alone > 0 {
-		return text + fmt.Sprintf("%s in no other region: to have others get all, give %s to %s in all configurations again, start the nodes, and before you take it out: geomq log retire %s --region %s",
+		return text + fmt.Sprintf("%s in no other region: to replicate them, assign %s to %s in all configurations again, start the nodes, and before removing it run: geomq log retire %s --region %s",
 			countedAre(f.alone), log, region, log, region)
 	}
-	return text + fmt.Sprintf("to go on with the log, change that, and to remove all of it there: geomq log remove %s --region %s", log, region)
+	return text + fmt.Sprintf("fix that to keep using the log, or delete it there: geomq log remove %s --region %s", log, region)
 }

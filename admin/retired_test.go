@@ -7,7 +7,7 @@ import (
 	"geomq/geo"
 )
 
-// left adds ORDERS@origin as what region, which is not to have it, still holds.
+// left adds region's retired copy of ORDERS@origin.
 func left(origin, region geo.Region, last geo.Offset) func(*Status) {
 	return func(s *Status) {
 		s.Retired = append(s.Retired, Log{
@@ -51,15 +51,15 @@ func TestWhatARegionIsNotToHaveIsNamed(t *testing.T) {
 	}
 }
 
-// TestARegionKeepsWhatAFormerRegionWrote of a log that it has itself, and nobody is told to remove it.
+// Entries from a removed origin are part of a log that the region holds, so no removal is suggested.
 func TestARegionKeepsWhatAFormerRegionWrote(t *testing.T) {
 	all := Judge(three(held("us-east", 3), held("eu-west", 3), left("ap-south", "us-east", 7), left("ap-south", "eu-west", 7), left("ap-south", "ap-south", 7))).Troubles
-	if len(all) != 1 || !strings.HasPrefix(all[0].Text, "ap-south keeps 7 entries of ORDERS@ap-south, ") {
+	if len(all) != 1 || !strings.HasPrefix(all[0].Text, "ap-south still stores 7 entries of ORDERS@ap-south, ") {
 		t.Errorf("%+v", all)
 	}
 }
 
-// TestWhatOnlyAFormerRegionHas is brought to others before anybody is told to remove it.
+// Replication is suggested before removal.
 func TestWhatOnlyAFormerRegionHas(t *testing.T) {
 	all := Judge(three(held("us-east", 3), left("ap-south", "us-east", 5), left("ap-south", "ap-south", 7))).Troubles
 	if len(all) != 1 || !strings.Contains(all[0].Text, "2 entries are in no other region") || !strings.HasSuffix(all[0].Text, "geomq log retire ORDERS --region ap-south") {

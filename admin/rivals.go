@@ -9,9 +9,8 @@ import (
 	"geomq/geo"
 )
 
-// Twin is another process that runs under the name of the node that tells of it, as where a
-// node was replaced and its old machine has come back. One of the two has the node's logs
-// open.
+// Twin is a duplicate process with the same name as the reporting node, for example because a replaced machine came
+// back. Only one of the two has the node's logs open.
 type Twin struct {
 	Region geo.Region `json:"region"`
 	Node   string     `json:"node"`
@@ -19,15 +18,15 @@ type Twin struct {
 	NATS    string    `json:"nats"`
 	Admin   string    `json:"admin"`
 	Started time.Time `json:"started,omitzero"`
-	// Prevails says that the other one has the logs open, and not the one that tells.
+	// Prevails means that the other process has the logs open.
 	Prevails bool `json:"prevails,omitempty"`
-	// Alone is what the other process keeps of the region's logs and nobody else has.
+	// Alone lists the entries that only the other process has.
 	Alone []Alone `json:"alone,omitempty"`
-	// Silent says that it was asked for that and did not answer.
+	// Silent means that the other process did not respond.
 	Silent bool `json:"silent,omitempty"`
 }
 
-// Alone is how many entries of a CommitLog are at most in one place only.
+// Alone is an upper bound on a CommitLog's entries that exist in only one place.
 type Alone struct {
 	Log     geo.LogName `json:"log"`
 	Queue   string      `json:"queue"`
@@ -35,14 +34,14 @@ type Alone struct {
 	Entries uint64      `json:"entries"`
 }
 
-// yields tells whether the node that gave s keeps its logs closed for another process's
-// sake: what it says of its region's logs and of others' replicas is old.
+// yields reports whether the node keeps its logs closed because of a duplicate process. Its data about logs and
+// replicas is then stale.
 func (s *Status) yields() bool {
 	return slices.ContainsFunc(s.Twins, func(t Twin) bool { return t.Prevails })
 }
 
-// hidden lists the processes of which own or answers tell and that have not been asked:
-// gossip shows one process of a node.
+// unqueriedDuplicates lists the reported duplicate processes that have not been queried. Gossip shows only one process
+// per node.
 func hidden(own Status, peers []Node, answers []answer) []Node {
 	asked := map[string]bool{}
 	for _, n := range peers {
@@ -63,8 +62,8 @@ func hidden(own Status, peers []Node, answers []answer) []Node {
 	return nodes
 }
 
-// part takes out of the answers those of processes that keep their logs closed. If own is
-// one, what it says of others is somebody else's word.
+// splitClosed separates the responses of processes that keep their logs closed. If this node is one, its logs and links
+// are dropped and its regions come from a peer.
 func part(own Status, peers []Node, answers []answer) (Status, []answer, []answer) {
 	var open, closed []answer
 	for _, a := range answers {
@@ -87,7 +86,7 @@ func part(own Status, peers []Node, answers []answer) (Status, []answer, []answe
 	return own, open, closed
 }
 
-// weighRivals has each pair of processes told of once, with what the closed one keeps alone.
+// mergeDuplicates reports each pair of processes once, with the entries that only the closed one has.
 func (s *Status) weighRivals(answers, closed []answer) {
 	for _, a := range closed {
 		s.Twins = append(s.Twins, a.status.Twins...)
@@ -100,7 +99,7 @@ func (s *Status) weighRivals(answers, closed []answer) {
 		case slices.ContainsFunc(all, func(o Twin) bool { return o.Admin == t.Admin }):
 			continue
 		case t.Prevails && slices.ContainsFunc(s.Twins, func(o Twin) bool { return !o.Prevails && o.Region == t.Region && o.Node == t.Node }):
-			continue // that one has told of the pair itself
+			continue // the other process reported the pair
 		case at >= 0:
 			t.Alone = s.alone(closed[at].status.Logs)
 		default:
@@ -111,7 +110,7 @@ func (s *Status) weighRivals(answers, closed []answer) {
 	s.Twins = all
 }
 
-// alone compares the own logs of a closed process with what all others hold.
+// alone compares a closed process's own logs with all other copies.
 func (s *Status) alone(logs []Log) (all []Alone) {
 	for i := range logs {
 		l := &logs[i]
@@ -125,8 +124,8 @@ func (s *Status) alone(logs []Log) (all []Alone) {
 	return all
 }
 
-// beyond is how many entries of l are at most in none of the holders' logs: those behind the
-// epoch that l had last in common with the newest of them, or behind the furthest end.
+// beyond returns an upper bound on l's entries that no holder has: those after the last epoch shared with the newest
+// holder, or after the highest last offset.
 func (l *Log) beyond(holders []Log) uint64 {
 	var newest geo.Epochs
 	var end geo.Offset
@@ -154,29 +153,29 @@ func (l *Log) beyond(holders []Log) uint64 {
 }
 
 func (t Twin) trouble() Trouble {
-	text := fmt.Sprintf("node %s runs twice: the process at %s keeps its logs closed; stop the one that is not to stay", t.Node, t.Admin)
+	text := fmt.Sprintf("node %s runs twice: the process at %s keeps its logs closed; stop one of the two", t.Node, t.Admin)
 	switch {
 	case t.Prevails:
-		text = fmt.Sprintf("node %s runs twice: this process keeps its logs closed, since the one at %s has them; stop the one that is not to stay", t.Node, t.Admin)
+		text = fmt.Sprintf("node %s runs twice: this process keeps its logs closed because the one at %s has them open; stop one of the two", t.Node, t.Admin)
 	case len(t.Alone) > 0:
-		text = fmt.Sprintf("node %s runs twice: the process at %s keeps its logs closed, and alone has %s; stop the other one, and it puts them into its ledger, or keep its disk", t.Node, t.Admin, t.kept())
+		text = fmt.Sprintf("node %s runs twice: the process at %s keeps its logs closed and has the only copy of %s; stop the other process so that this one moves them to its ledger, or keep its disk", t.Node, t.Admin, t.kept())
 	}
-	return Trouble{Kind: TroubleRegion, Grave: true, Region: t.Region, Node: t.Node, Text: text + "; see docs/on-call.md, a node runs twice"}
+	return Trouble{Kind: TroubleRegion, Grave: true, Region: t.Region, Node: t.Node, Text: text + "; see docs/on-call.md, duplicate node"}
 }
 
-// kept is e.g. "≤ 50 entries of ORDERS@us-east".
+// kept formats Alone like "≤ 50 entries of ORDERS@us-east".
 func (t Twin) kept() string {
 	var parts []string
 	for _, a := range t.Alone[:min(len(t.Alone), namedLogs)] {
 		parts = append(parts, fmt.Sprintf("≤ %s of %s", geo.Entries(a.Entries), a.Stream))
 	}
 	if more := len(t.Alone) - namedLogs; more > 0 {
-		parts = append(parts, fmt.Sprintf("some of %d logs more", more))
+		parts = append(parts, fmt.Sprintf("some of %d more logs", more))
 	}
 	return strings.Join(parts, ", ")
 }
 
-// addRival takes into account what a second process of one of the region's nodes has.
+// addDuplicate adds the entries held by a duplicate process to the assessment.
 func (rv *RegionVerdict) addRival(t Twin) {
 	for _, a := range t.Alone {
 		rv.add(LogVerdict{Log: a.Log, Queue: a.Queue, Safe: Unsafe, Entries: a.Entries, Reason: reasonRival})
@@ -188,6 +187,6 @@ func (rv *RegionVerdict) addRival(t Twin) {
 		if rv.Safe == Safe {
 			rv.Safe = Uncertain
 		}
-		rv.rivals = append(rv.rivals, fmt.Sprintf("node %s runs twice, and the process at %s does not say what it has", t.Node, t.Admin))
+		rv.rivals = append(rv.rivals, fmt.Sprintf("node %s runs twice, and the process at %s does not report its logs", t.Node, t.Admin))
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"geomq/geo"
 )
 
-// pair are the answers of two processes of us-east-1: the one at old keeps its logs closed.
+// pair returns the responses of two processes of us-east-1. The old one keeps its logs closed.
 func pair(old, replacement func(*Status)) (closed, open answer) {
 	closed, open = said("us-east", "us-east-1", old), said("us-east", "us-east-1", replacement)
 	closed.node.Admin, open.node.Admin = "http://old", "http://new"
@@ -20,8 +20,7 @@ func since(epochs ...geo.Epoch) func(*Log) {
 	return func(l *Log) { l.Epochs = append(geo.FirstEpochs(), epochs...) }
 }
 
-// Whoever is asked, what only the closed one of two processes has is counted, and nothing
-// that it says of others.
+// From either process, entries that only the closed one has are counted, and its other reports are ignored.
 func TestWhatAClosedProcessHasAloneIsNotSafe(t *testing.T) {
 	second := geo.Epoch{Number: 2, PrevEnd: 100, First: 5001}
 	old := func(s *Status) { held("us-east", 150, since())(s) }
@@ -47,16 +46,16 @@ func TestWhatAClosedProcessHasAloneIsNotSafe(t *testing.T) {
 		}
 		told := Judge(s).Troubles
 		if len(told) != 1 || !strings.Contains(told[0].Text, "runs twice") || !strings.Contains(told[0].Text, "≤ 50 entries") {
-			t.Errorf("%s tells of %+v", who, told)
+			t.Errorf("%s reports %+v", who, told)
 		}
 	}
 	silent := answer{node: closed.node, err: ErrNoAnswer}
 	if v := Judge(merge(three(func(s *Status) { *s = fromOwn(*s, open) }), peers(open), []answer{west, silent})).Regions[0]; v.Safe != Uncertain {
-		t.Errorf("nobody knows what the closed one has, and the verdict is %+v", v)
+		t.Errorf("the closed process did not respond, but the assessment is %+v", v)
 	}
 }
 
-// fromOwn is s with what the node that is asked says itself.
+// fromOwn returns s with the queried node's own data.
 func fromOwn(s Status, own answer) Status {
 	s.Node, s.Logs, s.Links, s.Twins = own.status.Node, own.status.Logs, own.status.Links, own.status.Twins
 	return s
@@ -86,7 +85,7 @@ func TestHowFarTwoLogsAreOne(t *testing.T) {
 	}
 }
 
-// Who keeps its logs closed reads no decisions: others tell how regions are.
+// A process with closed logs does not read decisions, so it takes region states from its peers.
 func TestAClosedProcessAsksHowRegionsAre(t *testing.T) {
 	closed, open := pair(func(*Status) {}, func(s *Status) { s.Regions = three().Regions })
 	for i := range open.status.Regions {

@@ -20,7 +20,7 @@ import (
 	"geomq/geo/users"
 )
 
-// staff is a users file that refuses everybody else: each has a name as password.
+// testUsers is a users file in which each password equals the user name.
 type staff struct {
 	atomic.Pointer[users.Directory]
 }
@@ -49,12 +49,12 @@ func (s *staff) list(t *testing.T, refuse bool, roles map[string]users.Role) {
 	s.Store(directory)
 }
 
-// guards has a server go by the file, with a secret that its nodes share.
+// configure makes a server use the file and a shared node secret.
 func (s *staff) guards(cfg *Config) { cfg.Users, cfg.Secret = s.Load, []byte("of the deployment") }
 
 var everybody = map[string]users.Role{"app": "", "viewer": users.View, "operator": users.Operate, "root": users.Admin}
 
-// as dials the node as a user whose password is the name.
+// as returns a client that logs in as name.
 func as(t *testing.T, s *Server, name string) *Client {
 	t.Helper()
 	c, err := Login{User: name, Password: name}.Client(s.URL(), nil)
@@ -65,7 +65,7 @@ func as(t *testing.T, s *Server, name string) *Client {
 	return c
 }
 
-// TestEachRouteTakesARole walks all that stand in routes.go, so that none is left open by mistake.
+// The test covers every route in routes.go, so that none is left open by mistake.
 func TestEachRouteTakesARole(t *testing.T) {
 	source, err := os.ReadFile("routes.go")
 	if err != nil {
@@ -92,7 +92,7 @@ func TestEachRouteTakesARole(t *testing.T) {
 		}
 		answer.Body.Close()
 		if login := answer.Header.Get("WWW-Authenticate") != ""; login != (answer.StatusCode == http.StatusUnauthorized) {
-			t.Errorf("%s answers %s %d, and has a browser ask for a password: %v", path, user, answer.StatusCode, login)
+			t.Errorf("%s returned for %s status %d, with a login prompt: %v", path, user, answer.StatusCode, login)
 		}
 		return answer.StatusCode
 	}
@@ -106,9 +106,9 @@ func TestEachRouteTakesARole(t *testing.T) {
 		switch {
 		case slices.Contains(openPaths, path):
 			may = []string{"", "app", "viewer", "operator", "root"}
-		case route[2] == "reach": // for nodes alone
+		case route[2] == "reach": // only for nodes
 			may = nil
-		case slices.Contains(destroy, route[2]), strings.HasPrefix(route[2], "backup"): // which tells everything, secrets too
+		case slices.Contains(destroy, route[2]), strings.HasPrefix(route[2], "backup"): // a backup includes secrets
 			may = []string{"root"}
 		case route[1] == "orderPath":
 			may = []string{"operator", "root"}
@@ -121,7 +121,7 @@ func TestEachRouteTakesARole(t *testing.T) {
 		}
 	}
 	if found < 40 {
-		t.Errorf("only %d routes stand in routes.go", found)
+		t.Errorf("found only %d routes in routes.go", found)
 	}
 	if code := ask(apiPath+"status", "stranger"); code != http.StatusUnauthorized {
 		t.Errorf("a wrong password: %d", code)
@@ -131,16 +131,15 @@ func TestEachRouteTakesARole(t *testing.T) {
 func TestARefusalNamesWhoMay(t *testing.T) {
 	s := serve(t, &operator{node: orders("us-east", 5)}, newStaff(t, true, everybody).guards)
 	_, err := as(t, s, "operator").Do(t.Context(), purge, nil)
-	if !errors.Is(err, ErrForbidden) || !strings.Contains(err.Error(), "operator has the role operate, and log purge takes the role admin; ask root") {
+	if !errors.Is(err, ErrForbidden) || !strings.Contains(err.Error(), "operator has the role operate, but log purge requires the role admin; ask root") {
 		t.Errorf("%v", err)
 	}
-	if _, err := as(t, s, "app").Status(t.Context(), ScopeLocal); !errors.Is(err, ErrForbidden) || !strings.Contains(err.Error(), "app has no role here") {
+	if _, err := as(t, s, "app").Status(t.Context(), ScopeLocal); !errors.Is(err, ErrForbidden) || !strings.Contains(err.Error(), "app has no admin role") {
 		t.Errorf("%v", err)
 	}
 }
 
-// TestUsersComeInStepByStep: who isn't listed goes on as before, until the file says otherwise. Who is taken
-// out of it is refused at once.
+// Unlisted callers keep access until the file refuses them. A removed user is rejected immediately.
 func TestUsersComeInStepByStep(t *testing.T) {
 	file, b := newStaff(t, false, everybody), &operator{node: orders("us-east", 5)}
 	s := serve(t, b, file.guards)
@@ -150,7 +149,7 @@ func TestUsersComeInStepByStep(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if len(b.kept) != 2 || b.kept[0].User != "somebody at 127.0.0.1" || b.kept[1].User != "root" {
+	if len(b.kept) != 2 || b.kept[0].User != "anonymous at 127.0.0.1" || b.kept[1].User != "root" {
 		t.Errorf("%+v", b.kept)
 	}
 	file.list(t, true, map[string]users.Role{"viewer": users.View})
@@ -160,17 +159,16 @@ func TestUsersComeInStepByStep(t *testing.T) {
 		}
 	}
 	if err := stranger.Ready(t.Context()); err != nil {
-		t.Errorf("health is for everybody: %v", err)
+		t.Errorf("health checks need no login: %v", err)
 	}
 	b.tell(Status{Region: "us-east", Node: "n1", Unlisted: []Unlisted{{Region: "us-east", Node: "n1", Refuses: true}}})
 	st, err := as(t, s, "viewer").Status(t.Context(), ScopeLocal)
 	if err != nil || len(st.Unlisted[0].Came) != 1 || len(st.Unlisted[0].Refused) != 2 || !slices.ContainsFunc(st.Unlisted[0].Refused, func(v Visitor) bool { return v.User == "root" }) {
-		t.Errorf("%v: who came isn't named: %+v", err, st.Unlisted)
+		t.Errorf("%v: unlisted callers are not reported: %+v", err, st.Unlisted)
 	}
 }
 
-// TestAnOrderThatIsPassedOnIsStillItsUsers, as the file says where it is carried out; and only a node can say
-// for whom it asks.
+// The executing node authorizes the original user, and only a node may assert a user.
 func TestAnOrderThatIsPassedOnIsStillItsUsers(t *testing.T) {
 	all, here, there := operators("us-east", "eu-west"), newStaff(t, true, everybody), newStaff(t, true, everybody)
 	servers := map[geo.Region]*Server{"us-east": serve(t, all["us-east"], there.guards), "eu-west": serve(t, all["eu-west"], here.guards)}
@@ -211,12 +209,11 @@ func TestAnOrderThatIsPassedOnIsStillItsUsers(t *testing.T) {
 		}
 		answer.Body.Close()
 		if answer.StatusCode != http.StatusUnauthorized {
-			t.Errorf("whoever says to be a node, with the signature %q: %d", signed, answer.StatusCode)
+			t.Errorf("forged node signature %q: %d", signed, answer.StatusCode)
 		}
 	}
 }
 
-// TestWhoAsksOverTLS is known by the certificate, or by a password where a browser has none.
 func TestWhoAsksOverTLS(t *testing.T) {
 	folder := t.TempDir()
 	identity := func(name string, hosts ...string) *certs.Identity {
@@ -258,13 +255,12 @@ func TestWhoAsksOverTLS(t *testing.T) {
 				t.Errorf("%s, verify %v: %+v, %v", name, verify, told, err)
 			}
 			if purges := slices.Contains(told.Orders, "log/purge"); purges != (c.user == "root") {
-				t.Errorf("%s may order %q", name, told.Orders)
+				t.Errorf("%s may run %q", name, told.Orders)
 			}
 		}
 	}
 }
 
-// TestNoPasswordGoesInClear to another machine, nor is one taken from there.
 func TestNoPasswordGoesInClear(t *testing.T) {
 	root := Login{User: "root", Password: "root"}
 	for base, taken := range map[string]bool{"http://10.0.0.5:8300": false, "10.0.0.5:8300": false, "https://10.0.0.5:8300": true, "localhost:8300": true, "http://[::1]:8300": true} {
@@ -286,7 +282,7 @@ func TestNoPasswordGoesInClear(t *testing.T) {
 	}
 }
 
-// TestABrowserMayLogInBeforeItHasTo, so that people can try their users.
+// This lets people test their credentials before they are enforced.
 func TestABrowserMayLogInBeforeItHasTo(t *testing.T) {
 	s := serve(t, orders("us-east", 5), newStaff(t, false, everybody).guards)
 	for user, want := range map[string]int{"": http.StatusUnauthorized, "viewer": http.StatusSeeOther} {

@@ -15,8 +15,8 @@ import (
 
 const apiPath = "/api/" + APIVersion + "/"
 
-// routes has beside each order the role that it takes: users.Admin for what destroys something or can't be
-// taken back. Everything else only reads, for who has users.View, but for openPaths.
+// routes registers all handlers. Destructive or irreversible operations require users.Admin. Read-only routes require
+// users.View, except for openPaths.
 func (s *Server) routes(metrics http.Handler) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/healthz", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "ok\n") })
@@ -93,7 +93,7 @@ func (s *Server) routes(metrics http.Handler) http.Handler {
 }
 
 func (s *Server) serveReady(w http.ResponseWriter, r *http.Request) {
-	left, elected := s.cfg.Backend.Lease() // before it is judged: what lapses in between shows
+	left, elected := s.cfg.Backend.Lease() // read first, so that Ready detects an expiry in between
 	if err := s.cfg.Backend.Ready(); err != nil {
 		if r.URL.Query().Get("gateway") == "true" && s.cfg.Gateway != nil && failedOver(s.cfg.Gateway()) {
 			io.WriteString(w, "ready: the gateway sends clients to another region\n")
@@ -126,7 +126,7 @@ func failedOver(st gateway.Status) bool {
 	return elsewhere
 }
 
-// serve answers with a part of the Status.
+// serve responds with a part of the Status.
 func (s *Server) serve(part func(Status) any) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		switch scope := Scope(r.URL.Query().Get("scope")); scope {
@@ -134,18 +134,18 @@ func (s *Server) serve(part func(Status) any) http.HandlerFunc {
 			writeJSON(w, http.StatusOK, part(s.localOf(r.URL.Query().Get("stream"))))
 		case ScopeAll:
 			all := s.All(r.Context())
-			if r.Context().Err() != nil { // others were asked, and not heard out
-				fail(w, fmt.Errorf("%w: this node is being stopped; ask another one", ErrNotReady))
+			if r.Context().Err() != nil { // the result is incomplete
+				fail(w, fmt.Errorf("%w: this node is shutting down; try another one", ErrNotReady))
 				return
 			}
 			writeJSON(w, http.StatusOK, part(all))
 		default:
-			fail(w, fmt.Errorf("%w: scope is local or all, not %q", ErrBadRequest, scope))
+			fail(w, fmt.Errorf("%w: scope must be local or all, not %q", ErrBadRequest, scope))
 		}
 	}
 }
 
-// serveRegions asks nobody unless it has to.
+// serveRegions avoids querying the broker for the local scope.
 func (s *Server) serveRegions(w http.ResponseWriter, r *http.Request) {
 	type answer struct {
 		Regions  []Region `json:"regions"`
@@ -167,10 +167,10 @@ func complete(regions []Region) []Region {
 	return regions
 }
 
-// local is this node's own Status, complete.
+// local returns this node's full Status.
 func (s *Server) local() Status { return s.localOf("") }
 
-// localOf may leave out all but one stream, if that is named.
+// localOf is like local, but may omit all logs except stream if that is not empty.
 func (s *Server) localOf(stream string) Status {
 	var st Status
 	if one, can := s.cfg.Backend.(LogShower); can && stream != "" {
@@ -193,7 +193,7 @@ func (s *Server) localOf(stream string) Status {
 	st.Unlisted = s.strangers.with(st.Unlisted, st.At)
 	if stream == "" {
 		st.Verdict = Judge(st)
-	} else { // by one log a region would seem safe to lose
+	} else { // one log is not enough to assess a region
 		st.Verdict = Verdict{Code: worse(0, Uncertain)}
 	}
 	return st
@@ -202,7 +202,7 @@ func (s *Server) localOf(stream string) Status {
 func (s *Server) serveEntry(w http.ResponseWriter, r *http.Request) {
 	offset, err := strconv.ParseUint(r.PathValue("offset"), 10, 64)
 	if err != nil || offset == 0 {
-		fail(w, fmt.Errorf("%w: %q is no offset; the first entry has offset 1", ErrBadRequest, r.PathValue("offset")))
+		fail(w, fmt.Errorf("%w: %q is not a valid offset; offsets start at 1", ErrBadRequest, r.PathValue("offset")))
 		return
 	}
 	view, err := s.cfg.Backend.Entry(r.Context(), r.PathValue("stream"), geo.Offset(offset))
@@ -213,13 +213,13 @@ func (s *Server) serveEntry(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, view)
 }
 
-// serveUnknown answers what no other route does.
+// serveUnknown handles unknown paths.
 func serveUnknown(w http.ResponseWriter, r *http.Request) {
 	rest, isAPI := strings.CutPrefix(r.URL.Path, "/api/")
 	version, _, _ := strings.Cut(rest, "/")
 	if isAPI && version != APIVersion {
 		refuse(w, http.StatusNotFound, codeVersion, fmt.Sprintf(
-			"this node speaks API %s, not %q: use a geomq command line of the node's version", APIVersion, version))
+			"this node serves API %s, not %q: use a geomq command line of the node's version", APIVersion, version))
 		return
 	}
 	refuse(w, http.StatusNotFound, codeNotFound, fmt.Sprintf("there is nothing at %s; the API begins at %sstatus", r.URL.Path, apiPath))

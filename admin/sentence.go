@@ -8,10 +8,10 @@ import (
 	"geomq/geo"
 )
 
-// namedLogs is how many logs a verdict's sentence names.
+// maxNamedLogs limits the logs that an assessment names.
 const namedLogs = 3
 
-// someOf names the first of names, and how many others there are with more that have no name here.
+// someOf lists the first few names and counts the rest, plus more.
 func someOf(names []string, more int) string {
 	more += max(0, len(names)-namedLogs)
 	text := strings.Join(names[:min(namedLogs, len(names))], ", ")
@@ -21,7 +21,7 @@ func someOf(names []string, more int) string {
 	return text
 }
 
-// add counts the verdict on one of the region's logs.
+// add includes the assessment of one of the region's logs.
 func (rv *RegionVerdict) add(v LogVerdict) {
 	rv.Entries, rv.Estimated, rv.Heard = rv.Entries+v.Entries, rv.Estimated || v.Estimated, earlier(rv.Heard, v.Heard)
 	rv.Seconds = longer(rv.Seconds, v.Seconds)
@@ -34,7 +34,7 @@ func (rv *RegionVerdict) add(v LogVerdict) {
 	}
 }
 
-// sentence is the verdict for people.
+// sentence formats the assessment.
 func (rv *RegionVerdict) sentence(s *Status, reported bool, state RegionState) string {
 	var reasons []string
 	for _, text := range []string{rv.behind(reported), rv.unheard(s.At, reported)} {
@@ -52,7 +52,7 @@ func (rv *RegionVerdict) sentence(s *Status, reported bool, state RegionState) s
 		}
 	}
 	if named > namedLogs {
-		reasons = append(reasons, fmt.Sprintf("and %d logs more", named-namedLogs))
+		reasons = append(reasons, fmt.Sprintf("and %d more logs", named-namedLogs))
 	}
 	reasons = append(reasons, rv.rivals...)
 	if !reported {
@@ -60,15 +60,15 @@ func (rv *RegionVerdict) sentence(s *Status, reported bool, state RegionState) s
 	}
 	switch {
 	case rv.Safe == Safe && rv.Seconds != nil:
-		reasons = []string{fmt.Sprintf("every entry is elsewhere too, but for the last %.1f s at most", *rv.Seconds)}
+		reasons = []string{fmt.Sprintf("every entry is replicated, except for at most the last %.1f s", *rv.Seconds)}
 	case rv.Safe == Safe:
-		reasons = []string{"every entry is elsewhere too, up to the last heartbeat"}
+		reasons = []string{"every entry is replicated, as of the last heartbeat"}
 	}
 	return fmt.Sprintf("SAFE to lose %s: %s, %s", rv.Region, rv.Safe, strings.Join(reasons, "; "))
 }
 
-// sum adds up the logs that are not safe for one reason: Seconds and Heard are the worst of
-// theirs. known is false where one of them was never heard of.
+// sum totals the logs that are unsafe for the given reason, with the worst Seconds and Heard. known is false if any of
+// them has no recorded heartbeat.
 func (rv *RegionVerdict) sum(reason string) (sum LogVerdict, logs int, known bool) {
 	known = true
 	for _, v := range rv.Logs {
@@ -82,7 +82,7 @@ func (rv *RegionVerdict) sum(reason string) (sum LogVerdict, logs int, known boo
 	return sum, logs, known
 }
 
-// longer and earlier pass over what is not known.
+// longer and earlier ignore unknown values.
 func longer(a, b *float64) *float64 {
 	if a == nil || b != nil && *b > *a {
 		return b
@@ -97,8 +97,7 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
-// behind sums up the logs whose replicas are behind. Where the region itself did not tell,
-// their ends are those of the last heartbeat.
+// lagText summarizes the logs with lagging replicas. If the region did not respond, it uses the last heartbeat.
 func (rv *RegionVerdict) behind(reported bool) string {
 	sum, logs, _ := rv.sum(reasonBehind)
 	if logs == 0 {
@@ -108,36 +107,36 @@ func (rv *RegionVerdict) behind(reported bool) string {
 	if sum.Seconds != nil && *sum.Seconds > 0 {
 		age = fmt.Sprintf(" (%.1f s)", *sum.Seconds)
 	}
-	text := fmt.Sprintf("≤ %s%s %s nowhere else", geo.Entries(sum.Entries), age, geo.Are(sum.Entries))
+	text := fmt.Sprintf("≤ %s%s %s not replicated", geo.Entries(sum.Entries), age, geo.Are(sum.Entries))
 	if !reported {
-		text += ", up to the last heartbeat"
+		text += ", as of the last heartbeat"
 	}
 	return text
 }
 
-// unheard sums up the logs of a region that can't be heard. What it took in after its last
-// word is estimated, and so never called a bound.
+// unreachableText summarizes the logs of an unreachable origin. Writes after its last heartbeat are an estimate, never
+// a bound.
 func (rv *RegionVerdict) unheard(now time.Time, reported bool) string {
 	sum, logs, known := rv.sum(reasonNoOrigin)
 	if logs == 0 {
 		return ""
 	}
 	if !known {
-		return "nobody who answers remembers its last word, so how many entries are nowhere else is not known"
+		return "no reachable region knows its last offset, so the number of unreplicated entries is unknown"
 	}
 	who := "it was"
-	if reported { // the region lives, and these logs wait for a broker
+	if reported { // the region is up, but these logs are waiting for a broker
 		who = plural(logs, "log was", "logs were")
 	}
-	last := fmt.Sprintf("%s heard last %s ago", who, ago(now.Sub(sum.Heard)))
+	last := fmt.Sprintf("%s last seen %s ago", who, ago(now.Sub(sum.Heard)))
 	if sum.Entries == 0 {
-		return last + ", when every entry was elsewhere too; what it took in after that may be nowhere else"
+		return last + ", when every entry was replicated; later writes may not be"
 	}
 	window := ""
 	if sum.Seconds != nil {
 		window = fmt.Sprintf(" of its last %.1f s", *sum.Seconds)
 	}
-	return fmt.Sprintf("%s: about %s%s (estimated from its rate) may be nowhere else, and what it took in unheard after that",
+	return fmt.Sprintf("%s: about %s%s (estimated from its rate) may not be replicated, nor any later writes",
 		last, geo.Entries(sum.Entries), window)
 }
 
@@ -150,7 +149,7 @@ func (v LogVerdict) sentence() string {
 	case reasonOnlyHere:
 		return fmt.Sprintf("%s is kept only here (≤ %s)", name, geo.Entries(v.Entries))
 	case reasonConflict:
-		return fmt.Sprintf("the replicas of %s contradict it and are halted (≤ %s): see geomq link ls", name, countedAre(v.Entries)+" nowhere else")
+		return fmt.Sprintf("the replicas of %s have diverged and are halted (≤ %s): see geomq link ls", name, countedAre(v.Entries)+" not replicated")
 	}
 	return fmt.Sprintf("no replica of %s reports", name)
 }
@@ -158,13 +157,13 @@ func (v LogVerdict) sentence() string {
 func unreported(state RegionState) string {
 	switch state {
 	case RegionSlow:
-		return "its nodes were too slow to answer"
+		return "its nodes responded too slowly"
 	case RegionUnreachable:
-		return "none of its nodes answers"
+		return "none of its nodes responds"
 	case RegionUp:
-		return "it was not asked"
+		return "it was not queried"
 	}
-	return "none of its nodes is heard of"
+	return "none of its nodes is reachable"
 }
 
 func plural(n int, one, more string) string {

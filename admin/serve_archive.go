@@ -14,21 +14,20 @@ import (
 
 const (
 	pageSize = 100
-	// maxWait is how long a question for events may wait, within writeTimeout;
-	// lookEvery how often it looks meanwhile.
+	// maxWait limits a long poll for events and must be below writeTimeout. pollInterval is how often it checks.
 	maxWait   = 20 * time.Second
 	lookEvery = 200 * time.Millisecond
 )
 
-// archive is what the Backend keeps of ledger and events, or an error.
+// archive returns the Backend as an Archive, or an error.
 func (s *Server) archive() (Archive, error) {
 	if a, ok := s.cfg.Backend.(Archive); ok {
 		return a, nil
 	}
-	return nil, fmt.Errorf("%w: this node keeps no ledger and reads no control logs", ErrNotReady)
+	return nil, fmt.Errorf("%w: this node has no ledger or control logs", ErrNotReady)
 }
 
-// elsewhere answers r if it names another region than this one, or another node.
+// elsewhere forwards r and returns true if r names another region or node.
 func (s *Server) elsewhere(w http.ResponseWriter, r *http.Request) bool {
 	region, node := geo.Region(r.URL.Query().Get("region")), r.URL.Query().Get("node")
 	self := s.identity(Outcome{})
@@ -72,7 +71,7 @@ func ledgerQuery(values url.Values) (LedgerQuery, error) {
 	case "1", "true":
 		q.Open = true
 	default:
-		return q, fmt.Errorf("%w: open is true or false, not %q", ErrBadRequest, open)
+		return q, fmt.Errorf("%w: open must be true or false, not %q", ErrBadRequest, open)
 	}
 	return q, limitParam(values, &q.Limit)
 }
@@ -83,7 +82,7 @@ func limitParam(values url.Values, to *int) error {
 	}
 	n, err := strconv.Atoi(values.Get("limit"))
 	if err != nil || n < 1 || n > maxPage {
-		return fmt.Errorf("%w: limit is a number from 1 to %d, not %q", ErrBadRequest, maxPage, values.Get("limit"))
+		return fmt.Errorf("%w: limit must be a number from 1 to %d, not %q", ErrBadRequest, maxPage, values.Get("limit"))
 	}
 	*to = n
 	return nil
@@ -109,8 +108,7 @@ func (s *Server) serveLedgerEntry(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, entry)
 }
 
-// serveEvents answers with the events behind the cursor that pass the filters. A
-// question may wait for the first one.
+// serveEvents returns the matching events after the cursor, optionally waiting for the first.
 func (s *Server) serveEvents(w http.ResponseWriter, r *http.Request) {
 	query, err := eventQuery(r.URL.Query())
 	if err != nil {
@@ -137,7 +135,7 @@ func (s *Server) serveEvents(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		if !page.More && !sleep.For(r.Context(), lookEvery) {
-			fail(w, fmt.Errorf("%w: the node is stopping", ErrNotReady)) // or whoever asked has gone
+			fail(w, fmt.Errorf("%w: the node is stopping", ErrNotReady)) // or the client has disconnected
 			return
 		}
 	}
@@ -152,7 +150,7 @@ func eventQuery(values url.Values) (EventQuery, error) {
 	if values.Has("wait") {
 		q.Wait, err = time.ParseDuration(values.Get("wait"))
 		if err != nil || q.Wait < 0 || q.Wait > maxWait {
-			return q, fmt.Errorf("%w: wait is a duration of at most %v, not %q", ErrBadRequest, maxWait, values.Get("wait"))
+			return q, fmt.Errorf("%w: wait must be a duration of at most %v, not %q", ErrBadRequest, maxWait, values.Get("wait"))
 		}
 	}
 	return q, limitParam(values, &q.Limit)

@@ -25,7 +25,7 @@ type groupList struct {
 	Groups []Group `json:"groups"`
 }
 
-// Groups lists the consumer groups as the node's region knows them.
+// Groups lists the consumer groups known to the node's region.
 func (c *Client) Groups(ctx context.Context) ([]Group, error) {
 	var list groupList
 	err := c.read(ctx, apiPath+"groups", &list)
@@ -55,8 +55,7 @@ type deadLetterList struct {
 	Letters []DeadLetter `json:"dead_letters"`
 }
 
-// DeadLetters lists the newest dead letters of a group, at most limit, as the node's
-// region has them.
+// DeadLetters lists up to limit of a group's newest dead letters from the node's region.
 func (c *Client) DeadLetters(ctx context.Context, name string, limit int) ([]DeadLetter, error) {
 	var list deadLetterList
 	err := c.read(ctx, fmt.Sprintf("%sgroups/%s/dead-letters?limit=%d", apiPath, url.PathEscape(name), limit), &list)

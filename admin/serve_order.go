@@ -15,15 +15,14 @@ import (
 	"geomq/geo/users"
 )
 
-// maxOrder is how long an order may be: 100,000 separate offsets and more.
+// maxOrder limits an operation's body. It fits more than 100,000 separate offsets.
 const maxOrder = 4 << 20
 
-// pathOf is where orders with this verb are sent.
+// pathOf returns the URL path for a verb.
 func pathOf(verb string) string { return orderPath + strings.ReplaceAll(verb, " ", "/") }
 
-// serveOrder carries an order out with do for who has the role it needs, or passes it on to the region that can.
-// The answer is one line of JSON for each piece of news and a last one with the
-// outcome or the error.
+// serveOrder checks the caller's role, then runs the operation with do or forwards it to the region that must run it.
+// It responds with one JSON line per update and a final one with the outcome or error.
 func serveOrder[O Order](s *Server, needed users.Role, do func(Operator, context.Context, O, Report) (Outcome, error)) http.HandlerFunc {
 	var kind O
 	s.needs[pathOf(kind.Verb())] = needed
@@ -52,7 +51,7 @@ func serveOrder[O Order](s *Server, needed users.Role, do func(Operator, context
 		}
 		operator, ok := s.cfg.Backend.(Operator)
 		if !ok {
-			fail(w, fmt.Errorf("%w: this node takes no orders", ErrNotReady))
+			fail(w, fmt.Errorf("%w: this node does not accept operations", ErrNotReady))
 			return
 		}
 		out, began := newOrderStream(w, order), time.Now()
@@ -73,17 +72,17 @@ func serveOrder[O Order](s *Server, needed users.Role, do func(Operator, context
 	}
 }
 
-// What a node says that lacks what an order is about.
+// Errors for optional interfaces that the Backend does not implement.
 var (
-	errNoBuckets = fmt.Errorf("%w: this node looks after no buckets of all regions", ErrNotReady)
+	errNoBuckets = fmt.Errorf("%w: this node does not manage multi-region buckets", ErrNotReady)
 	errNoDrainer = fmt.Errorf("%w: this node's broker can't be drained", ErrNotReady)
-	errNoGroups  = fmt.Errorf("%w: this node looks after no consumer groups", ErrNotReady)
-	errNoRetirer = fmt.Errorf("%w: this node retires no logs", ErrNotReady)
-	errNoTaker   = fmt.Errorf("%w: this node takes over no streams", ErrNotReady)
+	errNoGroups  = fmt.Errorf("%w: this node does not manage consumer groups", ErrNotReady)
+	errNoRetirer = fmt.Errorf("%w: this node cannot retire logs", ErrNotReady)
+	errNoTaker   = fmt.Errorf("%w: this node cannot migrate streams", ErrNotReady)
 )
 
-// ifAble makes an order one that serveOrder can carry out where an Operator is also a K; otherwise the answer
-// is lacking.
+// ifImplements adapts a method of the optional interface K for serveOrder. It returns unsupported if the Operator is
+// not a K.
 func ifAble[K any, O Order](lacking error, do func(K, context.Context, O, Report) (Outcome, error)) func(Operator, context.Context, O, Report) (Outcome, error) {
 	return func(operator Operator, ctx context.Context, order O, report Report) (Outcome, error) {
 		if able, ok := operator.(K); ok {
@@ -93,22 +92,21 @@ func ifAble[K any, O Order](lacking error, do func(K, context.Context, O, Report
 	}
 }
 
-// readOrder reads the body of r, strictly: an order of which a part is not
-// understood must not be carried out.
+// readOrder decodes r's body strictly, because a partly understood operation must not run.
 func readOrder[O Order](w http.ResponseWriter, r *http.Request) (order O, body []byte, err error) {
 	body, err = io.ReadAll(http.MaxBytesReader(w, r.Body, maxOrder))
 	if err != nil {
-		return order, nil, fmt.Errorf("%w: the order can't be read: %w", ErrBadRequest, err)
+		return order, nil, fmt.Errorf("%w: cannot read the request body: %w", ErrBadRequest, err)
 	}
 	decoder := json.NewDecoder(bytes.NewReader(body))
 	decoder.DisallowUnknownFields()
 	if err := decoder.Decode(&order); err != nil {
-		return order, nil, fmt.Errorf("%w: this is no order to %s: %w", ErrBadRequest, order.Verb(), err)
+		return order, nil, fmt.Errorf("%w: invalid %s request: %w", ErrBadRequest, order.Verb(), err)
 	}
 	return order, body, nil
 }
 
-// identity fills in who carried the order out.
+// identity fills in the region and node that ran the operation.
 func (s *Server) identity(o Outcome) Outcome {
 	o.Region = s.region()
 	for _, n := range s.cfg.Backend.Peers() {
@@ -119,9 +117,7 @@ func (s *Server) identity(o Outcome) Outcome {
 	return o
 }
 
-// carryOut runs the order and writes its news meanwhile, and a sign of life where
-// there are none. Orders may take long; they end with ctx, which is that of the
-// person who waits.
+// execute runs an operation while writing progress and keepalives. There is no timeout; ctx is the request's context.
 func (s *Server) carryOut(ctx context.Context, out *orderStream, do func(context.Context, Report) (Outcome, error)) (Outcome, error) {
 	done := make(chan struct{})
 	var outcome Outcome

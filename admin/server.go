@@ -21,7 +21,7 @@ const (
 	writeTimeout    = 30 * time.Second
 	idleTimeout     = time.Minute
 	shutdownTimeout = 3 * time.Second
-	maxRequest      = 16 << 10 // bytes of a request's header
+	maxRequest      = 16 << 10 // bytes of request headers
 )
 
 // Server serves the admin API of one node.
@@ -29,17 +29,17 @@ type Server struct {
 	cfg       Config
 	listener  net.Listener
 	http      *http.Server
-	peers     peers              // asks other nodes
-	cancel    context.CancelFunc // ends every request
+	peers     peers              // clients for other nodes
+	cancel    context.CancelFunc // cancels all requests
 	stop      sync.Once
 	lags      lags
 	desk      deskOfAll
 	strangers strangers
-	needs     map[string]users.Role // by order, its whole path; written by New alone
+	needs     map[string]users.Role // required role by operation path; written only by New
 }
 
-// New opens the listener, so that Addr is known and a busy port shows at once
-// (as an error that matches syscall.EADDRINUSE). Nothing is answered until Run.
+// New opens the listener, so Addr is valid and a port in use is reported immediately, with an error that matches
+// syscall.EADDRINUSE. Requests are served once Run is called.
 func New(cfg Config) (*Server, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -52,7 +52,7 @@ func New(cfg Config) (*Server, error) {
 	return open(cfg, func(s *Server) http.Handler { return s.routes(metrics) })
 }
 
-// NewMonitor is a Server at which pages answer, to those who may read the admin API of cfg.
+// NewMonitor returns a Server that serves pages to callers who may read the admin API of cfg.
 func NewMonitor(cfg Config, pages http.Handler) (*Server, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -78,7 +78,7 @@ func open(cfg Config, answers func(*Server) http.Handler) (*Server, error) {
 	return s, nil
 }
 
-// httpLog takes what net/http has to say.
+// httpLog receives the log output of net/http.
 type httpLog struct{ cfg Config }
 
 func (l httpLog) Write(line []byte) (int, error) {
@@ -88,10 +88,10 @@ func (l httpLog) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// Addr is the address that the server listens at, its port the real one.
+// Addr returns the listener's address with the actual port.
 func (s *Server) Addr() string { return s.listener.Addr().String() }
 
-// URL is the base of the API at Addr.
+// URL returns the base URL of the API.
 func (s *Server) URL() string {
 	if s.cfg.Identity != nil && !s.cfg.Optional {
 		return "https://" + s.Addr()
@@ -99,14 +99,13 @@ func (s *Server) URL() string {
 	return "http://" + s.Addr()
 }
 
-// secure has the listener speak TLS where there is a certificate, and returns how to ask
-// other nodes then.
+// secure enables TLS on the listener if there is a certificate, and returns the client configuration for other nodes.
 func (s *Server) secure() *tls.Config {
 	if s.cfg.Identity == nil {
 		return nil
 	}
 	clients := certs.Anybody
-	if s.cfg.Verify || s.cfg.Users != nil { // whose certificates say who they are
+	if s.cfg.Verify || s.cfg.Users != nil { // certificates identify users
 		clients = certs.Known
 	}
 	if secure := s.cfg.Identity.Server(clients); s.cfg.Optional {
@@ -117,8 +116,7 @@ func (s *Server) secure() *tls.Config {
 	return s.cfg.Identity.Client()
 }
 
-// Run answers until ctx ends or Close is called, and returns nil then. Requests
-// under way are ended.
+// Run serves until ctx is cancelled or Close is called, and then returns nil. Requests in flight are cancelled.
 func (s *Server) Run(ctx context.Context) error {
 	served := make(chan error, 1)
 	go func() { served <- s.http.Serve(s.listener) }()
@@ -141,17 +139,17 @@ func (s *Server) ended(err error) error {
 	return fmt.Errorf("admin API at %s: %w", s.Addr(), err)
 }
 
-// Close ends every request, waits for them, and frees the address.
+// Close cancels all requests, waits for them and closes the listener.
 func (s *Server) Close() error {
 	s.stop.Do(func() {
 		s.cancel()
 		ctx, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
 		defer cancel()
 		if err := s.http.Shutdown(ctx); err != nil {
-			s.cfg.Log.Warn("requests to the admin API had to be cut off", "error", err)
+			s.cfg.Log.Warn("admin API requests did not finish in time and were aborted", "error", err)
 			s.http.Close()
 		}
-		s.listener.Close() // where Run never was, nobody else does
+		s.listener.Close() // in case Run was never called
 		s.peers.close()
 	})
 	return nil

@@ -47,20 +47,20 @@ func TestErrorsAreJSONWithTheRightStatus(t *testing.T) {
 		part         string
 	}{
 		{"GET", "/api/v2/status", 404, `"unknown_version"`},
-		{"GET", "/api/v2/status", 404, "speaks API v1"},
+		{"GET", "/api/v2/status", 404, "serves API v1"},
 		{"GET", "/api/v1/nothing", 404, `"not_found"`},
 		{"POST", "/api/v1/status", 405, `"method_not_allowed"`},
 		{"DELETE", "/healthz", 405, `"method_not_allowed"`},
 		{"OPTIONS", "/api/v1/status", 405, `"method_not_allowed"`},
 		{"GET", "/api/v1/status?scope=galaxy", 400, `"bad_request"`},
-		{"GET", "/api/v1/digests", 400, "name the stream"},
-		{"GET", "/api/v1/digests?stream=ORDERS@us-east&step=7", 400, "step is 1024 or 1"},
-		{"GET", "/api/v1/digests?stream=ORDERS@us-east&first=0", 400, "no offset"},
+		{"GET", "/api/v1/digests", 400, "specify the stream"},
+		{"GET", "/api/v1/digests?stream=ORDERS@us-east&step=7", 400, "step must be 1024 or 1"},
+		{"GET", "/api/v1/digests?stream=ORDERS@us-east&first=0", 400, "not a valid offset"},
 		{"GET", "/api/v1/digests?stream=ORDERS@us-east&first=9&last=3", 400, "before first"},
 		{"GET", "/api/v1/digests?stream=NO@us-east", 404, "holds no stream"},
 		{"GET", "/api/v1/digests?stream=NO@us-east&first=1&last=2", 404, `"not_found"`},
 		{"GET", "/api/v1/entries/ORDERS@us-east/99", 404, "no entry at 99"},
-		{"GET", "/api/v1/entries/ORDERS@us-east/last", 400, "no offset"},
+		{"GET", "/api/v1/entries/ORDERS@us-east/last", 400, "not a valid offset"},
 	} {
 		code, body := fetch(t, s, c.method, c.path, "")
 		if code != c.status || !strings.HasPrefix(body, `{"error":{"code":`) || !strings.Contains(body, c.part) {
@@ -69,8 +69,7 @@ func TestErrorsAreJSONWithTheRightStatus(t *testing.T) {
 	}
 }
 
-// TestAnotherHostsNameIsRefused is DNS rebinding: a page's own name resolves to
-// us, and its script asks us under that name.
+// This is the defence against DNS rebinding.
 func TestAnotherHostsNameIsRefused(t *testing.T) {
 	s := serve(t, orders("us-east", 1), func(c *Config) { c.Names = []string{"mq.example.org"} })
 	for host, want := range map[string]int{
@@ -108,7 +107,7 @@ func TestPartsOfTheStatus(t *testing.T) {
 	}
 }
 
-// black listens and never says a word, as a node whose process is suspended.
+// blackHole listens but never responds, like a suspended process.
 func black(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -119,9 +118,7 @@ func black(t *testing.T) string {
 	return "http://" + l.Addr().String()
 }
 
-// TestAllRegionsAreAskedAndSilenceBlocksNobody has one region that answers, one
-// that is suspended, one that is gone, and a node that sits in another region
-// than gossip says.
+// One region responds, one is suspended, one is gone, and one node is in a different region than gossip says.
 func TestAllRegionsAreAskedAndSilenceBlocksNobody(t *testing.T) {
 	europe := orders("eu-west", 7)
 	pulled("eu-west", 7, 9, ptr(0.5))(&europe.status)
@@ -148,12 +145,12 @@ func TestAllRegionsAreAskedAndSilenceBlocksNobody(t *testing.T) {
 	if len(got.Logs) != 2 || len(got.Links) != 1 || got.Scope != ScopeAll || len(got.Problems) != 2 {
 		t.Errorf("%d logs, %d links, problems %q", len(got.Logs), len(got.Links), got.Problems)
 	}
-	if text := got.Verdict.Regions[0].Text; text != "SAFE to lose us-east: no, ≤ 2 entries (0.5 s) are nowhere else" {
+	if text := got.Verdict.Regions[0].Text; text != "SAFE to lose us-east: no, ≤ 2 entries (0.5 s) are not replicated" {
 		t.Error(text)
 	}
 }
 
-// TestAFrozenRegionIsNotSlow: its last heartbeat was young when it was asked, but no other has followed.
+// Its last heartbeat was recent when it was queried, but none followed.
 func TestAFrozenRegionIsNotSlow(t *testing.T) {
 	for want, beat := range map[RegionState]time.Duration{RegionUnreachable: -time.Millisecond, RegionSlow: time.Minute} {
 		us, eu := orders("us-east", 9), peer("eu-west", "n1")
@@ -185,11 +182,11 @@ func TestWhoHasManyLogsIsWaitedForLonger(t *testing.T) {
 	}
 	got := serve(t, us, func(c *Config) { c.PeerTimeout = time.Millisecond }).All(t.Context())
 	if !slices.ContainsFunc(got.Logs, func(l Log) bool { return l.Region == "eu-west" }) {
-		t.Errorf("eu-west is not heard: %q", got.Problems)
+		t.Errorf("eu-west is missing: %q", got.Problems)
 	}
 }
 
-// TestWhoIsStoppedJudgesNobody: the others were asked, and it does not hear them out.
+// A node that shuts down during a query must not report its peers as unreachable.
 func TestWhoIsStoppedJudgesNobody(t *testing.T) {
 	asked := make(chan struct{})
 	other := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -202,7 +199,7 @@ func TestWhoIsStoppedJudgesNobody(t *testing.T) {
 	us.peers = []Node{eu}
 	s := serve(t, us, func(c *Config) { c.PeerTimeout = time.Minute })
 	go func() { <-asked; s.Close() }()
-	if code, body := fetch(t, s, "GET", "/api/v1/status?scope=all", ""); code != http.StatusServiceUnavailable || !strings.Contains(body, "being stopped") {
+	if code, body := fetch(t, s, "GET", "/api/v1/status?scope=all", ""); code != http.StatusServiceUnavailable || !strings.Contains(body, "shutting down") {
 		t.Errorf("%d %s", code, body)
 	}
 }
@@ -239,7 +236,7 @@ func TestCloseWithoutRunFreesTheAddress(t *testing.T) {
 		}
 	}
 	if err := s.Run(context.Background()); err != nil {
-		t.Errorf("Run behind Close: %v", err)
+		t.Errorf("Run after Close: %v", err)
 	}
 	again, err := New(Config{Listen: s.Addr(), Backend: orders("us-east", 1)})
 	if err != nil {

@@ -9,19 +9,19 @@ import (
 )
 
 const (
-	// strangersKept is for how long it is remembered who came, mostStrangers how many are.
+	// unlistedRetention and maxUnlisted limit how long and how many callers are remembered.
 	strangersKept = 24 * time.Hour
 	mostStrangers = 1000
 )
 
-// strangers are those who came to the API without being users of the users file: people, scripts and gateways
-// that would be kept out if the unlisted were refused. The zero strangers is ready.
+// unlistedCallers tracks API callers that are not in the users file and would be rejected with unlisted: refuse. The
+// zero value is ready to use.
 type strangers struct {
-	mu   sync.Mutex // guards what follows
+	mu   sync.Mutex // guards the fields below
 	last map[Visitor]time.Time
 }
 
-// note remembers who sent r; refused is why it was turned away, or nil.
+// record remembers the sender of r. refused is why it was rejected, or nil.
 func (s *strangers) note(r *http.Request, refused error) {
 	v := Visitor{Address: hostOf(r.RemoteAddr), Client: "admin API"}
 	v.User, _, _ = r.BasicAuth()
@@ -30,7 +30,7 @@ func (s *strangers) note(r *http.Request, refused error) {
 		v.Certificate = r.TLS.VerifiedChains[0][0].Subject.String()
 	}
 	if refused != nil {
-		v.Reason = "not a user of the users file, or another password"
+		v.Reason = "unknown user or wrong password"
 	}
 	now := time.Now()
 	s.mu.Lock()
@@ -46,7 +46,7 @@ func (s *strangers) note(r *http.Request, refused error) {
 	}
 }
 
-// with adds them to those whom the node's broker has seen; without a users file there are none.
+// with adds the API callers to the broker's unlisted clients. It returns nil if there is no users file.
 func (s *strangers) with(node []Unlisted, now time.Time) []Unlisted {
 	if len(node) == 0 {
 		return nil

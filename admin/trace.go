@@ -11,58 +11,57 @@ import (
 	"geomq/geo"
 )
 
-// TraceQuery looks for a message by its Nats-Msg-Id in one CommitLog, as a region holds it.
+// TraceQuery searches a region's copy of a CommitLog for a Nats-Msg-Id.
 type TraceQuery struct {
 	Stream string
 	ID     string
-	// Range is where to look; a Last of 0 is the log's end.
+	// Range limits the search. A Last of 0 means the end of the log.
 	Range geo.Range
-	// Since and Until bound it by when the origin stored an entry; they may be zero.
+	// Since and Until, if set, limit the search by the origin's timestamp.
 	Since, Until time.Time
 }
 
-// TracePage is what was found in one go.
+// TracePage is the result of one search request.
 type TracePage struct {
 	Entries []TracedEntry `json:"entries"`
-	// Read is how many entries were looked at.
+	// Read is the number of entries scanned.
 	Read uint64 `json:"read"`
-	// Rest is where to go on; nil where nothing is left.
+	// Rest is the range left to search, or nil.
 	Rest *geo.Range `json:"rest,omitempty"`
 }
 
-// TracedEntry is where a message stands.
+// TracedEntry is the position of a matching message.
 type TracedEntry struct {
 	Log     string     `json:"log"` // the CommitLog's stream
 	Offset  geo.Offset `json:"offset"`
 	Time    time.Time  `json:"time"`
 	Subject string     `json:"subject"`
 	Size    uint64     `json:"size"`
-	// Groups are those that work on it, as the region knows that was asked.
+	// Groups lists the groups that consume it, as known to the queried region.
 	Groups []TracedGroup `json:"groups"`
 }
 
-// TracedGroup is a consumer group that has to do with an entry.
+// TracedGroup is a consumer group's state for one entry.
 type TracedGroup struct {
 	Name string `json:"name"`
-	// Region is the one that works on the entry's log.
+	// Region is the assigned region for the entry's log.
 	Region geo.Region  `json:"region"`
 	State  TracedState `json:"state"`
 }
 
-// TracedState is how far a group is with an entry.
+// TracedState describes whether a group has processed an entry.
 type TracedState string
 
 const (
 	TracedDone TracedState = "done"
 	TracedOpen TracedState = "open"
-	// TracedPassed entries lie before the place where the group began, or was told to go on.
+	// TracedPassed means that the entry precedes the group's start or reset position.
 	TracedPassed TracedState = "passed"
 )
 
-// Tracer is what a Backend also is where its node can look for messages.
+// Tracer is an optional Backend interface for finding messages.
 type Tracer interface {
-	// Trace answers within a few seconds, if need be with a Rest. It wraps ErrNotFound where the
-	// region has no such log.
+	// Trace returns within a few seconds, with a Rest if necessary. It wraps ErrNotFound if the region has no such log.
 	Trace(ctx context.Context, q TraceQuery) (TracePage, error)
 }
 
@@ -73,7 +72,7 @@ func (s *Server) serveTrace(w http.ResponseWriter, r *http.Request) {
 	tracer, able := s.cfg.Backend.(Tracer)
 	query, err := traceQuery(r.URL.Query())
 	if err == nil && !able {
-		err = fmt.Errorf("%w: this node can't look for messages", ErrNotReady)
+		err = fmt.Errorf("%w: this node cannot search for messages", ErrNotReady)
 	}
 	var page TracePage
 	if err == nil {
@@ -99,7 +98,7 @@ func traceQuery(values url.Values) (q TraceQuery, err error) {
 		if text := values.Get(name); text != "" {
 			offset, err := strconv.ParseUint(text, 10, 64)
 			if err != nil {
-				return q, fmt.Errorf("%w: %s is an offset, not %q", ErrBadRequest, name, text)
+				return q, fmt.Errorf("%w: %s must be an offset, not %q", ErrBadRequest, name, text)
 			}
 			*to = geo.Offset(offset)
 		}
@@ -107,14 +106,14 @@ func traceQuery(values url.Values) (q TraceQuery, err error) {
 	for name, to := range map[string]*time.Time{"since": &q.Since, "until": &q.Until} {
 		if text := values.Get(name); text != "" {
 			if *to, err = time.Parse(time.RFC3339Nano, text); err != nil {
-				return q, fmt.Errorf("%w: %s is a time such as 2026-03-01T09:30:00Z, not %q", ErrBadRequest, name, text)
+				return q, fmt.Errorf("%w: %s must be a time such as 2026-03-01T09:30:00Z, not %q", ErrBadRequest, name, text)
 			}
 		}
 	}
 	return q, nil
 }
 
-// Trace looks for a message in what region has of a log; any node may be asked.
+// Trace searches region's copy of a log for a message, through any node.
 func (c *Client) Trace(ctx context.Context, region geo.Region, q TraceQuery) (TracePage, error) {
 	values := url.Values{"region": {string(region)}, "stream": {q.Stream}, "id": {q.ID}}
 	for name, offset := range map[string]geo.Offset{"first": q.Range.First, "last": q.Range.Last} {

@@ -10,7 +10,7 @@ import (
 	"geomq/mirror"
 )
 
-// troubles collects from s what a person should see to, the grave first.
+// findProblems lists the problems in s, critical ones first.
 func troubles(s Status) []Trouble {
 	var all []Trouble
 	for i := range s.Links {
@@ -56,13 +56,13 @@ func troubles(s Status) []Trouble {
 	return all
 }
 
-// linkTroubles tells of a halted link.
+// linkProblems reports a halted link.
 func (s *Status) linkTroubles(l *Link) []Trouble {
 	if l.State != LinkHalted {
 		return nil
 	}
 	stream := s.StreamOf(*l)
-	text := fmt.Sprintf("the replica of %s in %s has stopped", stream, l.To)
+	text := fmt.Sprintf("the replica of %s in %s stopped", stream, l.To)
 	if !l.Since.IsZero() && s.At.After(l.Since) {
 		text += fmt.Sprintf(" %s ago", ago(s.At.Sub(l.Since)))
 	}
@@ -72,12 +72,12 @@ func (s *Status) linkTroubles(l *Link) []Trouble {
 	if l.Reason != "" {
 		text += ": " + l.Reason
 	}
-	// While a change of the files is brought out, regions refuse what they have yet to hear of.
+	// During a configuration rollout, regions deny logs that they do not know yet.
 	grave := l.Cause != string(mirror.CauseDenied) || s.At.Sub(l.Since) >= bringingOut
 	return []Trouble{{Kind: TroubleLink, Grave: grave, Region: l.To, Log: stream, Node: l.Node, Gap: len(l.Missing) > 0, Text: text + "; " + l.advice(stream)}}
 }
 
-// heldByOrders names the orders that keep copies behind, where their region is not safe to lose for that.
+// throttledLinks reports the pauses and rate limits that make a region unsafe to lose.
 func (s *Status) heldByOrders(v *RegionVerdict) (all []Trouble) {
 	for i := range s.Links {
 		l := &s.Links[i]
@@ -87,38 +87,38 @@ func (s *Status) heldByOrders(v *RegionVerdict) (all []Trouble) {
 		}
 		why, help := s.say(l, l.HeldBack, s.StreamOf(*l))
 		t := Trouble{Kind: TroubleLink, Region: v.Region, Text: fmt.Sprintf(
-			"%s is not safe to lose while the copy in %s is behind. %s What helps: %s", v.Region, l.To, why, help)}
-		if !slices.Contains(all, t) { // one order is about many logs
+			"%s is not safe to lose while the replica in %s lags. %s Fix: %s", v.Region, l.To, why, help)}
+		if !slices.Contains(all, t) { // one setting covers many logs
 			all = append(all, t)
 		}
 	}
 	return all
 }
 
-// advice is what to do about a halted link now.
+// advice returns the next step for a halted link.
 func (l *Link) advice(stream string) string {
 	at := fmt.Sprintf("%s --region %s", stream, l.To)
 	switch cause := mirror.Cause(l.Cause); {
 	case len(l.Missing) > 0:
-		return fmt.Sprintf("nobody that was asked has offsets %s: bring back a region that has them, or go on without them: geomq link accept-gap %s", listed(l.Missing), at)
+		return fmt.Sprintf("no reachable holder has offsets %s: bring back a region that has them, or skip them: geomq link accept-gap %s", listed(l.Missing), at)
 	case cause.Contradicts():
 		return fmt.Sprintf("compare the holders: geomq verify %s; see what a repair would do: geomq log repair %s --dry-run", stream, at)
 	case cause == mirror.CauseVersion:
 		return "upgrade the older node: geomq region ls"
 	case cause == mirror.CauseDenied:
-		text := fmt.Sprintf("then start the nodes of %s again", l.To)
+		text := fmt.Sprintf("then restart the nodes of %s", l.To)
 		if l.Applied > 0 {
-			text += fmt.Sprintf("; what it got before is removed by geomq log remove %s", at)
+			text += fmt.Sprintf("; to delete what it already received: geomq log remove %s", at)
 		}
 		return text
 	case cause == mirror.CauseRefused:
-		return fmt.Sprintf("mend what the reason names, or rebuild the replica: geomq log repair %s --dry-run", at)
+		return fmt.Sprintf("fix the cause, or rebuild the replica: geomq log repair %s --dry-run", at)
 	}
 	return fmt.Sprintf("see geomq link show %s", at)
 }
 
-// logTroubles tells of a log that does not take entries; where a halted link is the
-// reason, that has been told.
+// logProblems reports a log that does not accept entries, unless the cause is a halted link, which is reported
+// separately.
 func (s *Status) logTroubles(l *Log) []Trouble {
 	t := Trouble{Kind: TroubleLog, Grave: l.Region == l.Origin, Region: l.Region, Log: l.Stream}
 	switch l.State {
@@ -137,7 +137,7 @@ func (s *Status) logTroubles(l *Log) []Trouble {
 		t.Text = l.shut("is fenced", firstText(l.Fenced, l.Problem))
 	case LogTaking:
 		if l.Taking != nil && l.Taking.Problem != "" {
-			t.Grave, t.Text = false, fmt.Sprintf("%s stands still while it takes over a stream: %s", l.Stream, l.Taking.Problem)
+			t.Grave, t.Text = false, fmt.Sprintf("the stream migration into %s is stalled: %s", l.Stream, l.Taking.Problem)
 		}
 	case LogConflict:
 		t.Grave, t.Text = true, l.shut("can't be used", l.Problem)
@@ -152,8 +152,8 @@ func (s *Status) logTroubles(l *Log) []Trouble {
 	return []Trouble{t}
 }
 
-// shut is e.g. "ORDERS@us-east is fenced in us-east, producers are refused: …". Producers write
-// to no control log.
+// closedText formats a message like "ORDERS@us-east is fenced in us-east, producers are refused: …". Control logs
+// have no producers.
 func (l *Log) shut(what, why string) string {
 	text := fmt.Sprintf("%s %s in %s", l.Stream, what, l.Region)
 	if l.Region == l.Origin && !l.Control() {
@@ -165,7 +165,7 @@ func (l *Log) shut(what, why string) string {
 	return text
 }
 
-// opening says what an opening waits for, and for how long yet.
+// recoveryText describes what a recovery is waiting for, and for how long.
 func (l *Log) opening(now time.Time) string {
 	o := l.Opening
 	if o == nil || o.Text == "" {
@@ -176,7 +176,7 @@ func (l *Log) opening(now time.Time) string {
 	}
 	text := fmt.Sprintf("%s Producers are refused in %s until then", o.Text, l.Region)
 	if o.Until.After(now) {
-		text += fmt.Sprintf(", for %s more at most", ago(o.Until.Sub(now)))
+		text += fmt.Sprintf(", for at most %s more", ago(o.Until.Sub(now)))
 	}
 	return text
 }
@@ -190,33 +190,32 @@ func firstText(texts ...string) string {
 	return ""
 }
 
-// halted tells whether the link into l is.
+// halted reports whether the link into l is halted.
 func (s *Status) halted(l *Log) bool {
 	return slices.ContainsFunc(s.Links, func(k Link) bool {
 		return k.State == LinkHalted && k.To == l.Region && s.StreamOf(k) == l.Stream
 	})
 }
 
-// damages tells of entries that are missing without a reason or not what their
-// seal says.
+// corruptionProblems reports entries that are missing without a reason or do not match their seal.
 func damages(l *Log) []Trouble {
 	var all []Trouble
 	cure := fmt.Sprintf("fetch them from another holder: geomq log repair %s --region %s", l.Stream, l.Region)
 	if l.Role == RoleOrigin {
-		cure = "to get them back from another region's copy, see docs/operating.md, repairing an origin"
+		cure = "to restore them from another region's copy, see docs/operating.md, repairing an origin"
 	}
 	add := func(ranges geo.Ranges, what string) {
 		if len(ranges) > 0 {
 			all = append(all, Trouble{Kind: TroubleDamage, Grave: true, Region: l.Region, Log: l.Stream, Text: fmt.Sprintf(
-				"%s in %s %s at offsets %s, which are not served on; %s", l.Stream, l.Region, what, listed(ranges), cure)})
+				"%s in %s %s at offsets %s, which are not replicated; %s", l.Stream, l.Region, what, listed(ranges), cure)})
 		}
 	}
-	add(l.Damaged, "holds damaged entries")
-	add(l.Lacking, "lacks entries for no recorded reason")
+	add(l.Damaged, "has corrupt entries")
+	add(l.Lacking, "is missing entries for no recorded reason")
 	return all
 }
 
-// unclaimed tells of the ledger's entries that nobody has published again.
+// ledgerProblems reports ledger entries that have not been republished.
 func unclaimed(l *Log) []Trouble {
 	if l.Ledger == nil || l.Ledger.Open == 0 {
 		return nil
@@ -225,23 +224,23 @@ func unclaimed(l *Log) []Trouble {
 	if n == 1 {
 		offsets = "its offset"
 	}
-	remedy := fmt.Sprintf("publish them again: geomq ledger republish --log %s --region %s", l.Stream, l.Region)
+	remedy := fmt.Sprintf("republish them: geomq ledger republish --log %s --region %s", l.Stream, l.Region)
 	if bucket, _, is := l.Log.Bucket(); is {
-		remedy = fmt.Sprintf("put the values that are still right again: nats kv put %s KEY VALUE", bucket)
+		remedy = fmt.Sprintf("rewrite the values that are still valid: nats kv put %s KEY VALUE", bucket)
 	}
 	return []Trouble{{Kind: TroubleLedger, Region: l.Region, Log: l.Stream, Text: fmt.Sprintf(
-		"%s of %s %s kept in the ledger of %s, acknowledged once and not at %s any more (what a producer sent again is in the log already); look at them: geomq ledger ls --region %s; %s",
+		"%s of %s %s in the ledger of %s: acknowledged, but no longer at %s (messages that a producer retried are already in the log); list them: geomq ledger ls --region %s; %s",
 		geo.Entries(n), l.Stream, geo.Are(n), l.Region, offsets, l.Region, remedy)}}
 }
 
-// takes tells whether producers can write to a log of the region.
+// writable reports whether producers can write to any log of the region.
 func (s *Status) takes(region geo.Region) bool {
 	return slices.ContainsFunc(s.Logs, func(l Log) bool {
 		return l.Region == region && l.Origin == region && !l.Control() && l.State == LogOpen
 	})
 }
 
-// troubles tells of a disk; taken says that the region takes entries all the same.
+// findProblems reports a disk that is low, full or failing. regionWritable means that the region still accepts writes.
 func (d Disk) troubles(taken bool) []Trouble {
 	t := Trouble{Kind: TroubleDisk, Grave: true, Region: d.Region, Node: d.Node}
 	free := "little"
@@ -250,29 +249,29 @@ func (d Disk) troubles(taken bool) []Trouble {
 	}
 	switch d.State {
 	case DiskLow:
-		t.Text = fmt.Sprintf("%s/%s has %s of its disk free, below %d %%: its replicas have stopped; make room, and they go on by themselves",
+		t.Text = fmt.Sprintf("%s/%s has %s of its disk free, below %d %%: its replicas have stopped; free some space and they resume automatically",
 			d.Region, d.Node, free, d.StopReplicas)
 	case DiskFull:
 		if taken {
-			t.Text = fmt.Sprintf("%s/%s has %s of its disk free, below %d %%; make room, and it does its part again by itself",
+			t.Text = fmt.Sprintf("%s/%s has %s of its disk free, below %d %%; free some space and it resumes automatically",
 				d.Region, d.Node, free, d.FenceOrigins)
 			break
 		}
-		t.Text = fmt.Sprintf("%s/%s has %s of its disk free, below %d %%: producers are refused there; make room, and its logs open by themselves",
+		t.Text = fmt.Sprintf("%s/%s has %s of its disk free, below %d %%: producers are refused there; free some space and its logs reopen automatically",
 			d.Region, d.Node, free, d.FenceOrigins)
 	case DiskFailing:
-		t.Text = fmt.Sprintf("the broker of %s/%s refuses writes (%s): geomq restarts it; if that does not help, look at the disk and its file system",
-			d.Region, d.Node, firstText(d.Problem, "after an error of its disk"))
+		t.Text = fmt.Sprintf("the broker of %s/%s refuses writes (%s): geomq restarts it; if that does not help, check the disk and its file system",
+			d.Region, d.Node, firstText(d.Problem, "after a disk error"))
 	default:
 		return nil
 	}
 	return []Trouble{t}
 }
 
-// namedRanges is how many ranges a sentence names.
+// maxNamedRanges limits the ranges that a message lists.
 const namedRanges = 3
 
-// listed is e.g. "5…9, 12 and 3 ranges more (48 in all)".
+// formatRanges formats ranges like "5…9, 12 and 3 more ranges (48 in total)".
 func listed(ranges geo.Ranges) string {
 	var parts []string
 	for _, r := range ranges[:min(len(ranges), namedRanges)] {
@@ -280,12 +279,12 @@ func listed(ranges geo.Ranges) string {
 	}
 	text := strings.Join(parts, ", ")
 	if more := len(ranges) - namedRanges; more > 0 {
-		text += fmt.Sprintf(" and %d ranges more (%d in all)", more, ranges.Len())
+		text += fmt.Sprintf(" and %d more ranges (%d in total)", more, ranges.Len())
 	}
 	return text
 }
 
-// ago is a duration as people say it.
+// ago formats a duration in seconds, minutes or hours.
 func ago(d time.Duration) string {
 	switch {
 	case d < 2*time.Minute:
@@ -296,9 +295,8 @@ func ago(d time.Duration) string {
 	return fmt.Sprintf("%.0f h", d.Hours())
 }
 
-// StreamOf names the CommitLog of l as its stream is named. Where a node of an older version
-// told of l, only the logs tell a sole queue from queue 0 of several; where none is known it
-// is taken for sole.
+// StreamOf returns the stream name of l's CommitLog. Older versions do not report it, and then only s.Logs
+// distinguishes a sole queue from queue 0. If the log is unknown, a sole queue is assumed.
 func (s *Status) StreamOf(l Link) string {
 	if l.Stream != "" {
 		return l.Stream
@@ -314,7 +312,7 @@ func (s *Status) StreamOf(l Link) string {
 	return fmt.Sprintf("%s-%s@%s", l.Log, l.Queue, l.Origin)
 }
 
-// namedLinks are the links of s, each with its Stream.
+// namedLinks returns the links of s with Stream filled in.
 func (s *Status) namedLinks() []Link {
 	links := slices.Clone(s.Links)
 	for i := range links {

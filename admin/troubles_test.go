@@ -9,7 +9,7 @@ import (
 	"geomq/geo/states"
 )
 
-// lacks adds a link that is halted since nobody has ranges.
+// haltedByGap adds a link that is halted because no holder has ranges.
 func lacks(region geo.Region, cause string, ranges ...geo.Range) func(*Status) {
 	return func(s *Status) {
 		halted(region, cause)(s)
@@ -20,7 +20,7 @@ func lacks(region geo.Region, cause string, ranges ...geo.Range) func(*Status) {
 
 func disk(d Disk) func(*Status) { return func(s *Status) { s.Disks = append(s.Disks, d) } }
 
-// pairOf has a log kept by a master, and a slave that has been silent for so many seconds.
+// pairOf gives a log a master and a slave that has been offline for that many seconds.
 func pairOf(silent float64) func(*Log) {
 	return func(l *Log) {
 		l.Election = &Election{Term: 1}
@@ -28,7 +28,7 @@ func pairOf(silent float64) func(*Log) {
 	}
 }
 
-// trio has a log kept by a majority of brokers, of which one has been silent for so long.
+// trio gives a log three copies, one of which has been offline for that many seconds.
 func trio(silent float64) func(*Log) {
 	return func(l *Log) {
 		l.Copies = []Copy{{Node: "n1", Master: true, InSync: true}, {Node: "n2", InSync: true}, {Node: "n3", Offline: true, SilentSeconds: silent}}
@@ -59,13 +59,13 @@ func TestWhatAPersonShouldSeeTo(t *testing.T) {
 	}{
 		"all well": {three(at, held("us-east", 9), held("eu-west", 9)), false, ""},
 		"retention overtook a replica": {three(at, held("us-east", 19), held("ap-south", 19), held("eu-west", 4, in(LogHalted)), lacks("eu-west", "trimmed", geo.Range{First: 5, Last: 9})), true,
-			"the replica of ORDERS@us-east in eu-west has stopped 3 min ago (trimmed): the origin begins at 10; nobody that was asked has offsets 5…9: bring back a region that has them, or go on without them: geomq link accept-gap ORDERS@us-east --region eu-west"},
+			"the replica of ORDERS@us-east in eu-west stopped 3 min ago (trimmed): the origin begins at 10; no reachable holder has offsets 5…9: bring back a region that has them, or skip them: geomq link accept-gap ORDERS@us-east --region eu-west"},
 		"a replica that contradicts": {three(at, held("us-east", 9), held("ap-south", 9), halted("eu-west", "conflict")), true,
-			"the replica of ORDERS@us-east in eu-west has stopped (conflict); compare the holders: geomq verify ORDERS@us-east; see what a repair would do: geomq log repair ORDERS@us-east --region eu-west --dry-run"},
-		"versions": {three(at, halted("eu-west", "version")), true, "the replica of ORDERS@us-east in eu-west has stopped (version); upgrade the older node: geomq region ls"},
-		"unfit":    {three(at, halted("eu-west", "refused")), true, "the replica of ORDERS@us-east in eu-west has stopped (refused); mend what the reason names, or rebuild the replica: geomq log repair ORDERS@us-east --region eu-west --dry-run"},
+			"the replica of ORDERS@us-east in eu-west stopped (conflict); compare the holders: geomq verify ORDERS@us-east; see what a repair would do: geomq log repair ORDERS@us-east --region eu-west --dry-run"},
+		"versions": {three(at, halted("eu-west", "version")), true, "the replica of ORDERS@us-east in eu-west stopped (version); upgrade the older node: geomq region ls"},
+		"unfit":    {three(at, halted("eu-west", "refused")), true, "the replica of ORDERS@us-east in eu-west stopped (refused); fix the cause, or rebuild the replica: geomq log repair ORDERS@us-east --region eu-west --dry-run"},
 		"opening": {three(at, held("us-east", 9, opening), held("eu-west", 9)), true,
-			"ORDERS@us-east is closed: its tail may be lost. It waits for eu-west and ap-south. Producers are refused in us-east until then, for 18 s more at most"},
+			"ORDERS@us-east is closed: its tail may be lost. It waits for eu-west and ap-south. Producers are refused in us-east until then, for at most 18 s more"},
 		"opening, just begun": {three(at, held("us-east", 9, in(LogOpening)), held("eu-west", 9)), true, "ORDERS@us-east is not open yet in us-east, producers are refused"},
 		"only the control log is opening": {three(at, held("us-east", 9), held("us-east", 9, opening, func(l *Log) { l.Log, l.Stream = "GEOMQ", "GEOMQ@us-east" })), true,
 			"ORDERS@us-east is closed: its tail may be lost. It waits for eu-west and ap-south."},
@@ -80,38 +80,38 @@ func TestWhatAPersonShouldSeeTo(t *testing.T) {
 		"a hole that nobody made": {three(at, held("us-east", 9, func(l *Log) { l.Problem = "offset 7 is missing" }), held("eu-west", 9)), true,
 			"ORDERS@us-east in us-east: offset 7 is missing"},
 		"a damaged origin": {three(at, held("us-east", 9, func(l *Log) { l.Role, l.Lacking = RoleOrigin, geo.Ranges{{First: 2, Last: 3}} }), held("eu-west", 9)), true,
-			"ORDERS@us-east in us-east lacks entries for no recorded reason at offsets 2…3, which are not served on; to get them back from another region's copy, see docs/operating.md, repairing an origin"},
+			"ORDERS@us-east in us-east is missing entries for no recorded reason at offsets 2…3, which are not replicated; to restore them from another region's copy, see docs/operating.md, repairing an origin"},
 		"damaged": {three(at, held("us-east", 9), held("eu-west", 9, func(l *Log) { l.Damaged = geo.Ranges{{First: 1, Last: 1024}} })), true,
-			"ORDERS@us-east in eu-west holds damaged entries at offsets 1…1024, which are not served on; fetch them from another holder: geomq log repair ORDERS@us-east --region eu-west"},
+			"ORDERS@us-east in eu-west has corrupt entries at offsets 1…1024, which are not replicated; fetch them from another holder: geomq log repair ORDERS@us-east --region eu-west"},
 		"lacking in many places": {three(at, held("us-east", 99), held("eu-west", 99, func(l *Log) {
 			l.Lacking = geo.Ranges{{First: 1, Last: 1}, {First: 3, Last: 4}, {First: 6, Last: 6}, {First: 8, Last: 8}, {First: 10, Last: 10}}
-		})), true, "ORDERS@us-east in eu-west lacks entries for no recorded reason at offsets 1, 3…4, 6 and 2 ranges more (6 in all), which are not served on; fetch them from another holder: geomq log repair ORDERS@us-east --region eu-west"},
+		})), true, "ORDERS@us-east in eu-west is missing entries for no recorded reason at offsets 1, 3…4, 6 and 2 more ranges (6 in total), which are not replicated; fetch them from another holder: geomq log repair ORDERS@us-east --region eu-west"},
 		"gaps that were accepted are none": {three(at, held("us-east", 9), held("eu-west", 9, func(l *Log) { l.Gaps = geo.Ranges{{First: 1, Last: 2}} })), false, ""},
 		"in the ledger": {three(at, held("us-east", 9), held("eu-west", 9, func(l *Log) { l.Ledger = &LedgerCount{Entries: 5, Open: 3} })), false,
-			"3 entries of ORDERS@us-east are kept in the ledger of eu-west, acknowledged once and not at their offsets any more (what a producer sent again is in the log already); look at them: geomq ledger ls --region eu-west; publish them again: geomq ledger republish --log ORDERS@us-east --region eu-west"},
+			"3 entries of ORDERS@us-east are in the ledger of eu-west: acknowledged, but no longer at their offsets (messages that a producer retried are already in the log); list them: geomq ledger ls --region eu-west; republish them: geomq ledger republish --log ORDERS@us-east --region eu-west"},
 		"published again": {three(at, held("us-east", 9), held("eu-west", 9, func(l *Log) { l.Ledger = &LedgerCount{Entries: 5} })), false, ""},
 		"a disk with little room": {three(at, disk(Disk{Region: "us-east", Node: "n1", State: DiskLow, Free: 72, Total: 1000, StopReplicas: 10})), true,
-			"us-east/n1 has 7.2 % of its disk free, below 10 %: its replicas have stopped; make room, and they go on by themselves"},
+			"us-east/n1 has 7.2 % of its disk free, below 10 %: its replicas have stopped; free some space and they resume automatically"},
 		"a disk with none": {three(at, disk(Disk{Region: "us-east", Node: "n1", State: DiskFull, Free: 41, Total: 1000, FenceOrigins: 5})), true,
-			"us-east/n1 has 4.1 % of its disk free, below 5 %: producers are refused there; make room, and its logs open by themselves"},
-		"one of three brokers has no room": {three(at, held("us-east", 9, trio(15)), held("eu-west", 9), disk(Disk{Region: "us-east", Node: "n3", State: DiskFull, Total: 1000, FenceOrigins: 5})), true,
-			"n3, a node of us-east, has kept no copies for 15 s: see to its disk; if another one dies, the region's logs take nothing\n" +
-				"us-east/n3 has 0.0 % of its disk free, below 5 %; make room, and it does its part again by itself"},
+			"us-east/n1 has 4.1 % of its disk free, below 5 %: producers are refused there; free some space and its logs reopen automatically"},
+		"one of three brokers has a full disk": {three(at, held("us-east", 9, trio(15)), held("eu-west", 9), disk(Disk{Region: "us-east", Node: "n3", State: DiskFull, Total: 1000, FenceOrigins: 5})), true,
+			"n3, a node of us-east, has not replicated for 15 s: check its disk; if another one fails, the region's logs stop accepting writes\n" +
+				"us-east/n3 has 0.0 % of its disk free, below 5 %; free some space and it resumes automatically"},
 		"a disk that fails": {three(at, disk(Disk{Region: "us-east", Node: "n1", State: DiskFailing, Problem: "input/output error"})), true,
-			"the broker of us-east/n1 refuses writes (input/output error): geomq restarts it; if that does not help, look at the disk and its file system"},
+			"the broker of us-east/n1 refuses writes (input/output error): geomq restarts it; if that does not help, check the disk and its file system"},
 		"a slave that is dead": {three(at, held("us-east", 9, pairOf(15)), held("eu-west", 9)), true,
-			"us-east-2, a node of us-east, has not answered for 15 s: start it; without it the region has no copy to go on with"},
+			"us-east-2, a node of us-east, has not responded for 15 s: start it; without it the region has no copy to fail over to"},
 		"one of three brokers is dead": {three(at, held("us-east", 9, trio(15)), held("us-east", 9, trio(15)), held("eu-west", 9)), true,
-			"n3, a node of us-east, has not answered for 15 s: start it; if another one dies, the region's logs take nothing"},
+			"n3, a node of us-east, has not responded for 15 s: start it; if another one fails, the region's logs stop accepting writes"},
 		"two of three brokers are dead": {three(at, held("us-east", 9, trio(15), func(l *Log) { l.Copies[0].Offline = true }), held("eu-west", 9)), true,
-			"n3, a node of us-east, has not answered for 15 s: start it; too few are left for the region's logs to take entries"},
+			"n3, a node of us-east, has not responded for 15 s: start it; too few nodes are left for the region's logs to accept writes"},
 		"one of three brokers is started again": {three(at, held("us-east", 9, trio(4)), held("eu-west", 9)), false, ""},
-		"its work waits for a copy that is capped": {three(at, returning, pulled("eu-west", 99, 99, ptr(0.1)), pulled("ap-south", 9, 99, ptr(90.0), capped)), false,
-			"us-east is returning, eu-west stands in for it; its work comes home when ap-south has what it lacks of us-east. An order lets no more come than 100 kB a second until 2026-03-01T13:00:00Z. What helps: geomq link unset us-east:ap-south"},
-		"its work does not wait for a copy that rests": {three(at, returning, pulled("eu-west", 99, 99, ptr(0.1)), pulled("ap-south", 9, 99, ptr(90.0), func(l *Link) { l.State, l.Cause, l.HeldBack = LinkWaiting, LinkPaused, HeldByPause })), false,
-			"us-east is returning, eu-west stands in for it; its work comes home when it has caught up and been well for a while, or now: geomq failback us-east"},
+		"failback waits for a rate-limited link": {three(at, returning, pulled("eu-west", 99, 99, ptr(0.1)), pulled("ap-south", 9, 99, ptr(90.0), capped)), false,
+			"us-east is returning, failed over to eu-west; it fails back once ap-south has caught up with us-east. An operator has limited the rate to 100 kB per second until 2026-03-01T13:00:00Z. Fix: geomq link unset us-east:ap-south"},
+		"failback does not wait for a paused link": {three(at, returning, pulled("eu-west", 99, 99, ptr(0.1)), pulled("ap-south", 9, 99, ptr(90.0), func(l *Link) { l.State, l.Cause, l.HeldBack = LinkWaiting, LinkPaused, HeldByPause })), false,
+			"us-east is returning, failed over to eu-west; it fails back once it has caught up and stayed healthy, or now with: geomq failback us-east"},
 		"a witness is dead": {three(at, held("us-east", 9), held("eu-west", 9), witness(15)), true,
-			"office, a witness, has not answered us-east for 15 s: start it; a region that is lost meanwhile may have nobody to decide about it"},
+			"office, a witness, has not responded to us-east for 15 s: start it; until then, a region failure may leave no quorum for failover"},
 		"a witness answers":             {three(at, held("us-east", 9), held("eu-west", 9), witness(0)), false, ""},
 		"a slave that is started again": {three(at, held("us-east", 9, pairOf(4)), held("eu-west", 9)), false, ""},
 		"a disk":                        {three(at, disk(Disk{Region: "us-east", Node: "n1", State: DiskOK, Free: 1, Total: 2})), false, ""},
@@ -123,17 +123,17 @@ func TestWhatAPersonShouldSeeTo(t *testing.T) {
 				texts = append(texts, trouble.Text)
 			}
 			if got := strings.Join(texts, "\n"); got != c.text || v.Grave() != c.grave {
-				t.Errorf("grave %v:\n%s\nwant %v:\n%s", v.Grave(), got, c.grave, c.text)
+				t.Errorf("critical %v:\n%s\nwant %v:\n%s", v.Grave(), got, c.grave, c.text)
 			}
 		})
 	}
 }
 
-// TestOrdersThatKeepARegionFromBeingSafe are named once each, with what lifts them.
+// Each is reported once, with the command that lifts it.
 func TestOrdersThatKeepARegionFromBeingSafe(t *testing.T) {
 	caps := func(l *Link) { l.HeldBack, l.MaxRate = HeldByCap, 10_000 }
 	rests := func(l *Link) {
-		l.HeldBack, l.State, l.Cause, l.Reason = HeldByPause, LinkWaiting, LinkPaused, "an order has it rest until noon"
+		l.HeldBack, l.State, l.Cause, l.Reason = HeldByPause, LinkWaiting, LinkPaused, "until noon"
 	}
 	ordered := func(applied geo.Offset) Status {
 		return three(held("us-east", 900), held("eu-west", applied), held("ap-south", 100),
@@ -143,19 +143,19 @@ func TestOrdersThatKeepARegionFromBeingSafe(t *testing.T) {
 	for _, trouble := range Judge(ordered(200)).Troubles {
 		texts = append(texts, trouble.Text)
 	}
-	want := "us-east is not safe to lose while the copy in eu-west is behind. An order lets no more come than 10 kB a second. What helps: geomq link unset us-east:eu-west\n" +
-		"us-east is not safe to lose while the copy in ap-south is behind. The link rests: an order has it rest until noon. What helps: geomq link resume us-east:ap-south"
+	want := "us-east is not safe to lose while the replica in eu-west lags. An operator has limited the rate to 10 kB per second. Fix: geomq link unset us-east:eu-west\n" +
+		"us-east is not safe to lose while the replica in ap-south lags. The link is paused: until noon. Fix: geomq link resume us-east:ap-south"
 	if got := strings.Join(texts, "\n"); got != want {
 		t.Errorf("%s\nwant\n%s", got, want)
 	}
 	s := ordered(200)
 	s.Verdict = Judge(s)
-	wakes := "us-east is not safe to lose: 700 entries are nowhere else, the oldest for 60 s. An order lets no more come than 10 kB a second. What helps: geomq link unset us-east:eu-west"
+	wakes := "us-east is not safe to lose: 700 entries are not replicated, the oldest for 60 s. An operator has limited the rate to 10 kB per second. Fix: geomq link unset us-east:eu-west"
 	if all := s.Waking(); len(all) != 1 || all[0].Kind != TroubleRisk || all[0].Text != wakes {
 		t.Errorf("%+v", all)
 	}
 	if s.Scope = ScopeLocal; len(s.Waking()) > 0 {
-		t.Error("a node that asks nobody can't know")
+		t.Error("a local status must not report a risk")
 	}
 	if all := Judge(ordered(900)).Troubles; len(all) > 0 {
 		t.Errorf("it is safe to lose: %+v", all)
@@ -169,8 +169,7 @@ func TestTheGraveComesFirst(t *testing.T) {
 	}
 }
 
-// TestAnOpeningOriginStillCounts: what it has is known while it asks the others, and
-// that a replica has more is no loss.
+// A recovering origin's offsets are known, and a replica that is ahead is not a loss.
 func TestAnOpeningOriginStillCounts(t *testing.T) {
 	for last, code := range map[geo.Offset]int{5: 0, 9: 0, 12: 1} {
 		if v := Judge(three(held("us-east", last, in(LogOpening)), held("eu-west", 9))); v.Code != code {
@@ -179,8 +178,7 @@ func TestAnOpeningOriginStillCounts(t *testing.T) {
 	}
 }
 
-// TestWhatOneNodeOfARegionKnowsIsKept: the node that leads scrubs, another one
-// reaches further.
+// The leader has the scrub results and another node has the higher offset.
 func TestWhatOneNodeOfARegionKnowsIsKept(t *testing.T) {
 	leads := func(s *Status) {
 		held("eu-west", 8, func(l *Log) {
@@ -195,6 +193,6 @@ func TestWhatOneNodeOfARegionKnowsIsKept(t *testing.T) {
 		t.Errorf("%+v", l)
 	}
 	if len(out.Disks) != 1 || out.Disks[0].Node != "a" {
-		t.Errorf("a node speaks for its own disk only: %+v", out.Disks)
+		t.Errorf("a node may report only its own disk: %+v", out.Disks)
 	}
 }

@@ -8,10 +8,10 @@ import (
 	"geomq/geo/states"
 )
 
-// unheard are the links of regions that don't answer, by what others know of their logs: without them
-// it would seem that there are no such copies.
+// unreachableLinks synthesizes the links of regions that do not respond from other regions' logs. Otherwise their
+// replicas would seem not to exist.
 func (s *Status) unheard() (all []Link) {
-	if s.Scope != ScopeAll { // a node tells of its own region's links
+	if s.Scope != ScopeAll { // a node reports only its own region's links
 		return nil
 	}
 	silent := slices.DeleteFunc(slices.Clone(s.Regions), func(r Region) bool { return r.State == RegionUp || s.isWitness(r.Name) })
@@ -38,16 +38,16 @@ func (s *Status) unheard() (all []Link) {
 	return all
 }
 
-// silence says since when nobody of the region answers, and what to do.
+// unreachableText describes why and since when the region is unreachable, and what to do.
 func (r *Region) silence() string {
 	away := r.Standing.State == states.Suspect || r.Standing.State == states.Down
 	switch {
 	case r.State == RegionSlow:
-		return fmt.Sprintf("%s is too slow to answer: ask again", r.Name)
+		return fmt.Sprintf("%s responds too slowly: try again", r.Name)
 	case !r.Stopped.IsZero():
-		return fmt.Sprintf("%s was stopped in good order at %s: start its nodes when it is to go on", r.Name, r.Stopped.UTC().Format(time.RFC3339))
+		return fmt.Sprintf("%s was shut down cleanly at %s: start its nodes to resume", r.Name, r.Stopped.UTC().Format(time.RFC3339))
 	case away && !r.Standing.Since.IsZero():
-		return fmt.Sprintf("%s is %s since %s: start its nodes, or mend the path to them", r.Name, r.Standing.State, r.Standing.Since.UTC().Format(time.RFC3339))
+		return fmt.Sprintf("%s has been %s since %s: start its nodes, or check the network", r.Name, r.Standing.State, r.Standing.Since.UTC().Format(time.RFC3339))
 	}
-	return fmt.Sprintf("%s does not answer: start its nodes, or mend the path to them", r.Name)
+	return fmt.Sprintf("%s does not respond: start its nodes, or check the network", r.Name)
 }

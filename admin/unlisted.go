@@ -9,34 +9,34 @@ import (
 	"geomq/geo"
 )
 
-// Unlisted is who came to a node with a users file in the last day without being a user that it lists.
+// Unlisted lists the clients that connected to a node in the last 24 h without being in its users file.
 type Unlisted struct {
 	Region geo.Region `json:"region"`
 	Node   string     `json:"node"`
-	// Refuses says that the node lets in nobody else than users.
+	// Refuses means that the node rejects unlisted clients.
 	Refuses bool `json:"refuses"`
-	// Unrestricted are the listed users who have all rights at brokers.
+	// Unrestricted lists the users with full permissions at brokers.
 	Unrestricted []string `json:"unrestricted,omitempty"`
-	// Came have come in, Refused were turned away; the newest first, in both.
+	// Came lists accepted clients and Refused lists rejected ones, both newest first.
 	Came    []Visitor `json:"came"`
 	Refused []Visitor `json:"refused"`
 }
 
-// Visitor is a program as it introduced itself.
+// Visitor describes an unlisted client as it identified itself.
 type Visitor struct {
-	// Address is the host that it came from; behind a gateway, that one's.
+	// Address is the client's host, or that of its gateway.
 	Address string `json:"address"`
-	// Client is what the program calls its connection, User how it wanted to log in, and Certificate the
-	// subject of what it has shown.
+	// Client is the connection name, User is the attempted user name, and Certificate is the subject of its
+	// certificate.
 	Client      string `json:"client,omitempty"`
 	User        string `json:"user,omitempty"`
 	Certificate string `json:"certificate,omitempty"`
-	// Reason is why it was turned away.
+	// Reason is why it was rejected.
 	Reason string    `json:"reason,omitempty"`
 	Last   time.Time `json:"last"`
 }
 
-// String introduces v to people, with the reason.
+// String describes v, including the reason.
 func (v Visitor) String() string {
 	text := v.Address
 	if v.Client != "" {
@@ -55,13 +55,13 @@ func (v Visitor) String() string {
 }
 
 const (
-	// namedVisitors is how many a sentence names.
+	// maxNamedClients limits the clients that a message lists.
 	namedVisitors = 5
-	// refusedLately is for how long those are named who were turned away: who should come in tries again.
+	// refusedWindow is how long rejected clients are reported. A legitimate client keeps retrying.
 	refusedLately = 10 * time.Minute
 )
 
-// troubles tells who would be kept out if the unlisted were refused, and who is.
+// problems reports the clients that are rejected, or would be with unlisted: refuse.
 func (u *Unlisted) troubles(now time.Time) (all []Trouble) {
 	add := func(format string, args ...any) {
 		all = append(all, Trouble{Kind: TroubleConfiguration, Region: u.Region, Node: u.Node, Text: fmt.Sprintf("%s/%s ", u.Region, u.Node) + fmt.Sprintf(format, args...)})
@@ -69,13 +69,13 @@ func (u *Unlisted) troubles(now time.Time) (all []Trouble) {
 	switch {
 	case u.Refuses:
 	case len(u.Came) == 0:
-		add("lets in who is not in its users file, and nobody such came in the last day: write unlisted: refuse there when that is so at all nodes")
+		add("accepts unlisted users; none connected in the last 24 h: set unlisted: refuse once that is true of all nodes")
 	default:
-		add("lets in who is not in its users file: %s; give them users, then write unlisted: refuse there", visitors(u.Came))
+		add("accepts unlisted users: %s; create users for them, then set unlisted: refuse", visitors(u.Came))
 	}
 	late := slices.DeleteFunc(slices.Clone(u.Refused), func(v Visitor) bool { return now.Sub(v.Last) > refusedLately })
 	if len(late) > 0 {
-		add("turned away in the last minutes: %s", visitors(late))
+		add("recently rejected: %s", visitors(late))
 	}
 	return all
 }
@@ -87,7 +87,7 @@ func visitors(all []Visitor) string {
 	}
 	text := strings.Join(names, ", ")
 	if more := len(all) - namedVisitors; more > 0 {
-		text += fmt.Sprintf(" and %d more, which geomq status --json names", more)
+		text += fmt.Sprintf(" and %d more, listed by geomq status --json", more)
 	}
 	return text
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// TestWhoIsNotListedIsNamed: before the unlisted are refused, and after that while they try to come back.
+// They are reported both before and after the file starts refusing them.
 func TestWhoIsNotListedIsNamed(t *testing.T) {
 	now := time.Now()
 	app := Visitor{Address: "10.0.0.7", Client: "old app", Certificate: "CN=shop", Last: now}
@@ -16,10 +16,10 @@ func TestWhoIsNotListedIsNamed(t *testing.T) {
 		of   Unlisted
 		want []string
 	}{
-		{Unlisted{}, []string{"nobody such came in the last day: write unlisted: refuse"}},
+		{Unlisted{}, []string{"none connected in the last 24 h: set unlisted: refuse"}},
 		{Unlisted{Came: []Visitor{app, app, app, app, app, app}}, []string{`"old app" from 10.0.0.7 with certificate "CN=shop", "old app"`, "and 1 more"}},
 		{Unlisted{Refuses: true, Refused: []Visitor{long}}, nil},
-		{Unlisted{Refuses: true, Refused: []Visitor{lost, long}}, []string{`turned away in the last minutes: 10.0.0.8 as "billing" (no user has this name and password)`}},
+		{Unlisted{Refuses: true, Refused: []Visitor{lost, long}}, []string{`recently rejected: 10.0.0.8 as "billing" (no user has this name and password)`}},
 	} {
 		st := Status{At: now, Unlisted: []Unlisted{c.of}}
 		found := troubles(st)

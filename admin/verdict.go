@@ -7,98 +7,94 @@ import (
 	"geomq/geo"
 )
 
-// Safety answers the question whether a region can be lost without loss.
+// Safety states whether a region can fail without data loss.
 type Safety string
 
 const (
-	// Safe: every entry that the region originated is in another region too, but for
-	// what came in within Status.ToleranceSeconds.
+	// Safe means that all of the region's entries are replicated, except those of the last Status.ToleranceSeconds.
 	Safe Safety = "yes"
-	// Unsafe: some entries are nowhere else.
+	// Unsafe means that some entries are not replicated.
 	Unsafe Safety = "no"
-	// Uncertain: too little is known to tell.
+	// Uncertain means that there is not enough information.
 	Uncertain Safety = "unknown"
 )
 
-// Verdict says for each region what would be lost with it.
+// Verdict is the safety assessment: the data that would be lost with each region.
 type Verdict struct {
-	// Code is 0 where all regions are safe to lose, 1 where one is not, and 2
-	// where none is known to be unsafe but something is unknown. It is the exit
-	// code of `geomq status`.
+	// Code is the exit code of `geomq status`: 0 if all regions are safe to lose, 1 if any is unsafe, and otherwise 2
+	// if any is uncertain.
 	Code    int             `json:"code"`
 	Regions []RegionVerdict `json:"regions"`
-	// Troubles are what a person should see to, the grave ones first.
+	// Troubles lists the problems that need an operator, critical ones first.
 	Troubles []Trouble `json:"troubles,omitempty"`
 }
 
-// Grave tells whether one of the troubles is.
+// Grave reports whether any problem is critical.
 func (v *Verdict) Grave() bool {
 	return slices.ContainsFunc(v.Troubles, func(t Trouble) bool { return t.Grave })
 }
 
-// TroubleKind says in one word what a Trouble is about.
+// TroubleKind is the category of a problem.
 type TroubleKind string
 
-// The kinds of trouble.
+// Problem categories.
 const (
-	TroubleLog         TroubleKind = "log"    // a log that does not take entries
+	TroubleLog         TroubleKind = "log"    // a log that does not accept entries
 	TroubleLink        TroubleKind = "link"   // a link that waits for an operator
-	TroubleDamage      TroubleKind = "damage" // entries that are missing or damaged
+	TroubleDamage      TroubleKind = "damage" // missing or corrupt entries
 	TroubleGroup       TroubleKind = "group"  // a consumer group that is stuck or has lost messages
 	TroubleDisk        TroubleKind = "disk"
-	TroubleRegion      TroubleKind = "region" // a region that does not do its own work
+	TroubleRegion      TroubleKind = "region" // a region that is unreachable or has failed over
 	TroubleCertificate TroubleKind = "certificate"
 	TroubleLedger      TroubleKind = "ledger" // acknowledged entries that are in no log
-	// TroubleConfiguration is a file that differs from those of others, or that the node does not go by.
+	// TroubleConfiguration is a configuration that differs between nodes or has not been applied.
 	TroubleConfiguration TroubleKind = "configuration"
 )
 
-// TroubleRisk is that of a region whose newest entries are nowhere else for long. The verdict on the region
-// says so, too: it stands among the Troubles that Waking returns only.
+// TroubleRisk is a region with old unreplicated entries. Only Waking returns it, because the region's assessment has
+// the same information.
 const TroubleRisk TroubleKind = "risk"
 
-// troubleKinds are the others, for the metric.
+// troubleKinds lists the other kinds, for the metric.
 var troubleKinds = []TroubleKind{TroubleLog, TroubleLink, TroubleDamage, TroubleDisk, TroubleRegion, TroubleCertificate, TroubleLedger, TroubleGroup, TroubleConfiguration}
 
-// Trouble is something that doesn't mend itself, or not soon.
+// Trouble is a problem that will not resolve itself soon.
 type Trouble struct {
 	Kind TroubleKind `json:"kind"`
-	// Grave troubles keep something from working or from being trusted; others
-	// wait until somebody has time.
+	// Grave marks a critical problem, which affects availability or integrity. Other problems are not urgent.
 	Grave  bool       `json:"grave"`
 	Region geo.Region `json:"region"`
-	// Log is the CommitLog's stream, Node the node; empty where it is about none.
+	// Log (a stream name) and Node identify the subject, if any.
 	Log  string `json:"log,omitempty"`
 	Node string `json:"node,omitempty"`
-	// Gap says that a link waits for offsets that nobody has whom it may ask.
+	// Gap means that a link needs offsets that no available holder has.
 	Gap bool `json:"gap,omitempty"`
 	// Text says what happened, and what to do now.
 	Text string `json:"text"`
 }
 
-// RegionVerdict is the verdict on one region.
+// RegionVerdict is the assessment of one region.
 type RegionVerdict struct {
 	Region geo.Region `json:"region"`
 	Safe   Safety     `json:"safe"`
-	// Entries is how many entries are at most nowhere else. Where Estimated is set it
-	// is no bound: the region can't be heard, and what it took in after its last word
-	// is estimated from its rate.
+	// Entries is an upper bound on the unreplicated entries. If Estimated is set, the region is unreachable and Entries
+	// is an estimate based on its write rate.
 	Entries   uint64 `json:"entries"`
 	Estimated bool   `json:"estimated,omitempty"`
-	// Heard is when a log of a region that can't be heard was heard of last.
+	// Heard is the last heartbeat from an unreachable region's logs.
 	Heard time.Time `json:"heard,omitzero"`
-	// Seconds is the age of the oldest of them, nil where unknown.
+	// Seconds is the age of the oldest unreplicated entry, or nil if unknown.
 	Seconds *float64 `json:"seconds,omitempty"`
-	// Text is the verdict as a sentence, e.g. "SAFE to lose us-east: no, ≤ 412
-	// entries (0.8 s) are nowhere else".
+	// Text is the assessment as a sentence, such as "SAFE to lose us-east: no, ≤ 412 entries (0.8 s) are not
+	// replicated".
 	Text string `json:"text"`
 	// Logs lists the region's own CommitLogs that are not safe.
 	Logs []LogVerdict `json:"logs,omitempty"`
 
-	rivals []string // what second processes of the region's nodes add to Text
+	rivals []string // text about duplicate processes of the region's nodes
 }
 
-// LogVerdict says what of one CommitLog is nowhere else.
+// LogVerdict is the assessment of one CommitLog.
 type LogVerdict struct {
 	Log   geo.LogName `json:"log"`
 	Queue string      `json:"queue"`

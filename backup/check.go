@@ -18,19 +18,19 @@ import (
 	"geomq/node/deletions"
 )
 
-// Report is what Check has found.
+// Report is the result of Check.
 type Report struct {
 	Messages uint64 `json:"messages"`
 	Bytes    uint64 `json:"bytes"`
-	// Sealed are the blocks of logs that were found equal to their origins' seals. Entries without a seal are
-	// the newest of each log, and those of control logs.
+	// Sealed counts the log blocks that match their origin's seals. The newest entries of each log, and control logs,
+	// have no seals.
 	Sealed uint64 `json:"sealed_blocks"`
-	// Damage says what is wrong, as sentences; empty: nothing.
+	// Damage describes each corruption found. It is empty if the backup is intact.
 	Damage []string `json:"damage,omitempty"`
 }
 
-// Check reads all of a backup: each object has to be the one that was written, and each sealed block of a log
-// what its origin has sealed. The error says that it could not be read on; what is damaged stands in the Report.
+// Check verifies a whole backup: each object against its checksum, and each sealed block against its origin's seal.
+// Corruption is listed in the Report; an error means that the check could not be completed.
 func Check(ctx context.Context, from store.Store, x *Index, tell func(Progress)) (*Report, error) {
 	c := &checking{from: from, index: x, report: &Report{}, tell: tell}
 	c.progress.Total, _ = x.Totals()
@@ -48,7 +48,7 @@ func Check(ctx context.Context, from store.Store, x *Index, tell func(Progress))
 		var bad *SegmentError
 		if errors.As(err, &bad) && errors.Is(err, ErrDamaged) {
 			c.report.Damage = append(c.report.Damage, bad.Error())
-			_ = keep(ctx, from, damaged+bad.Segment.Object, struct{}{}) // a single file takes nothing, and has no later backup
+			_ = keep(ctx, from, damaged+bad.Segment.Object, struct{}{}) // a tar file is read-only and is never reused
 			err = nil
 		}
 		if err != nil {
@@ -58,7 +58,7 @@ func Check(ctx context.Context, from store.Store, x *Index, tell func(Progress))
 	return c.report, nil
 }
 
-// CheckNew is Check for what was written for this backup, and the records that prove it.
+// CheckNew is like Check, but reads only the segments written for this backup, plus the seals and journals.
 func CheckNew(ctx context.Context, from store.Store, x *Index, tell func(Progress)) (*Report, error) {
 	fresh := *x
 	fresh.Streams = slices.Clone(x.Streams)
@@ -109,7 +109,7 @@ func (c *checking) stream(ctx context.Context, s *Stream) error {
 	return nil
 }
 
-// log compares a log with its seals on the way.
+// log reads a log and verifies it against its seals.
 func (c *checking) log(ctx context.Context, s *Stream) error {
 	id, _ := s.Log()
 	form, err := archives.FormOf(s.Stream)
@@ -142,7 +142,7 @@ func (c *checking) log(ctx context.Context, s *Stream) error {
 	return p.reach(ctx, geo.BlockOf(s.Last)+1)
 }
 
-// proof compares blocks of a log, whose entries come in order, with the seals that are due.
+// sealVerifier compares the blocks of a log with their seals. Entries must arrive in order.
 type proof struct {
 	check   *checking
 	judge   *mirror.BlockReader
@@ -152,13 +152,13 @@ type proof struct {
 	hasher  entry.Hasher
 }
 
-// reach says that nothing more comes of blocks before next.
+// advance verifies all blocks before next.
 func (p *proof) reach(ctx context.Context, next geo.Block) error {
 	if next == p.at {
 		return nil
 	}
 	for ; len(p.due) > 0 && p.due[0].Block < next; p.due = p.due[1:] {
-		if p.due[0].Block != p.at { // nothing has come of it: all was deleted, or is missing
+		if p.due[0].Block != p.at { // no entries: all were deleted or are missing
 			p.digests.Begin(p.due[0].Block)
 		}
 		err := p.judge.Judge(ctx, p.due[0], &p.digests)
@@ -170,14 +170,14 @@ func (p *proof) reach(ctx context.Context, next geo.Block) error {
 			p.check.report.Damage = append(p.check.report.Damage, differs.Error())
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		} // else it lacks what was given up, and proves nothing
+		} // otherwise the block has abandoned offsets and cannot be verified
 	}
 	p.at = next
 	p.digests.Begin(next)
 	return nil
 }
 
-// find is another stream of the backup.
+// find returns the stream with the given role and name, or nil.
 func (c *checking) find(role saved.Role, name string) *Stream {
 	at := slices.IndexFunc(c.index.Streams, func(s Stream) bool { return s.Role == role && s.Name == name })
 	if at < 0 {
@@ -186,7 +186,7 @@ func (c *checking) find(role saved.Role, name string) *Stream {
 	return &c.index.Streams[at]
 }
 
-// seals are those of the blocks that lie in r as a whole.
+// seals returns the seals of the blocks that lie entirely within r.
 func (c *checking) seals(ctx context.Context, log geo.CommitLog, r geo.Range) (all []geo.Seal, err error) {
 	s := c.find(saved.Seals, archives.SealsOf(log))
 	if s == nil {
@@ -208,7 +208,7 @@ func (c *checking) seals(ctx context.Context, log geo.CommitLog, r geo.Range) (a
 	return all, nil
 }
 
-// learnDeletions reads which entries were removed on purpose.
+// loadDeletions reads the journal of intentional deletions.
 func (c *checking) learnDeletions(ctx context.Context) error {
 	records := journal{}
 	c.deletions = deletions.New(records, false)
@@ -231,10 +231,9 @@ func (c *checking) learnDeletions(ctx context.Context) error {
 	return nil
 }
 
-// deletionsStream is where a region keeps them.
 const deletionsStream = "GEOMQ-DELETIONS"
 
-// journal is a deletions.Store that only reads.
+// journal is a read-only deletions.Store.
 type journal map[string]broker.Record
 
 func (j journal) RecordOf(_ context.Context, key string) (broker.Record, bool, error) {
@@ -245,7 +244,7 @@ func (j journal) RecordOf(_ context.Context, key string) (broker.Record, bool, e
 func (journal) Put(context.Context, string, []byte) (uint64, error) { return 0, errors.ErrUnsupported }
 func (journal) Delete(context.Context, uint64) error                { return errors.ErrUnsupported }
 
-// held is a saved log, as who judges its blocks asks about it.
+// savedLog presents a backed-up log to mirror.BlockReader.
 type held struct {
 	deletions *deletions.Journal
 	log       geo.CommitLog

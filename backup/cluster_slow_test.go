@@ -20,8 +20,8 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// TestSlowAClusterComesBack: a region of three brokers loses all disks, and gets its log back, with streams, buckets
-// and object stores of a client and of a team, and where their readers were.
+// TestSlowClusterIsRestored restores a three-broker region after the loss of all disks: its log, and the streams,
+// buckets, object stores and consumer positions of a client and a team.
 func TestSlowAClusterComesBack(t *testing.T) {
 	sidebyside.Deploy(t, 3)
 	listed := filepath.Join(t.TempDir(), "users.yaml")
@@ -88,11 +88,11 @@ func cluster(t *testing.T, key string) (all []*configs.Config) {
 	return all
 }
 
-// readers is how many consumers a stream has beside the one that works.
+// readers is the number of idle consumers on a stream.
 const readers = 30
 
-// own makes what an owner has beside logs: the stream STOCK at one broker, read up to 7 of 10 messages, and a bucket
-// and an object store at all. Each has the owner's name in it.
+// createClientData creates the unreplicated stream STOCK, with 7 of 10 messages consumed, and a replicated bucket and
+// object store. Each contains the owner's name.
 func own(t *testing.T, js jetstream.JetStream, owner string) {
 	t.Helper()
 	must(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "STOCK", Subjects: []string{"stock"}}))(t)
@@ -110,7 +110,7 @@ func own(t *testing.T, js jetstream.JetStream, owner string) {
 		}
 		return acked == 7
 	})
-	for i := range readers { // a cluster learns of them one by one, behind their stream
+	for i := range readers { // a cluster restores consumers one by one, after their stream
 		must(js.CreateConsumer(t.Context(), "STOCK", jetstream.ConsumerConfig{Durable: fmt.Sprint("reader-", i), AckPolicy: jetstream.AckExplicitPolicy}))(t)
 	}
 	var bucket jetstream.KeyValue
@@ -128,7 +128,7 @@ func isBack(t *testing.T, js jetstream.JetStream, owner string) {
 	t.Helper()
 	next := must(must(js.Consumer(t.Context(), "STOCK", "reader"))(t).Next())(t)
 	if meta := must(next.Metadata())(t); meta.Sequence.Stream != 8 || string(next.Data()) != owner {
-		t.Errorf("the reader of %s goes on at %d, with what %s has published", owner, meta.Sequence.Stream, next.Data())
+		t.Errorf("the consumer of %s resumes at %d, with a message from %s", owner, meta.Sequence.Stream, next.Data())
 	}
 	for i := range readers {
 		if _, err := js.Consumer(t.Context(), "STOCK", fmt.Sprint("reader-", i)); err != nil {
@@ -139,12 +139,12 @@ func isBack(t *testing.T, js jetstream.JetStream, owner string) {
 		t.Errorf("the bucket of %s has %q", owner, e.Value())
 	}
 	large := ""
-	await(t, "the object can be read", func() bool { // not while the brokers elect
+	await(t, "the object can be read", func() bool { // fails during leader election
 		text, err := must(js.ObjectStore(t.Context(), "files"))(t).GetString(t.Context(), "large")
 		large = text
 		return err == nil
 	})
 	if large != strings.Repeat(owner, 100_000) {
-		t.Errorf("%s has an object of %d bytes that is another one", owner, len(large))
+		t.Errorf("%s has a different object of %d bytes", owner, len(large))
 	}
 }

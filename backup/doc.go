@@ -1,27 +1,27 @@
-// Package backup keeps what a region has in a store, and proves it.
+// Package backup creates, verifies and prunes incremental backups of a region.
 //
 //	b, err := backup.Make(ctx, backup.Config{Source: source, Store: store, Keep: 7})
 //	all, err := backup.List(ctx, store)
 //	report, err := backup.Check(ctx, store, b)
 //
-// Package backup/restoring makes a region of it.
+// Package backup/restoring restores a region from a backup.
 //
-// # What is in a store
+// # Store layout
 //
-//	backups/ID        an Index: everything about one backup, written last
-//	data/ID/NUMBER    segments: messages of one stream, as mirror/frames writes them
-//	running/ID/NUMBER segments of a backup that has yet to end, or was killed
+//	backups/ID         the Index of one backup, written last
+//	data/ID/NUMBER     a segment: messages of one stream, in mirror/frames format
+//	running/ID/NUMBER  segment metadata of a running or interrupted backup
 //
 // # Guarantees
 //
-//   - A backup without an Index is none. One with an Index needs no other: what has not changed since an earlier
-//     one stands in both, and goes with the last that names it.
-//   - A segment is believed again only if the node still has its last message, or knows that it is gone.
-//   - One that was killed loses nothing: the next one goes on with what it had written.
-//   - Several may be made at once, by several regions and deployments, at one address.
-//   - What was deleted in the region doesn't come back by a restore, though older segments may still hold it.
+//   - A backup exists only once its Index is written, and does not depend on other indexes. Backups share unchanged
+//     segments; a segment is deleted with the last backup that references it.
+//   - A segment is reused only if the node still has its last message, or knows that it was deleted.
+//   - After an interrupted backup, the next one reuses the segments already written.
+//   - Several regions and deployments may back up to one address concurrently.
+//   - A restore does not bring back deleted messages, although older segments may still contain them.
 //
 // # Failure
 //
-// Any error leaves the backups that are there as they were.
+// A failed backup leaves existing backups unchanged.
 package backup

@@ -20,9 +20,9 @@ import (
 )
 
 var (
-	// ErrNone goes to who asks for a backup that isn't there.
+	// ErrNone is returned when the requested backup does not exist.
 	ErrNone = errors.New("no such backup")
-	// ErrDamaged says that what is kept is not what was written. Older backups may be whole: check them.
+	// ErrDamaged means that a stored object is corrupt or missing. Older backups may still be intact.
 	ErrDamaged = errors.New("the backup is damaged")
 )
 
@@ -30,51 +30,51 @@ const (
 	indexes = "backups/"
 	data    = "data/"
 	running = "running/"
-	// damaged names objects that Check found to be: no later backup uses them.
+	// damaged is the prefix of markers for objects that Check found corrupt. Later backups do not reuse them.
 	damaged  = "damaged/"
 	format   = 1
 	idLayout = "20060102T150405Z"
 )
 
-// Index is all about one backup.
+// Index describes one backup.
 type Index struct {
 	Format int       `json:"format"`
 	ID     string    `json:"id"`
 	Began  time.Time `json:"began"`
 	Ended  time.Time `json:"ended"`
-	// Region has no Streams here.
+	// Region describes the region. Its Streams field is empty.
 	Region  saved.Region `json:"region"`
 	Streams []Stream     `json:"streams"`
-	// Written counts the bytes of messages that were read for this backup, and are in none before.
+	// Written is the number of message bytes that this backup added to the store.
 	Written uint64 `json:"written"`
 }
 
-// Stream is one with its messages.
+// Stream is a backed-up stream and its segments.
 type Stream struct {
 	saved.Stream
 	Segments []Segment `json:"segments,omitempty"`
 }
 
-// Segment is an object with messages of one stream.
+// Segment is an object that holds a range of one stream's messages.
 type Segment struct {
 	Object string `json:"object"`
-	// First and Last are the stretch that it covers; not every number has to have a message.
+	// First and Last bound the range covered, which may have gaps.
 	First geo.Offset `json:"first"`
 	Last  geo.Offset `json:"last"`
-	// Messages and Bytes are how many it holds.
+	// Messages and Bytes count the messages that it holds.
 	Messages uint64 `json:"messages"`
 	Bytes    uint64 `json:"bytes"`
-	// Size is the object's, Sum its SHA-256.
+	// Size and Sum are the object's size and SHA-256.
 	Size int64  `json:"size"`
 	Sum  string `json:"sum"`
-	// Tail is the number of its last message, TailSum that one's digest.
+	// Tail and TailSum are the offset and digest of its last message.
 	Tail    geo.Offset `json:"tail,omitempty"`
 	TailSum string     `json:"tail_sum,omitempty"`
 }
 
 func (s *Segment) covers() geo.Range { return geo.Range{First: s.First, Last: s.Last} }
 
-// Totals are what a backup holds: messages of logs and of others, and how many bytes they have.
+// Totals returns the number of messages and bytes in all streams of the backup.
 func (x *Index) Totals() (messages, bytes uint64) {
 	for i := range x.Streams {
 		messages += x.Streams[i].Messages
@@ -83,7 +83,7 @@ func (x *Index) Totals() (messages, bytes uint64) {
 	return messages, bytes
 }
 
-// Size is what all objects of a backup take in the store; others may share them.
+// Size returns the total size of the backup's objects, including those shared with other backups.
 func (x *Index) Size() (size int64) {
 	for i := range x.Streams {
 		for _, segment := range x.Streams[i].Segments {
@@ -93,28 +93,28 @@ func (x *Index) Size() (size int64) {
 	return size
 }
 
-// newID sorts by time.
+// newID returns a backup ID that sorts by time.
 func newID(now time.Time, region geo.Region) string {
 	nonce := make([]byte, 3)
 	rand.Read(nonce) // never fails
 	return now.UTC().Format(idLayout) + "-" + string(region) + "-" + hex.EncodeToString(nonce)
 }
 
-// begun is when a backup began, by its id.
+// startTime returns the start time encoded in a backup ID.
 func begun(id string) time.Time {
 	text, _, _ := strings.Cut(id, "-")
-	at, _ := time.Parse(idLayout, text) // what is no id is very old
+	at, _ := time.Parse(idLayout, text) // an invalid ID counts as very old
 	return at
 }
 
-// regionOf is the region of a backup, by its id.
+// regionOf returns the region encoded in a backup ID.
 func regionOf(id string) geo.Region {
 	_, rest, _ := strings.Cut(id, "-")
 	return geo.Region(rest[:max(strings.LastIndex(rest, "-"), 0)])
 }
 
-// List reads the indexes of all backups, the oldest first. One that can't be read is in the error, and the
-// others are returned.
+// List returns the indexes of all backups, oldest first. If some are unreadable, it returns the others together with an
+// error.
 func List(ctx context.Context, from store.Store) (all []*Index, err error) {
 	for object, failed := range from.List(ctx, indexes) {
 		if failed != nil {
@@ -131,7 +131,7 @@ func List(ctx context.Context, from store.Store) (all []*Index, err error) {
 	return all, err
 }
 
-// Open reads the index of one backup. The error wraps ErrNone where there is none.
+// Open reads the index of one backup. The error wraps ErrNone if the backup does not exist.
 func Open(ctx context.Context, from store.Store, id string) (*Index, error) {
 	var x Index
 	err := load(ctx, from, indexes+id, &x)
@@ -141,13 +141,13 @@ func Open(ctx context.Context, from store.Store, id string) (*Index, error) {
 	case err != nil:
 		return nil, fmt.Errorf("backup %s: %w", id, err)
 	case x.Format != format || x.ID != id:
-		return nil, fmt.Errorf("backup %s: it has format %d, and this geomq reads %d: use the version that made it (%s)", id, x.Format, format, x.Region.Version)
+		return nil, fmt.Errorf("backup %s has format %d, but this geomq reads format %d: use the version that created it (%s)", id, x.Format, format, x.Region.Version)
 	}
 	return &x, nil
 }
 
-// Newest is the last backup of a region, of any where that is empty. The error wraps ErrNone, or says why the last
-// one can't be read: who is content with an older one names it.
+// Newest returns the latest backup of a region, or of any region if region is empty. The error wraps ErrNone if there
+// is none. If the latest index is unreadable, Newest fails rather than fall back to an older backup.
 func Newest(ctx context.Context, from store.Store, region geo.Region) (*Index, error) {
 	all, err := List(ctx, from)
 	for _, x := range slices.Backward(all) {
@@ -168,7 +168,7 @@ func Newest(ctx context.Context, from store.Store, region geo.Region) (*Index, e
 	return nil, fmt.Errorf("%w at this address", ErrNone)
 }
 
-// newestBehind is x, unless the name of another backup says that it is later.
+// newestByID returns x, or opens the latest backup whose ID shows that it started after x.
 func newestBehind(ctx context.Context, from store.Store, region geo.Region, x *Index) (*Index, error) {
 	last := x.ID
 	for object, err := range from.List(ctx, indexes) {

@@ -9,7 +9,6 @@ import (
 	"geomq/geo"
 )
 
-// TestNoOlderBackupPassesForTheNewest where that one's index can't be read.
 func TestNoOlderBackupPassesForTheNewest(t *testing.T) {
 	t.Parallel()
 	const whole, cut = "20260102T000000Z-east-000002", "20260103T000000Z-us-east-000003"
@@ -25,7 +24,7 @@ func TestNoOlderBackupPassesForTheNewest(t *testing.T) {
 		}
 	}
 	if x, err := backup.Newest(t.Context(), in, "east"); err != nil || x.ID != whole {
-		t.Errorf("an older one, and one of another region, are in the way: %v, %v", x, err)
+		t.Errorf("unreadable indexes of an older backup and of another region must be ignored: %v, %v", x, err)
 	}
 	for _, region := range []geo.Region{"", "us-east"} {
 		if _, err := backup.Newest(t.Context(), in, region); !errors.Is(err, backup.ErrDamaged) || !strings.Contains(err.Error(), cut) {

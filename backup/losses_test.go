@@ -8,8 +8,7 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// TestWhatTheStoreHasLostIsReadAgain: a bucket's rule for old objects, or a copy that was broken off, takes what
-// backups share. The next one does not build on it.
+// TestLostSegmentsAreNotReused covers shared segments that a lifecycle rule deleted or an interrupted copy truncated.
 func TestWhatTheStoreHasLostIsReadAgain(t *testing.T) {
 	t.Parallel()
 	sidebyside.SkipInShort(t)
@@ -25,7 +24,7 @@ func TestWhatTheStoreHasLostIsReadAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r := check(t, at, live.backUp(t, at, 0)); len(r.Damage) > 0 {
-			t.Errorf("the next backup uses what is %s: %v", how, r.Damage)
+			t.Errorf("the next backup reuses a segment that is %s: %v", how, r.Damage)
 		}
 	}
 }

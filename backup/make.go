@@ -14,31 +14,31 @@ import (
 	"geomq/geo/saved"
 )
 
-// Config says what is backed up, and where.
+// Config configures a backup.
 type Config struct {
 	Source Source
 	Store  store.Store
-	// Keep is how many backups of the region stay, this one included; 0: all.
+	// Keep is the number of the region's backups to retain, including this one. Zero retains all.
 	Keep int
-	// Tell, if set, hears how far it is.
+	// Tell, if set, receives progress reports.
 	Tell func(Progress)
-	// Now is the time; time.Now where it is nil.
+	// Now returns the current time. It defaults to time.Now.
 	Now func() time.Time
 }
 
-// Progress is how far something is with the messages of all streams.
+// Progress reports how many messages have been processed across all streams.
 type Progress struct {
 	Stream          string
 	Messages, Bytes uint64
-	// Total is how many messages there are; some need not be read again.
+	// Total is the total number of messages, including those in reused segments.
 	Total uint64
 }
 
-// making is one backup on its way.
+// builder holds the state of a backup in progress.
 type making struct {
 	Config
 	index    Index
-	before   map[string][]Segment // by identity
+	before   map[string][]Segment // existing segments, by stream identity
 	number   int
 	progress Progress
 }
@@ -49,7 +49,7 @@ func (m *making) tell() {
 	}
 }
 
-// Make makes a backup, of what is new since the last one where there is one. The store is left open.
+// Make creates a backup, reusing the segments of the previous one where possible. It does not close the store.
 func Make(ctx context.Context, cfg Config) (*Index, error) {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
@@ -62,7 +62,7 @@ func Make(ctx context.Context, cfg Config) (*Index, error) {
 	m := &making{Config: cfg, index: Index{Format: format, ID: newID(now, region.Region), Began: now.UTC(), Region: region}}
 	streams := inOrder(region.Streams)
 	m.index.Region.Streams = nil
-	// Who removes old backups meanwhile sees this, and leaves what they shared with others.
+	// This marker stops a concurrent Prune from deleting segments that this backup may reuse.
 	if err := keep(ctx, m.Store, running+m.index.ID+"/begun", struct{}{}); err != nil {
 		return nil, err
 	}
@@ -87,8 +87,8 @@ func Make(ctx context.Context, cfg Config) (*Index, error) {
 	return &m.index, m.tidy(ctx)
 }
 
-// inOrder has what refers to others before them, and geomq's own records last: why a log has no entry at an offset
-// is recorded before the entry goes.
+// inOrder sorts streams so that each is saved before those it refers to, with geomq's journals last. The reason for a
+// gap is recorded before the entry is removed, so the journals then explain every gap.
 func inOrder(streams []saved.Stream) []saved.Stream {
 	rank := func(s saved.Stream) int {
 		switch _, isView := s.View(); {
@@ -106,7 +106,7 @@ func inOrder(streams []saved.Stream) []saved.Stream {
 	return streams
 }
 
-// learn finds the segments that are there already.
+// findSegments collects the existing segments that may be reused.
 func (m *making) learn(ctx context.Context) error {
 	m.before = map[string][]Segment{}
 	all, err := List(ctx, m.Store)
@@ -130,7 +130,7 @@ func (m *making) learn(ctx context.Context) error {
 			continue
 		}
 		var p part
-		if err := load(ctx, m.Store, object.Name, &p); err == nil { // else its backup has just ended
+		if err := load(ctx, m.Store, object.Name, &p); err == nil { // otherwise its backup has just finished
 			m.before[p.Stream] = append(m.before[p.Stream], p.Segment)
 		}
 	}
@@ -182,7 +182,7 @@ func lostSegments(ctx context.Context, in store.Store) (func(Segment) bool, erro
 	}, nil
 }
 
-// save brings what the stream has now into the backup.
+// save adds the current contents of a stream to the backup.
 func (m *making) save(ctx context.Context, brief saved.Stream) error {
 	m.progress.Stream = brief.String()
 	m.tell()
@@ -210,7 +210,7 @@ func (m *making) save(ctx context.Context, brief saved.Stream) error {
 		segments = append(segments, segment)
 	}
 	last := s.Last
-	if len(todo) > 0 { // entries may have gone meanwhile, for a reason that the journals have by now
+	if len(todo) > 0 { // entries may have been removed meanwhile; the journals already record why
 		now, err := m.Source.Stream(ctx, brief)
 		if errors.Is(err, admin.ErrNotFound) {
 			return nil
@@ -219,7 +219,7 @@ func (m *making) save(ctx context.Context, brief saved.Stream) error {
 			return err
 		}
 		if !now.Created.Equal(s.Created) || now.Last < last {
-			return errors.New("it was made anew while it was read: start the backup again")
+			return errors.New("the stream was recreated while it was being read: run the backup again")
 		}
 		now.Sources = s.Sources // later positions would be beyond last
 		s = now
@@ -230,7 +230,7 @@ func (m *making) save(ctx context.Context, brief saved.Stream) error {
 	return nil
 }
 
-// upTo is a stream without what stands behind last.
+// upTo returns s truncated after last.
 func upTo(s saved.Stream, last geo.Offset) saved.Stream {
 	s.Last = last
 	s.First = min(s.First, last+1)

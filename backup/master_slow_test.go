@@ -16,8 +16,8 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// TestSlowAMasterIsBackedUp: of a region whose nodes elect a master that one's records count. The region comes back with
-// whichever node is elected then, and a copy of it is a single node.
+// TestSlowMasterSlaveRegionIsRestored checks that the backup is taken from the master, that any node can be elected
+// after the restore, and that a standalone copy is a single node.
 func TestSlowAMasterIsBackedUp(t *testing.T) {
 	sidebyside.Deploy(t, 3)
 	names := []string{"us-east-1", "us-east-2", "us-east-3"}
@@ -53,7 +53,7 @@ func TestSlowAMasterIsBackedUp(t *testing.T) {
 	}
 	r := restoring.Config{Store: folder(t, at), Index: index, Rejoin: true}
 	if _, err := restoring.Into(t.Context(), r, cfgs[0]); !errors.Is(err, restoring.ErrConfig) {
-		t.Errorf("one of several nodes that elect a master is restored: %v", err)
+		t.Errorf("restoring only one node of a master/slave region: %v", err)
 	}
 	if _, err := restoring.Into(t.Context(), r, cfgs...); err != nil {
 		t.Fatal(err)
@@ -68,7 +68,7 @@ func TestSlowAMasterIsBackedUp(t *testing.T) {
 		return err == nil
 	})
 	if m := must(must(next.js.Consumer(t.Context(), "ORDERS@us-east", "reader"))(t).Next())(t); string(m.Data()) != "order 6" {
-		t.Errorf("the reader goes on with %q", m.Data())
+		t.Errorf("the consumer resumes with %q", m.Data())
 	}
 	for _, r := range back {
 		r.stop()
@@ -79,10 +79,10 @@ func TestSlowAMasterIsBackedUp(t *testing.T) {
 	}
 }
 
-// masterOf is the one that its region's nodes have elected.
+// masterOf waits for the region's elected master.
 func masterOf(t *testing.T, all []*region) (master *region) {
 	t.Helper()
-	await(t, "one is the master", func() bool {
+	await(t, "a master is elected", func() bool {
 		for _, r := range all {
 			if saved := must(must(admin.NewClient(r.Admin()))(t).Saved(t.Context(), admin.SavedQuery{Node: r.Name()}))(t); saved.Slave == "" {
 				master = r

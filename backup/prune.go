@@ -10,10 +10,10 @@ import (
 	"geomq/geo"
 )
 
-// abandoned is how long after its beginning a backup without an index counts as one that was killed.
+// abandonedAfter is the age at which a backup without an index is considered dead.
 const abandoned = 24 * time.Hour
 
-// tidy removes what the backup needed on its way, and older ones that are not to be kept.
+// cleanUp removes the backup's temporary objects and prunes old backups.
 func (m *making) tidy(ctx context.Context) error {
 	err := remove(ctx, m.Store, running+m.index.ID+"/")
 	if errors.Is(err, errors.ErrUnsupported) { // a single file
@@ -25,12 +25,12 @@ func (m *making) tidy(ctx context.Context) error {
 	return err
 }
 
-// Prune removes the backups of a region but for the newest ones, and what no backup names. While another one
-// is being made, what they shared stays for the next time.
+// Prune deletes all but the newest backups of a region, and then the unreferenced segments. While another backup is
+// running, segments are left for the next call.
 func Prune(ctx context.Context, in store.Store, region geo.Region, deployment string, most int, now time.Time) error {
 	all, err := List(ctx, in)
 	if err != nil {
-		return err // one that can't be read may name anything
+		return err // an unreadable index may reference any segment
 	}
 	named := map[string]bool{}
 	left := most
@@ -50,7 +50,7 @@ func Prune(ctx context.Context, in store.Store, region geo.Region, deployment st
 			}
 		}
 	}
-	// The order counts: who begins behind this look finds none of what was removed before it.
+	// Order matters: a backup that starts after this check cannot see the indexes deleted above.
 	busy, err := forget(ctx, in, now)
 	if err != nil || busy {
 		return err
@@ -68,7 +68,7 @@ func Prune(ctx context.Context, in store.Store, region geo.Region, deployment st
 	return nil
 }
 
-// forget drops what is known of backups that were killed long ago, and tells whether others are being made.
+// removeAbandoned deletes the metadata of abandoned backups, and reports whether any backup is still running.
 func forget(ctx context.Context, in store.Store, now time.Time) (busy bool, err error) {
 	for object, err := range in.List(ctx, running) {
 		if err != nil {

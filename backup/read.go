@@ -15,7 +15,7 @@ import (
 	"geomq/mirror/frames"
 )
 
-// SegmentError says which messages of a backup can't be had, and why.
+// SegmentError reports a segment that cannot be read.
 type SegmentError struct {
 	Stream  string
 	Segment Segment
@@ -26,11 +26,11 @@ func (e *SegmentError) Error() string {
 	return fmt.Sprintf("messages %d to %d of stream %s (%s): %v", e.Segment.First, e.Segment.Last, e.Stream, e.Segment.Object, e.Err)
 }
 
-// Unwrap gives why.
+// Unwrap returns the underlying error.
 func (e *SegmentError) Unwrap() error { return e.Err }
 
-// Messages are those that a stream had when it was backed up. Each is good until the next one. An error is the
-// last that comes; where a segment is damaged it is a *SegmentError, maybe behind some of its messages.
+// Messages iterates over the messages that a stream had when it was backed up. Each entry is valid until the next
+// iteration. An error ends the sequence. A corrupt segment yields a *SegmentError, possibly after some of its messages.
 func Messages(ctx context.Context, from store.Store, s *Stream) iter.Seq2[*entry.Entry, error] {
 	return func(yield func(*entry.Entry, error) bool) {
 		left := s.Gaps
@@ -55,9 +55,9 @@ func Messages(ctx context.Context, from store.Store, s *Stream) iter.Seq2[*entry
 	}
 }
 
-var errEnough = errors.New("nobody reads on")
+var errEnough = errors.New("iteration stopped")
 
-// eachOf gives what an object has, and then whether it is what was written.
+// readSegment calls each for every message in a segment, and then verifies the checksum.
 func eachOf(ctx context.Context, from store.Store, segment Segment, each func(*entry.Entry) bool) error {
 	object, err := from.Get(ctx, segment.Object)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -86,7 +86,7 @@ func eachOf(ctx context.Context, from store.Store, segment Segment, each func(*e
 		}
 	}
 	if hex.EncodeToString(sum.Sum(nil)) != segment.Sum || count != segment.Messages {
-		return fmt.Errorf("%w: it is another object than was written", ErrDamaged)
+		return fmt.Errorf("%w: the object does not match its checksum", ErrDamaged)
 	}
 	return nil
 }

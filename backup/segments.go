@@ -17,11 +17,11 @@ import (
 	"geomq/mirror/frames"
 )
 
-// segmentBytes is about how many bytes of messages a segment has.
+// segmentBytes is the target size of a segment, in message bytes.
 const segmentBytes = 128 << 20
 
-// reusable are segments of earlier backups with which s can begin: in order, without overlaps, up to the last
-// one whose end is still in the stream, and none of which most is gone. What is left of s is to be read.
+// reusable returns the existing segments that can be reused for s, in order and without overlaps. It skips segments
+// whose messages are mostly deleted, and stops at the last one whose tail still matches the stream.
 func (m *making) reusable(ctx context.Context, s saved.Stream) ([]Segment, error) {
 	candidates := slices.Clone(m.before[identity(s)])
 	slices.SortFunc(candidates, func(a, b Segment) int {
@@ -49,13 +49,13 @@ func (m *making) reusable(ctx context.Context, s saved.Stream) ([]Segment, error
 	return nil, nil
 }
 
-// identity tells a stream from one that had its name before.
+// identity distinguishes a stream from earlier streams with the same name.
 func identity(s saved.Stream) string {
 	return s.String() + " of " + s.Created.UTC().Format("2006-01-02T15:04:05.000000000")
 }
 
-// ends tells whether the stream still has a segment's last message, or knows that it is gone. A power cut may
-// have taken it, and others may have got its number.
+// tailMatches reports whether the stream still has a segment's last message, or knows that it was deleted. After a
+// power failure, the message may be lost and its sequence number reused.
 func (m *making) ends(ctx context.Context, s saved.Stream, last Segment) (bool, error) {
 	if last.Messages == 0 || last.Tail < s.First || s.Gaps.Contains(last.Tail) {
 		return true, nil
@@ -75,8 +75,8 @@ func (m *making) ends(ctx context.Context, s saved.Stream, last Segment) (bool, 
 	return same, nil
 }
 
-// merged leaves out small segments at the end where as much is new: read again with that, they become one. So
-// there are few, however often backups are made.
+// merged drops small trailing segments that are followed by at least as many new messages, so that they are rewritten
+// as one. This keeps the number of segments low however often backups run.
 func (m *making) merged(s saved.Stream, kept []Segment) []Segment {
 	for len(kept) > 0 {
 		last := kept[len(kept)-1]
@@ -88,7 +88,7 @@ func (m *making) merged(s saved.Stream, kept []Segment) []Segment {
 	return kept
 }
 
-// lacking are the stretches of s that no segment covers, none too long for one.
+// missingRanges returns the ranges of s that no segment covers, split to segment size.
 func lacking(s saved.Stream, have []Segment) (all []geo.Range) {
 	covered := geo.Ranges{}
 	for _, segment := range have {
@@ -98,7 +98,7 @@ func lacking(s saved.Stream, have []Segment) (all []geo.Range) {
 	if s.Messages > 0 {
 		most = max(segmentBytes/max(s.Bytes/s.Messages, 1), 1)
 	}
-	if most > geo.BlockSize { // so that a seal's block lies in one
+	if most > geo.BlockSize { // keep each sealed block within one segment
 		most -= most % geo.BlockSize
 	}
 	for _, r := range covered.Without(s.Range()) {
@@ -115,7 +115,7 @@ func lacking(s saved.Stream, have []Segment) (all []geo.Range) {
 	return all
 }
 
-// write brings a stretch of a stream into the store.
+// write stores a range of a stream as a new segment.
 func (m *making) write(ctx context.Context, s saved.Stream, r geo.Range) (Segment, error) {
 	m.number++
 	segment := Segment{Object: fmt.Sprintf("%s%s/%06d", data, m.index.ID, m.number), First: r.First, Last: r.Last}
@@ -165,7 +165,7 @@ func (m *making) download(ctx context.Context, s saved.Stream, segment *Segment,
 	return w.Close()
 }
 
-// part is what is known of a segment before its backup has an index.
+// part records a segment whose backup has no index yet.
 type part struct {
 	Stream  string  `json:"stream"`
 	Segment Segment `json:"segment"`
@@ -175,7 +175,7 @@ func (m *making) note(to *Segment, messages []entry.Entry) error {
 	bytes := uint64(0)
 	for i := range messages {
 		if o := messages[i].Offset; !to.covers().Contains(o) || o <= to.Tail {
-			return fmt.Errorf("message %d came for %s behind %d", o, to.covers(), to.Tail)
+			return fmt.Errorf("unexpected message %d for range %s after message %d", o, to.covers(), to.Tail)
 		}
 		to.Tail = messages[i].Offset
 		bytes += size(&messages[i])
@@ -190,7 +190,7 @@ func (m *making) note(to *Segment, messages []entry.Entry) error {
 	return nil
 }
 
-// size is what JetStream counts for a message.
+// size returns the size of a message as JetStream counts it.
 func size(e *entry.Entry) uint64 {
 	n := uint64(len(e.Subject) + len(e.Header) + len(e.Body) + 30)
 	if len(e.Header) > 0 {

@@ -12,25 +12,25 @@ import (
 	"geomq/geo/saved"
 )
 
-// Source is a region that works.
+// Source reads from a running region.
 type Source interface {
-	// Region is what the region has, with the streams that lie at any of its nodes.
+	// Region describes the region, including the streams on all of its nodes.
 	Region(context.Context) (saved.Region, error)
-	// Stream is all that is known of one of them now; the error wraps admin.ErrNotFound where it is gone.
+	// Stream returns the current state of a stream. The error wraps admin.ErrNotFound if it was deleted.
 	Stream(ctx context.Context, s saved.Stream) (saved.Stream, error)
-	// Messages are those of a stretch, to be read by package mirror/frames.
+	// Messages returns the messages in r, in mirror/frames format.
 	Messages(ctx context.Context, s saved.Stream, r geo.Range) (io.ReadCloser, error)
 }
 
-// Nodes is a region that any node of its deployment leads to.
+// Nodes is a Source that reads a region through the admin API of any node in the deployment.
 type Nodes struct {
 	Client *admin.Client
-	Name   geo.Region // empty: that of the Client's node
+	Name   geo.Region // defaults to the region of the Client's node
 
-	at map[string]string // the node that has a stream
+	at map[string]string // node name, by stream
 }
 
-// Region implements Source. Of a stream that several nodes have, that counts which has come furthest.
+// Region implements Source. If several nodes have a stream, it uses the most advanced copy.
 func (n *Nodes) Region(ctx context.Context) (region saved.Region, err error) {
 	st, err := n.Client.Status(ctx, admin.ScopeLocal)
 	if err != nil {
@@ -48,7 +48,7 @@ func (n *Nodes) Region(ctx context.Context) (region saved.Region, err error) {
 		}
 	}
 	if len(nodes) == 0 {
-		nodes = []string{""} // the answer says what there is instead
+		nodes = []string{""} // the server's error then lists the known regions
 	}
 	n.at = map[string]string{}
 	var failed []error
@@ -64,11 +64,11 @@ func (n *Nodes) Region(ctx context.Context) (region saved.Region, err error) {
 			region = n.add(region, one)
 		}
 	}
-	if len(failed) > 0 { // what it alone has would be missing
+	if len(failed) > 0 { // streams stored only on a failed node would be missing
 		return region, fmt.Errorf("a backup needs all nodes of %s: %w", n.Name, errors.Join(failed...))
 	}
 	if region.Region == "" {
-		return region, fmt.Errorf("no node of %s is its master now (%s): try again in some seconds", n.Name, away)
+		return region, fmt.Errorf("%s currently has no master (%s): try again in a few seconds", n.Name, away)
 	}
 	return region, nil
 }

@@ -53,7 +53,7 @@ func BenchmarkBackupOfAMillion(b *testing.B) {
 	})
 }
 
-// processor is what this process has had of the processors.
+// cpuTime returns the CPU time used by this process.
 func processor(t testing.TB) time.Duration {
 	var used syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &used); err != nil {

@@ -49,7 +49,7 @@ func start(t testing.TB, cfg *configs.Config) *region {
 	return r
 }
 
-// together starts the nodes of one region.
+// startAll starts the nodes of one region.
 func together(t *testing.T, cfgs []*configs.Config) (all []*region) {
 	t.Helper()
 	for _, cfg := range cfgs {
@@ -83,7 +83,7 @@ func launch(t testing.TB, cfg *configs.Config) *region {
 	return r
 }
 
-// await returns when the node answers.
+// await blocks until the node is ready.
 func (r *region) await(t testing.TB) {
 	t.Helper()
 	select {
@@ -111,7 +111,7 @@ func must[T any](value T, err error) func(testing.TB) T {
 	}
 }
 
-// alone is a deployment of one region.
+// singleRegion returns the configuration of a one-region deployment.
 func alone(t testing.TB) *configs.Config {
 	cfg := configs.Defaults()
 	cfg.Region, cfg.Regions = "us-east", []geo.Region{"us-east"}
@@ -140,7 +140,7 @@ func (r *region) publish(t *testing.T, first, last int) {
 	}
 }
 
-// as is a user's way in.
+// as connects as the given user.
 func (r *region) as(t *testing.T, user string) jetstream.JetStream {
 	t.Helper()
 	nc := must(nats.Connect(r.NATS(), nats.UserInfo(user, "secret"), nats.Timeout(time.Minute)))(t)
@@ -148,7 +148,7 @@ func (r *region) as(t *testing.T, user string) jetstream.JetStream {
 	return must(jetstream.New(nc))(t)
 }
 
-// work has the group BILLING finish n entries, and is the offset of the last one.
+// work consumes n messages as the group BILLING, and returns the last offset.
 func (r *region) work(t *testing.T, n int) (last uint64) {
 	t.Helper()
 	var member jetstream.Consumer
@@ -200,8 +200,7 @@ func check(t testing.TB, at string, index *backup.Index) *backup.Report {
 	return must(backup.Check(t.Context(), folder(t, at), index, nil))(t)
 }
 
-// TestARegionComesBackBeside: a region works while it is backed up twice, and a copy of it has everything, and
-// nothing to do with it.
+// TestStandaloneCopyIsCompleteAndIsolated backs up a running region twice, and restores a copy beside it.
 func TestARegionComesBackBeside(t *testing.T) {
 	t.Parallel()
 	sidebyside.SkipInShort(t)
@@ -233,7 +232,7 @@ func TestARegionComesBackBeside(t *testing.T) {
 	}
 	guest := must(admin.Login{User: "guest", Password: "secret"}.Client(live.Admin(), nil))(t)
 	if _, err := (&backup.Nodes{Client: guest}).Region(t.Context()); !errors.Is(err, admin.ErrForbidden) {
-		t.Errorf("who may not have everything gets a backup: %v", err)
+		t.Errorf("a user without the admin role can take a backup: %v", err)
 	}
 
 	at := t.TempDir()
@@ -275,27 +274,27 @@ func TestARegionComesBackBeside(t *testing.T) {
 	}
 	next := must(must(must(again.js.Consumer(t.Context(), "ORDERS@us-east", "reader"))(t).Next())(t).Metadata())(t)
 	if next.Sequence.Stream != 11 {
-		t.Errorf("the reader goes on at %d", next.Sequence.Stream)
+		t.Errorf("the consumer resumes at %d", next.Sequence.Stream)
 	}
 	if got := again.work(t, 1); got != 21 {
-		t.Errorf("the group goes on at %d", got)
+		t.Errorf("the group resumes at %d", got)
 	}
 	if e := must(must(again.as(t, "buyer").KeyValue(t.Context(), "cart"))(t).Get(t.Context(), "item"))(t); string(e.Value()) != "book" {
 		t.Errorf("the team's bucket has %q", e.Value())
 	}
 	if ack := must(again.js.Publish(t.Context(), "orders.1", nil))(t); ack.Sequence <= 3010 {
-		t.Errorf("the copy's log goes on at %d", ack.Sequence)
+		t.Errorf("the copy's log continues at %d", ack.Sequence)
 	}
 	if _, _, err := restoring.Beside(t.Context(), to, restoring.Config{Store: folder(t, at), Index: second}); !errors.Is(err, restoring.ErrNotEmpty) {
 		t.Errorf("a second copy in the same place: %v", err)
 	}
 	if _, err := restoring.Into(t.Context(), restoring.Config{Store: folder(t, at), Index: second, Rejoin: true}, live.cfg); !errors.Is(err, broker.ErrDataInUse) {
-		t.Errorf("into the folder of a node that runs: %v", err)
+		t.Errorf("restoring into the directory of a running node: %v", err)
 	}
 	strangers(t, live, again)
 }
 
-// strangers have nothing to do with each other, though each is told to join the other one.
+// expectIsolated checks that two deployments reject each other, although each is configured to join the other.
 func strangers(t *testing.T, live, again *region) {
 	t.Helper()
 	for _, r := range []*region{live, again} {
@@ -308,20 +307,20 @@ func strangers(t *testing.T, live, again *region) {
 		secret := must(other.cfg.Gossip.Key.Derived())(t)
 		if nc, err := nats.Connect(one.NATS(), nats.UserInfo(broker.LinkUser, broker.LinkPassword(secret))); err == nil {
 			nc.Close()
-			t.Error("a link of one is let in by the other one")
+			t.Error("one deployment accepts a link from the other")
 		}
 		client := must(admin.NewClient(one.Admin()))(t)
-		await(t, "it says that it refuses the other one's gossip", func() bool {
+		await(t, "the status reports the rejected gossip", func() bool {
 			st := must(client.Status(t.Context(), admin.ScopeAll))(t)
 			if n := len(st.Regions[0].Nodes); n != 1 {
 				t.Fatalf("%d nodes are one region", n)
 			}
-			return slices.ContainsFunc(st.Verdict.Troubles, func(trouble admin.Trouble) bool { return strings.Contains(fmt.Sprint(trouble), "refuses gossip") })
+			return slices.ContainsFunc(st.Verdict.Troubles, func(trouble admin.Trouble) bool { return strings.Contains(fmt.Sprint(trouble), "rejects gossip") })
 		})
 	}
 }
 
-// failing is a source that is cut off in the middle of a stream.
+// failing is a source that fails in the middle of a stream.
 type failing struct {
 	*backup.Nodes
 	in string
@@ -338,8 +337,8 @@ func (f *failing) Messages(ctx context.Context, s saved.Stream, r geo.Range) (io
 	}{io.LimitReader(body, 100), body}, nil
 }
 
-// TestWhatGoesWrongOnTheWay: a backup that is broken off leaves none and is taken up again, and a damaged one is
-// found, and not restored.
+// TestInterruptedAndCorruptBackups checks that an interrupted backup leaves no index and is resumed, and that a corrupt
+// one is detected and not restored.
 func TestWhatGoesWrongOnTheWay(t *testing.T) {
 	t.Parallel()
 	sidebyside.SkipInShort(t)
@@ -393,7 +392,7 @@ func TestWhatGoesWrongOnTheWay(t *testing.T) {
 		t.Fatal(err)
 	}
 	if left, _ := filepath.Glob(filepath.Join(at, "damaged", "data", "*", "*")); len(left) > 0 {
-		t.Errorf("%v are remembered, and no backup has them any more", left)
+		t.Errorf("damage markers %v remain for objects that no backup references", left)
 	}
 }
 
@@ -409,8 +408,8 @@ func largest(x *backup.Index) string {
 	return found.Object
 }
 
-// TestALostRegionComesBack: its disk is lost, its last backup is old, and the other region has more. No offset names
-// two entries, and what only the region had is there.
+// TestLostRegionIsRestoredAndCatchesUp restores an old backup while another region has newer entries. No offset is
+// reused, and data that only the lost region had is restored.
 func TestALostRegionComesBack(t *testing.T) {
 	t.Parallel()
 	sidebyside.SkipInShort(t)
@@ -440,13 +439,13 @@ func TestALostRegionComesBack(t *testing.T) {
 	}
 	r := restoring.Config{Store: folder(t, at), Index: index}
 	if _, err := restoring.Into(t.Context(), r, east); !errors.Is(err, restoring.ErrSame) {
-		t.Fatalf("it would join by accident: %v", err)
+		t.Fatalf("the restored node would rejoin without Rejoin: %v", err)
 	}
 	r.Rejoin, r.Skip = true, 1<<40 // nothing may iterate over the gap
 	if _, err := restoring.Into(t.Context(), r, east); err != nil {
 		t.Fatal(err)
 	}
-	east.Broker.OpenWait = time.Minute // for the other region to be found
+	east.Broker.OpenWait = time.Minute // long enough to discover the other region
 	back := start(t, east)
 	stream := must(back.js.Stream(t.Context(), "ORDERS@us-east"))(t)
 	for _, offset := range []uint64{1, 100, 101, 150} {
@@ -461,7 +460,7 @@ func TestALostRegionComesBack(t *testing.T) {
 	if e := must(must(back.js.KeyValue(t.Context(), "conf"))(t).Get(t.Context(), "a"))(t); string(e.Value()) != "b" {
 		t.Errorf("the bucket has %q", e.Value())
 	}
-	await(t, "the other region goes on with it", func() bool {
+	await(t, "the other region replicates the new message", func() bool {
 		s, err := other.js.Stream(t.Context(), "ORDERS@us-east")
 		return err == nil && s.CachedInfo().State.LastSeq == ack.Sequence
 	})

@@ -5,22 +5,21 @@ import (
 	"time"
 )
 
-// Config says what Mirror measures.
+// Config configures Mirror.
 type Config struct {
-	// Events is how many the origins hold.
+	// Events is the number of events in each origin.
 	Events int
-	// Input is an NDJSON file with them, see package events; empty: made up.
+	// Input is an NDJSON file of events (see package events). If empty, events are generated.
 	Input string
-	// Rounds is how many of each side count, for each round trip.
+	// Rounds is the number of measured rounds per side and round-trip time.
 	Rounds int
-	// Delays are the round trips to measure at.
+	// Delays are the round-trip times to simulate.
 	Delays []time.Duration
-	// Dir is the folder for all data, which is left as it was found; empty: a
-	// temporary one.
+	// Dir is the parent directory for temporary data. The default is the system's.
 	Dir string
-	// Profiles is a folder for a CPU profile of every round; empty: none.
+	// Profiles, if set, is a directory for a CPU profile of each round.
 	Profiles string
-	// Progress, if set, is told what is going on, a line at a time.
+	// Progress, if set, receives progress lines.
 	Progress func(string)
 }
 

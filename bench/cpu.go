@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// processorTime is what this process has used so far, in all threads. Unlike the
-// clock it hardly moves with what else the machine does.
+// processorTime returns the CPU time of this process. Unlike wall time, it is barely affected by other load.
 func processorTime() (time.Duration, error) {
 	var usage syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {

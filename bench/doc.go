@@ -1,26 +1,19 @@
-// Package bench measures geomq against what NATS brings itself.
+// Package bench compares geomq replication with JetStream mirrors.
 //
-// Mirror lets a fresh replica catch up with an origin that holds many events:
-// once a geomq region over its link, once a JetStream mirror over a leafnode
-// connection with s2. All servers run in this process, keep their stores on the
-// same disk with the same settings, and go through the same proxies.
+// Mirror measures how fast an empty replica catches up with a full origin: a geomq region over its link, and a
+// JetStream mirror over a leaf node connection with s2. Publish measures publishing to each origin while its replica
+// copies. All servers run in this process, with the same disk, store settings and proxies.
 //
-// Publish has the same two pairs stand, and one client publish to each in turn while its replica
-// copies.
+// # Method
 //
-// Guarantees. Both sides hold the same events and take turns within one run,
-// since figures of different runs on a shared machine can't be compared; who
-// begins alternates. A replica is empty when its round begins; all else that a
-// region keeps stays. Each side has one round for warming up, which is reported
-// and doesn't count. A round begins after a garbage collection and ends when the
-// replica's broker shows the origin's last offset; every entry must then be
-// there. A link's time includes its connecting and asking; a mirror's leafnode
-// connection stands before its time begins.
+// Both sides hold the same events and alternate within one run, because results of different runs on a shared machine
+// are not comparable. The side that goes first also alternates. Only the replica is emptied between rounds. Each side
+// has one warm-up round, which is reported but not counted.
 //
-// Concurrency. Calls share nothing but the machine, so one at a time measures
-// something.
+// A round starts after a garbage collection and ends when the replica's broker shows the origin's last offset, at which
+// point every entry must be present. A link's time includes connecting and the handshake, while the mirror's leaf node
+// connection is established beforehand.
 //
-// Failure. Any error ends the run; a measurement is never made up for.
-//
-// To test against it, run Mirror with some thousand events and one round.
+// Concurrent runs distort each other's results. Any error ends the run. For a quick test, run Mirror with a few
+// thousand events and one round.
 package bench

@@ -26,18 +26,15 @@ const (
 // copied is the log that a round copies.
 var copied = geo.CommitLog{Log: logName, Queue: geo.SoleQueue, Origin: originRegion}
 
-// geomqSide is two regions of one node each. The link from the second into the
-// first, and nothing else, goes through the proxy.
+// geomqSide is two single-node regions. Only the link from the second to the first goes through the proxy.
 //
-// The second region is the same one in all rounds, and loses only its replica in
-// between. Were it to lose its whole disk, its own logs would go on in a new
-// epoch each time, and the rounds would measure how the offsets between are
-// skipped.
+// The second region keeps its data directory between rounds and loses only its replica. With an empty disk its own logs
+// would start a new epoch each time, and the rounds would measure skipping offsets.
 type geomqSide struct {
 	origin *runningNode
 	proxy  *proxy.Proxy
 	gossip string
-	data   string // the second region's
+	data   string // the second region's data directory
 	tune   func(*configs.Link)
 }
 
@@ -52,7 +49,7 @@ func openGeomq(ctx context.Context, dir string) (*geomqSide, error) {
 	}
 	cfg := s.config(originRegion, dir)
 	cfg.Listen.NATS, cfg.Listen.Gossip = nats, s.gossip
-	cfg.Broker.OpenWait = 0 // the other region has yet to begin, and can't have anything
+	cfg.Broker.OpenWait = 0 // the other region has not started and has no data
 	cfg.FillDefaults()
 	if s.origin, err = startNode(ctx, &cfg); err != nil {
 		return nil, errors.Join(err, s.proxy.Close())
@@ -60,7 +57,7 @@ func openGeomq(ctx context.Context, dir string) (*geomqSide, error) {
 	return s, nil
 }
 
-// config is a node's with all defaults of the product.
+// config returns a node configuration with default settings.
 func (s *geomqSide) config(region geo.Region, data string) configs.Config {
 	cfg := configs.Defaults()
 	cfg.Region, cfg.Regions, cfg.Data = region, []geo.Region{originRegion, replicaRegion}, data
@@ -73,8 +70,7 @@ func (s *geomqSide) config(region geo.Region, data string) configs.Config {
 func (s *geomqSide) name() string                { return Geomq }
 func (s *geomqSide) producers() (string, string) { return s.origin.node.NATS(), copied.Stream() }
 
-// attach starts the second region. Its link begins with the first connection to
-// the origin's region.
+// attach starts the second region. Timing starts at its first connection to the origin's region.
 func (s *geomqSide) attach(ctx context.Context, _ string, roundTrip time.Duration) (replica, error) {
 	path := s.proxy.Open(roundTrip)
 	cfg := s.config(replicaRegion, s.data)
@@ -114,12 +110,12 @@ func (r *geomqReplica) began() time.Time { return r.path.Began() }
 func (r *geomqReplica) wire() uint64     { return r.path.Bytes() }
 func (r *geomqReplica) clients() string  { return r.node.NATS() }
 
-// settle waits for the seals, which come behind a burst.
+// settle waits for the seals, which follow a burst.
 func (r *geomqReplica) settle(ctx context.Context, last uint64) error {
 	sealed := func(l admin.Link) bool { return l.Log == logName && l.Seals >= last/geo.BlockSize }
 	for began := time.Now(); !slices.ContainsFunc(r.node.Links(), sealed); {
 		if time.Since(began) > patience {
-			return fmt.Errorf("%w: %s lacks seals after %s", ErrStuck, copied, patience)
+			return fmt.Errorf("%w: %s is missing seals after %s", ErrStuck, copied, patience)
 		}
 		if !sleep.For(ctx, 10*lookEvery) {
 			return ctx.Err()
@@ -142,7 +138,7 @@ type runningNode struct {
 	ended chan error // capacity 1
 }
 
-// startNode returns when the node is ready.
+// startNode starts a node and waits until it is ready.
 func startNode(ctx context.Context, cfg *configs.Config) (*runningNode, error) {
 	n, err := node.New(cfg, node.Options{Version: "bench"})
 	if err != nil {
@@ -162,7 +158,7 @@ func startNode(ctx context.Context, cfg *configs.Config) (*runningNode, error) {
 	}
 }
 
-// close ends the node and waits for it. It is called once.
+// close stops the node and waits for it. It must be called only once.
 func (r *runningNode) close() error {
 	r.stop()
 	return <-r.ended

@@ -13,15 +13,14 @@ import (
 )
 
 const (
-	// inFlight is how many events are published before one has to be acked.
+	// inFlight limits unacknowledged publishes.
 	inFlight = 2000
-	// topics and topic: what the origins capture and what is published to, with
-	// the event's key as the last token, as an import does.
+	// The origins capture topics. Events are published to topic plus their key, as in an import.
 	topics = "orders.>"
 	topic  = "orders.created."
-	// patience is how long nothing may happen at all.
+	// stallTimeout is the longest wait without progress.
 	patience = 30 * time.Second
-	// lookEvery is how often a replica is asked where it stands.
+	// pollInterval is how often a replica's position is checked.
 	lookEvery = 5 * time.Millisecond
 )
 
@@ -42,7 +41,7 @@ func newProducer(url, stream string) (*producer, error) {
 	p.js, err = jetstream.New(p.conn, jetstream.WithPublishAsyncMaxPending(inFlight), jetstream.WithPublishAsyncErrHandler(func(_ jetstream.JetStream, _ *nats.Msg, err error) {
 		select {
 		case p.failed <- err:
-		default: // the first one tells enough
+		default: // keep only the first error
 		}
 	}))
 	if err != nil {
@@ -52,7 +51,7 @@ func newProducer(url, stream string) (*producer, error) {
 	return p, nil
 }
 
-// publish waits where inFlight events are under way.
+// publish blocks while inFlight events are unacknowledged.
 func (p *producer) publish(subject string, body []byte) error {
 	if _, err := p.js.PublishAsync(subject, body, jetstream.WithStallWait(patience)); err != nil {
 		return fmt.Errorf("%s: %w", p.stream, err)
@@ -116,9 +115,8 @@ func load(ctx context.Context, cfg *Config, sides []side) (meanBytes float64, er
 	return float64(size) / float64(sent), nil
 }
 
-// await returns when a stream, which may not exist yet, ends at last, and when it
-// saw that. It must then hold every entry from 1 on. One that stands still is
-// given up on.
+// await waits until a stream, which may not exist yet, reaches last, and returns that time. It fails if the stream
+// stalls or is missing any entry.
 func await(ctx context.Context, url, stream string, last uint64) (time.Time, error) {
 	conn, err := nats.Connect(url)
 	if err != nil {
@@ -143,7 +141,7 @@ func await(ctx context.Context, url, stream string, last uint64) (time.Time, err
 		case state.LastSeq != before:
 			moved = time.Now()
 		case time.Since(moved) > patience:
-			return time.Time{}, fmt.Errorf("%w: %s has stood at %d of %d for %s", ErrStuck, stream, before, last, patience)
+			return time.Time{}, fmt.Errorf("%w: %s has stalled at %d of %d for %s", ErrStuck, stream, before, last, patience)
 		}
 		select {
 		case <-look.C:

@@ -12,35 +12,32 @@ import (
 	"time"
 )
 
-// side is a pair of an origin, which stands during the whole run, and replicas
-// that come one after the other.
+// side is one system under test: a long-lived origin and a sequence of replicas.
 type side interface {
 	name() string
-	// producers is where events are published to the origin, and the name of
-	// its stream.
+	// producers returns the origin's client URL and stream name.
 	producers() (url, stream string)
-	// attach brings up a fresh replica, in dir or where the side keeps such, over a
-	// path of the given round trip, and returns once its catching up has begun.
+	// attach starts an empty replica, in dir or the side's own directory, with the given round-trip time. It returns
+	// once replication has started.
 	attach(ctx context.Context, dir string, roundTrip time.Duration) (replica, error)
 	close() error
 }
 
 // replica is a replica that is catching up.
 type replica interface {
-	// began is when catching up began.
+	// began returns when replication started.
 	began() time.Time
-	// wire is how many bytes have crossed the path since then.
+	// wire returns the bytes transferred since then.
 	wire() uint64
-	// clients is where to ask it for its stream.
+	// clients returns its client URL.
 	clients() string
-	// settle returns when nothing is left to do, here and at the origin, about entries up to last that it holds.
+	// settle waits until neither side has work left for entries up to last.
 	settle(ctx context.Context, last uint64) error
 	close() error
 }
 
-// Mirror measures how fast fresh replicas catch up, geomq's and JetStream's own
-// taking turns. It needs about three times the events' size on disk. The error
-// is ErrConfig, ErrStuck, ErrIncomplete, ctx's, or that of a server.
+// Mirror measures how fast empty replicas catch up, alternating between geomq and JetStream mirrors. It needs about
+// three times the events' size on disk. The error is ErrConfig, ErrStuck, ErrIncomplete, ctx's or a server's.
 func Mirror(ctx context.Context, cfg Config) (*Report, error) {
 	return measure(ctx, cfg, openSides, func(r *run) (err error) {
 		if r.report.MeanBytes, err = load(ctx, r.cfg, r.sides); err != nil {
@@ -55,7 +52,7 @@ func Mirror(ctx context.Context, cfg Config) (*Report, error) {
 	})
 }
 
-// measure starts the origins of all sides for a run, and ends them.
+// measure starts the origins of all sides, calls do, and stops them.
 func measure(ctx context.Context, cfg Config, open func(ctx context.Context, dir string) ([]side, error), do func(*run) error) (report *Report, err error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -65,7 +62,7 @@ func measure(ctx context.Context, cfg Config, open func(ctx context.Context, dir
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	cfg.say("starting what has to be there in %s", dir)
+	cfg.say("starting the origins in %s", dir)
 	sides, err := open(ctx, dir)
 	if err != nil {
 		return nil, err
@@ -102,7 +99,7 @@ type run struct {
 	report Report
 }
 
-// series has the sides take turns. Who begins alternates.
+// series runs all rounds, alternating which side goes first.
 func (r *run) series(delay time.Duration, one func(side side, number int) (Round, error)) error {
 	s := Series{Delay: delay}
 	for number := range r.cfg.Rounds + 1 {
@@ -128,10 +125,10 @@ func describe(r *Round, delay time.Duration, rounds int) string {
 	if r.WarmUp() {
 		name = "warming up"
 	}
-	return fmt.Sprintf("round trip %s, %s: %s %.0f entries/s, %.1f bytes on the wire each, %s of processor time", delay, name, r.Side, r.PerSecond, r.WirePerEntry, r.Processor.Round(time.Millisecond))
+	return fmt.Sprintf("round trip %s, %s: %s %.0f entries/s, %.1f bytes on the wire each, %s of CPU time", delay, name, r.Side, r.PerSecond, r.WirePerEntry, r.Processor.Round(time.Millisecond))
 }
 
-// round lets one fresh replica catch up and takes it down again.
+// round measures one replica's catch-up and removes the replica.
 func (r *run) round(ctx context.Context, side side, number int, delay time.Duration) (round Round, err error) {
 	dir := filepath.Join(r.dir, "replica")
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -172,8 +169,7 @@ func (r *run) figures(side side, number int, took, processor time.Duration, wire
 		Processor: processor, WireBytes: wire, WirePerEntry: float64(wire) / n}
 }
 
-// profile begins a CPU profile if there shall be one; stop may be
-// called more than once.
+// profile starts a CPU profile if configured. stop is idempotent.
 func (r *run) profile(name string) (stop func(), err error) {
 	if r.cfg.Profiles == "" {
 		return func() {}, nil

@@ -10,10 +10,10 @@ import (
 	"geomq/broker/native"
 )
 
-// nativeStream is the origin's name, and its mirror's.
+// nativeStream names both the origin and its mirror.
 const nativeStream = "ORDERS"
 
-// nativeSide is a plain NATS server with leaves that mirror it.
+// nativeSide is a plain NATS server with leaf nodes that mirror it.
 type nativeSide struct {
 	hub   *native.Server
 	proxy *proxy.Proxy
@@ -37,7 +37,7 @@ func openNative(ctx context.Context, dir string) (*nativeSide, error) {
 func (s *nativeSide) name() string                { return Native }
 func (s *nativeSide) producers() (string, string) { return s.hub.URL(), nativeStream }
 
-// attach creates a mirror once the leafnode connection stands.
+// attach creates a mirror once the leaf node is connected.
 func (s *nativeSide) attach(ctx context.Context, dir string, roundTrip time.Duration) (replica, error) {
 	path := s.proxy.Open(roundTrip)
 	leaf, err := native.OpenLeaf(filepath.Join(dir, "data"), s.proxy.Addr())

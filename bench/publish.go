@@ -13,17 +13,15 @@ import (
 	"geomq/client"
 )
 
-// event is one to publish.
 type event struct {
 	subject string
 	body    []byte
 }
 
-// Publish measures how fast one client publishes while one replica copies what it does: in a
-// geomq region, and at a plain NATS server with a mirror, taking turns. A round's time ends with the last
-// acknowledgement, its processor time and bytes when the replica has everything, seals included. The first of Config's
-// Delays is the round trip to the replicas. It needs the events' size four times for every round on disk.
-// Errors are those of Mirror.
+// Publish measures one client's publish rate while one replica copies the log, alternating between geomq and a plain
+// NATS server with a mirror. A round's time ends at the last acknowledgement. Its CPU time and bytes end when the
+// replica has everything, including seals. The round-trip time is cfg.Delays[0]. Each round needs four times the
+// events' size on disk. Errors are as for Mirror.
 func Publish(ctx context.Context, cfg Config) (*Report, error) {
 	return measure(ctx, cfg, openSides, func(r *run) (err error) {
 		all, err := r.events()
@@ -50,7 +48,7 @@ func Publish(ctx context.Context, cfg Config) (*Report, error) {
 	})
 }
 
-// events reads what is published in each round, so that nobody has to meanwhile.
+// events loads the events in advance, so that reading them is not measured.
 func (r *run) events() (all []event, err error) {
 	var size int
 	for e, err := range events.From(r.cfg.Input, r.cfg.Events) {

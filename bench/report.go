@@ -11,7 +11,7 @@ const (
 	Native = "native"
 )
 
-// Report is what Mirror has measured.
+// Report is the result of a benchmark.
 type Report struct {
 	Events int
 	// MeanBytes is the mean length of an event's body.
@@ -20,34 +20,33 @@ type Report struct {
 	Series []Series
 }
 
-// Series is all rounds at one round trip, in the order in which they ran.
+// Series has all rounds at one round-trip time, in the order they ran.
 type Series struct {
 	Delay  time.Duration
-	Rate   int // of the path in bytes per second; 0 is without a limit
+	Rate   int // bandwidth limit in bytes per second; 0 is unlimited
 	Rounds []Round
 }
 
-// Round is one replica's catching up.
+// Round is one measurement of one side.
 type Round struct {
 	Side string
-	// Number counts the pairs of rounds, of which 0 is for warming up.
+	// Number identifies the pair of rounds. Pair 0 is the warm-up.
 	Number int
 	Took   time.Duration
 	// PerSecond is in entries.
 	PerSecond float64
-	// Processor is what the whole process used from the replica's start on.
+	// Processor is the process's CPU time since the replica started.
 	Processor time.Duration
-	// WireBytes is what went over the connection, both directions together.
+	// WireBytes is the traffic in both directions.
 	WireBytes uint64
 	// WirePerEntry is in bytes.
 	WirePerEntry float64
 }
 
-// WarmUp tells whether the round doesn't count.
+// WarmUp reports whether the round is excluded from the results.
 func (r *Round) WarmUp() bool { return r.Number == 0 }
 
-// Ratio is the median of geomq's entries per second in terms of native's, over
-// pairs of rounds next to each other.
+// Ratio returns the median ratio of geomq's throughput to native's, over adjacent pairs of rounds.
 func (s *Series) Ratio() float64 {
 	var ratios []float64
 	for i := range s.Rounds {
@@ -61,17 +60,17 @@ func (s *Series) Ratio() float64 {
 	return median(ratios)
 }
 
-// PerSecond is the median of a side's entries per second.
+// PerSecond returns a side's median entries per second.
 func (s *Series) PerSecond(side string) float64 {
 	return median(s.each(side, func(r *Round) float64 { return r.PerSecond }))
 }
 
-// Processor is the median of a side's processor time.
+// Processor returns a side's median CPU time.
 func (s *Series) Processor(side string) time.Duration {
 	return time.Duration(median(s.each(side, func(r *Round) float64 { return float64(r.Processor) })))
 }
 
-// WirePerEntry is the median of a side's bytes on the wire for each entry.
+// WirePerEntry returns a side's median wire bytes per entry.
 func (s *Series) WirePerEntry(side string) float64 {
 	return median(s.each(side, func(r *Round) float64 { return r.WirePerEntry }))
 }

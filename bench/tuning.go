@@ -9,7 +9,7 @@ import (
 	"geomq/configs"
 )
 
-// Usual is the side of Tuning with all defaults of the product.
+// DefaultVariant names the Tuning side with default settings.
 const Usual = "defaults"
 
 // variants each change one setting of links.
@@ -25,7 +25,7 @@ var variants = []struct {
 	{"compression none", func(l *configs.Link) { l.Compression = configs.CompressionNone }},
 }
 
-// variant is geomq with other settings of links.
+// variant is geomq with different link settings.
 type variant struct {
 	*geomqSide
 	of  string
@@ -39,9 +39,8 @@ func (v variant) attach(ctx context.Context, dir string, roundTrip time.Duration
 	return v.geomqSide.attach(ctx, dir, roundTrip)
 }
 
-// Tuning measures how fast fresh replicas catch up with one setting of their link changed at a time,
-// at each of cfg.Delays and of rates, in bytes per second; 0 is without a limit. Errors are as
-// Mirror's.
+// Tuning measures catch-up speed with one link setting changed at a time, for each of cfg.Delays and rates. Rates are
+// in bytes per second, and 0 is unlimited. Errors are as for Mirror.
 func Tuning(ctx context.Context, cfg Config, rates []int) (*Report, error) {
 	open := func(ctx context.Context, dir string) ([]side, error) {
 		g, err := openGeomq(ctx, filepath.Join(dir, Geomq))
@@ -70,7 +69,7 @@ func Tuning(ctx context.Context, cfg Config, rates []int) (*Report, error) {
 	})
 }
 
-// Width is a rate in bytes per second for people.
+// FormatBandwidth formats a rate given in bytes per second.
 func Width(rate int) string {
 	if rate == 0 {
 		return "no limit"
@@ -78,7 +77,7 @@ func Width(rate int) string {
 	return fmt.Sprintf("%d Mbit/s", rate*8/1e6)
 }
 
-// Best is the side that was the fastest, and how fast the defaults were in terms of it.
+// Best returns the fastest side and the defaults' throughput relative to it.
 func (s *Series) Best() (side string, ratio float64) {
 	best := 0.0
 	for _, v := range variants {

@@ -14,7 +14,7 @@ import (
 	"geomq/geo/entry"
 )
 
-// without is entries without those at some offsets.
+// without returns entries except those at the given offsets.
 func without(entries []entry.Entry, offsets ...geo.Offset) []entry.Entry {
 	var left []entry.Entry
 	gone := map[geo.Offset]bool{}
@@ -29,8 +29,7 @@ func without(entries []entry.Entry, offsets ...geo.Offset) []entry.Entry {
 	return left
 }
 
-// TestDeletedEntriesStayAway: from the middle, the front, the end, all of a
-// stretch; again, and of what never was; and after a restart.
+// The cases are the middle, the front, the end, a whole range, a repeated deletion, nonexistent offsets and a restart.
 func TestDeletedEntriesStayAway(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "us-east")
@@ -61,12 +60,12 @@ func TestDeletedEntriesStayAway(t *testing.T) {
 		} {
 			listed, err := l.Missing(deadline(t), c.in)
 			if err != nil || fmt.Sprint(listed) != c.want {
-				t.Errorf("of %v is missing %v, %v, want %s", c.in, listed, err, c.want)
+				t.Errorf("Missing(%v) = %v, %v, want %s", c.in, listed, err, c.want)
 			}
 			if in := c.in.Intersect(extentOf(t, l).Range()); in.Len() > 0 {
 				scanned, err := byReading.Missing(deadline(t), in)
 				if err != nil || fmt.Sprint(scanned) != c.want {
-					t.Errorf("of %v is missing %v by reading, %v, want %s", c.in, scanned, err, c.want)
+					t.Errorf("Missing(%v) by scanning = %v, %v, want %s", c.in, scanned, err, c.want)
 				}
 			}
 		}
@@ -94,7 +93,7 @@ func offsets(first, last geo.Offset) (all []geo.Offset) {
 	return all
 }
 
-// TestALargeHoleCanBeListed: a margin at a high rate.
+// The hole is as large as the safety margin at a high message rate.
 func TestALargeHoleCanBeListed(t *testing.T) {
 	t.Parallel()
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)

@@ -11,7 +11,7 @@ import (
 	"geomq/geo/entry"
 )
 
-// TestEntriesAreKeptAsTheyAre in a replica, and in an origin that gets its own back.
+// It covers a replica and a restored origin.
 func TestEntriesAreKeptAsTheyAre(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	t.Run("replica", func(t *testing.T) { keptAsTheyAre(t, openReplica(t, b, 1)) })
@@ -33,13 +33,13 @@ func TestEntriesAreKeptAsTheyAre(t *testing.T) {
 	}
 }
 
-// keptAsTheyAre appends entries of several ages to an empty log, and publishes what stands
-// there then on, headers and all.
+// checkAgesPreserved appends entries of several ages to an empty log, and republishes the stored messages with their
+// headers.
 func keptAsTheyAre(t *testing.T, l *CommitLog) {
 	t.Helper()
 	now := time.Now()
 	ages := []time.Duration{3 * time.Hour, 2 * time.Hour, 4 * time.Hour, 0, -time.Hour}
-	kept := []time.Duration{3 * time.Hour, 2 * time.Hour, 2 * time.Hour, 0, 0} // time doesn't go back, nor ahead of the clock
+	kept := []time.Duration{3 * time.Hour, 2 * time.Hour, 2 * time.Hour, 0, 0} // timestamps never decrease or exceed the clock
 	entries := made(1, geo.Offset(len(ages)))
 	for i := range entries {
 		entries[i].Header = []byte("NATS/1.0\r\nNats-Msg-Id: same\r\nNats-Expected-Last-Sequence: 77\r\nNats-TTL: 5s\r\n\r\n")
@@ -63,7 +63,7 @@ func keptAsTheyAre(t *testing.T, l *CommitLog) {
 			t.Fatal(err)
 		}
 		if off := response.Message.Time.Sub(now.Add(-kept[i])); off < 0 || off > time.Minute {
-			t.Errorf("entry %d of %s ago is kept as if %s newer than it should be", i+1, ages[i], off)
+			t.Errorf("entry %d of age %s has a timestamp that is %s too new", i+1, ages[i], off)
 		}
 		header, err := nats.DecodeHeadersMsg(response.Message.Header)
 		if err != nil || header.Get("Gq-Nats-Msg-Id") != "same" {
@@ -71,7 +71,7 @@ func keptAsTheyAre(t *testing.T, l *CommitLog) {
 		}
 		ack, err := js.PublishMsg(&nats.Msg{Subject: "next." + string(l.id.Log) + ".x", Header: header, Data: response.Message.Data})
 		if err != nil || ack.Duplicate || ack.Sequence != uint64(i)+1 {
-			t.Errorf("entry %d is published on with %v: %v, %v", i+1, header, ack, err)
+			t.Errorf("republishing entry %d with %v: %v, %v", i+1, header, ack, err)
 		}
 	}
 	sameEntries(t, readTo(t, l, 1, 5), entries)
@@ -79,9 +79,9 @@ func keptAsTheyAre(t *testing.T, l *CommitLog) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i, e := range readTo(t, next, 1, 5) { // at the same offsets, and yet not taken for the entries of the log before
+	for i, e := range readTo(t, next, 1, 5) { // same offsets, but they must not be decoded as escaped entries
 		if entry.Value(e.Header, "Geomq-Time") == nil || string(e.Subject) != "next."+string(l.id.Log)+".x" {
-			t.Errorf("what was published on is read as %s, from %s", printable(e), entries[i].Subject)
+			t.Errorf("the republished entry is read as %s, from %s", printable(e), entries[i].Subject)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"geomq/geo/entry"
 )
 
-// benchEntries have 436 bytes in the mean, headers included.
+// benchEntries returns entries of 436 bytes on average, including headers.
 func benchEntries(n int) []entry.Entry {
 	entries := made(1, geo.Offset(n))
 	body := make([]byte, 800)
@@ -58,7 +58,7 @@ func BenchmarkRead(b *testing.B) {
 			l := openReplica(b, openBroker(b, testConfig(b, "eu-west")), 1)
 			appendAll(b, l, AppendConfig{}, benchEntries(b.N))
 			read := *l
-			read.role = role // an origin's entries are taken as they are stored
+			read.role = role // an origin's entries need no decoding
 			r, err := read.Read(deadline(b), 1, 16<<20)
 			if err != nil {
 				b.Fatal(err)
@@ -78,9 +78,8 @@ func BenchmarkRead(b *testing.B) {
 	}
 }
 
-// publishers open a log in several ways: one that has been shut and admitted, one that
-// never was, one whose messages the server leads to four queues, and one where a router
-// does so.
+// publishers set up a log in several ways: never blocked, blocked and admitted, with four queues by subject, and with
+// four queues by header.
 var publishers = map[string]func(testing.TB, *Broker){
 	"never shut": func(t testing.TB, b *Broker) { openOrigin(t, b) },
 	"admitted": func(t testing.TB, b *Broker) {
@@ -104,7 +103,7 @@ func benchMessages() []*nats.Msg {
 	return all
 }
 
-// BenchmarkPublish has thousands of messages on their way.
+// BenchmarkPublish keeps thousands of messages in flight.
 func BenchmarkPublish(b *testing.B) {
 	for name, open := range publishers {
 		b.Run(name, func(b *testing.B) {
@@ -129,7 +128,7 @@ func publisher(b *testing.B, broker *Broker) nats.JetStreamContext {
 func publish(b *testing.B, js nats.JetStreamContext, messages []*nats.Msg, n int) (took time.Duration) {
 	began := time.Now()
 	for i := range n {
-		m := *messages[i%len(messages)] // which gets a reply subject
+		m := *messages[i%len(messages)] // publishing sets its reply subject
 		if _, err := js.PublishMsgAsync(&m, nats.StallWait(time.Minute)); err != nil {
 			b.Fatal(err)
 		}
@@ -138,9 +137,8 @@ func publish(b *testing.B, js nats.JetStreamContext, messages []*nats.Msg, n int
 	return time.Since(began)
 }
 
-// BenchmarkBesideASyncedLog publishes to a log that need not wait for the disk: in turn at a
-// broker where none does, and at one where another log does. It tells how fast the second is
-// in terms of the first, as the median of pairs.
+// BenchmarkBesideASyncedLog publishes to an unsynced log, alternating between a broker without synced logs and one
+// with. It reports the median ratio of their throughput.
 func BenchmarkBesideASyncedLog(b *testing.B) {
 	var sides [2]nats.JetStreamContext
 	for i := range sides {
@@ -159,7 +157,7 @@ func BenchmarkBesideASyncedLog(b *testing.B) {
 	b.ReportMetric(ratios[len(ratios)/2], "of-alone")
 }
 
-// BenchmarkPublishOne waits for each answer.
+// BenchmarkPublishOne waits for each ack.
 func BenchmarkPublishOne(b *testing.B) {
 	for name, open := range publishers {
 		b.Run(name, func(b *testing.B) {

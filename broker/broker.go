@@ -31,32 +31,31 @@ import (
 	"geomq/geo"
 )
 
-// Broker is one embedded server of a region's cluster. Its methods may be called
-// from any number of goroutines.
+// Broker is one embedded server of a region's cluster. It is safe for concurrent use.
 type Broker struct {
 	cfg    Config
 	engine *embedded.Server
 	lock   io.Closer
 	api    *jsapi.Client
 
-	*holdings // since the first server runs
+	*holdings // set when the first server starts
 	reports   *leads.Reports
 	gate      *gate.Gate
 	isolation *isolation.Isolation
 	infos     access.Infos
-	// configs is held from reading a stream's configuration to changing it; of a log it covers
-	// the streams beside it.
+	// configs is held from reading a stream's configuration to updating it. A log's lock also covers its auxiliary
+	// streams.
 	configs jsapi.Locks
-	unsaved sync.Map          // has the logs whose last change failed: the server may go by it, and the disk lack it
-	spoilt  datafolder.Spoilt // what the next server starts without
+	unsaved sync.Map          // logs whose last update failed: the server may have applied it without persisting it
+	spoilt  datafolder.Spoilt // directories to remove before the next server starts
 	owners  appending.Owners
 
-	inner   []byte           // what this process connects with to its own server
-	logins  *logins.Logins   // nil: everybody may connect
-	members *members.Waiting // where members of groups wait
+	inner   []byte           // the secret for connections to this process's own server
+	logins  *logins.Logins   // nil if anyone may connect
+	members *members.Waiting // holds back the requests of group members
 	teams   *teams.Teams
-	own     *own.Streams    // of clients; since the first server runs
-	buckets buckets.Buckets // that all regions have; since then, too
+	own     *own.Streams    // clients' streams; set when the first server starts
+	buckets buckets.Buckets // multi-region buckets; set when the first server starts
 
 	courier     courierCache
 	stopVirtual func() // nil until the first server runs
@@ -66,10 +65,8 @@ type Broker struct {
 	closing sync.Once
 }
 
-// Open starts the server and returns when JetStream answers: at once where it
-// stands alone, else when the cluster has a meta leader. Errors: ErrConfig,
-// ErrPortBusy, ErrDataInUse, ErrStart, or ctx's. Until Close the data folder
-// belongs to this process.
+// Open starts the server and waits until JetStream responds, which in a cluster requires a meta leader. It locks the
+// data directory until Close. The error is ErrConfig, ErrPortBusy, ErrDataInUse, ErrStart or that of ctx.
 func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.embedded().Validate(); err != nil {
@@ -80,7 +77,7 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 		return nil, fmt.Errorf("open broker %s: %w", cfg.Name, err)
 	}
 	b := &Broker{cfg: cfg, lock: lock, inner: cfg.Secret, reports: leads.NewReports(cfg.Name)}
-	if len(cfg.Keys) > 0 { // else who has a key that was forgotten could derive it
+	if len(cfg.Keys) > 0 { // otherwise the holder of a revoked key could derive it
 		b.inner = []byte(rand.Text())
 	}
 	b.teams = teams.New(b.server, cfg.clustered(), cfg.Users.BrokerTeams())
@@ -100,7 +97,7 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	return b, nil
 }
 
-// embedded says what each server of the Broker is to be like.
+// embedded returns the configuration for each server that the Broker starts.
 func (b *Broker) embedded() embedded.Config {
 	c := b.cfg.embedded()
 	if len(b.cfg.Keys) > 0 {
@@ -109,7 +106,7 @@ func (b *Broker) embedded() embedded.Config {
 	c.Teams = b.teams.Accounts
 	c.Before = func(opts *server.Options) error {
 		if err := b.spoilt.Remove(); err != nil {
-			return fmt.Errorf("remove a copy that is to be renewed: %w", err)
+			return fmt.Errorf("remove a copy that must be rebuilt: %w", err)
 		}
 		if b.logins != nil {
 			b.logins.Before(opts)
@@ -141,10 +138,10 @@ func (b *Broker) start(ctx context.Context) error {
 	}
 	if b.cfg.clustered() {
 		if err := b.reports.Exchange(b.api); err != nil {
-			return fmt.Errorf("%w: hear what other brokers lead: %w", ErrStart, err)
+			return fmt.Errorf("%w: subscribe to the leader reports of other brokers: %w", ErrStart, err)
 		}
 	} else if err := b.members.Serve(b.api.Conn, virtual.Serves); err != nil {
-		return fmt.Errorf("%w: serve members of groups: %w", ErrStart, err)
+		return fmt.Errorf("%w: serve group members: %w", ErrStart, err)
 	}
 	if err := b.engine.Ready(ctx); err != nil {
 		return err
@@ -159,23 +156,22 @@ func (b *Broker) start(ctx context.Context) error {
 	return err
 }
 
-// settleTeams gives teams their room. What they lack keeps no log from opening.
+// applyTeamLimits applies the teams' storage limits. A failure does not keep logs from opening.
 func (b *Broker) settleTeams() {
 	if err := b.teams.Settle(); err != nil {
-		b.cfg.Log.Error("teams lack something at this broker", "error", err)
+		b.cfg.Log.Error("could not fully configure teams on this broker", "error", err)
 	}
 }
 
-// server is the one that runs now; nil before the first.
+// server returns the running server, or nil before the first start.
 func (b *Broker) server() *server.Server { return b.engine.Running() }
 
-// Failing tells why the server's storage refuses writes: an error that wraps
-// ErrEngine, or nil if all is well. Such a server gives producers no answer and
-// stays as it is until Restart. It costs nothing to ask often.
+// Failing returns an error that wraps ErrEngine if the server's storage rejects writes, and otherwise nil. Such a
+// server does not respond to producers until Restart. Failing is cheap to call.
 func (b *Broker) Failing() error { return b.engine.Failing() }
 
-// Await repeats what fails temporarily while brokers start together. A cluster has as long as ctx lets it, and
-// the log says what is waited for.
+// Await retries attempt on temporary errors, as occur while brokers start together. In a cluster it retries until ctx
+// is cancelled, and logs what it is waiting for.
 func (b *Broker) Await(ctx context.Context, what string, attempt func() error) error {
 	return b.api.Await(ctx, what, func() error {
 		err := attempt()
@@ -186,12 +182,10 @@ func (b *Broker) Await(ctx context.Context, what string, attempt func() error) e
 	})
 }
 
-// Restart stops the server and starts another one in this process, with the same
-// name, ports and data. The Broker's own connections come back by themselves,
-// clients' as their libraries do it; Readers and Appenders end with an error;
-// ServerID is another. It returns when JetStream answers. After an error, which
-// is one of Open's, no server runs: try again once the reason is gone. Close
-// ends a Restart (ErrClosed).
+// Restart replaces the server with a new one that has the same name, ports and data, and waits until JetStream
+// responds. The Broker's connections reconnect automatically, Readers and Appenders fail, and ServerID changes. Restart
+// returns the same errors as Open. After an error no server is running; retry once the cause is fixed. Close cancels a
+// Restart with ErrClosed.
 func (b *Broker) Restart(ctx context.Context) error {
 	if err := b.engine.Restart(ctx); err != nil {
 		return err
@@ -200,19 +194,18 @@ func (b *Broker) Restart(ctx context.Context) error {
 	return nil
 }
 
-// LocalURL is where this process reaches the server, whatever is advertised: an
-// advertised address may be a proxy's, or one that leads in from outside only.
+// LocalURL returns the URL at which this process reaches the server. The advertised address may be a proxy or reachable
+// only from outside.
 func (b *Broker) LocalURL() string { return b.engine.LocalURL() }
 
-// LocalTLS is how to connect to LocalURL; nil where that takes no TLS.
+// LocalTLS returns the TLS configuration for LocalURL, or nil without TLS.
 func (b *Broker) LocalTLS() *tls.Config { return b.engine.LocalTLS() }
 
-// Secure is cfg as an option of a NATS connection, none where cfg is nil.
+// Secure returns cfg as a NATS connection option, or nil if cfg is nil.
 func Secure(cfg *tls.Config) nats.Option { return embedded.Secure(cfg) }
 
-// URL is where clients connect, e.g. nats://127.0.0.1:4222: what is advertised,
-// else where the server listens. Sinks of other regions use the same with
-// LinkUser and LinkPassword.
+// URL returns the client URL, such as nats://127.0.0.1:4222: the advertised address if there is one, otherwise the
+// listen address. Sinks in other regions use it with LinkUser and LinkPassword.
 func (b *Broker) URL() string {
 	if b.cfg.ClientAdvertise != "" {
 		return "nats://" + b.cfg.ClientAdvertise
@@ -220,13 +213,13 @@ func (b *Broker) URL() string {
 	return b.LocalURL()
 }
 
-// ServerID changes with every start of the server.
+// ServerID returns the server's ID, which changes with every start.
 func (b *Broker) ServerID() string { return b.server().ID() }
 
-// Name is the server's name in its cluster.
+// Name returns the server's name in its cluster.
 func (b *Broker) Name() string { return b.cfg.Name }
 
-// MaxPayload is the largest message the server takes, in bytes.
+// MaxPayload returns the maximum message size in bytes.
 func (b *Broker) MaxPayload() int64 { return b.cfg.MaxPayload }
 
 // Stored returns the number of bytes that count against Config.MaxStore: this server's copies of all streams,
@@ -235,34 +228,30 @@ func (b *Broker) Stored() (uint64, error) {
 	return private.StoreUsed(b.server(), datafolder.AppAccount)
 }
 
-// Conn is the agent's connection, for services and administration in account
-// APP. It belongs to the Broker, which closes it.
+// Conn returns the agent's connection in account APP, for services and administration. The Broker owns and closes it.
 func (b *Broker) Conn() *nats.Conn { return b.api.Conn }
 
-// HandOver gives everything that this broker leads to others that fit accepts, and
-// tells how many streams are through, of how many. Producers of a log meet a refusal
-// or two while it has no leader, some 100 ms. What nobody could take is an error that
-// wraps ErrStillLeads, and is tried again by the next call.
+// HandOver transfers all of this broker's leaderships to brokers that fit accepts, and reports the number of streams
+// done to progress. Producers may see one or two rejections while a log has no leader, for about 100 ms. If some
+// streams could not be transferred, the error wraps ErrStillLeads and the next call retries them.
 func (b *Broker) HandOver(ctx context.Context, fit func(broker string) bool, told func(done, total int)) error {
 	return b.leads().HandOver(ctx, fit, told)
 }
 
-// EvenOut gives one stream's lead to a broker that leads at least two fewer, and
-// tells whether there was one.
+// EvenOut transfers the leadership of one stream to a broker that leads at least two fewer, and reports whether it did.
 func (b *Broker) EvenOut(ctx context.Context, fit func(broker string) bool) (moved bool, err error) {
 	return b.leads().EvenOut(ctx, fit)
 }
 
-// TakeLead has this broker lead a log of several copies, instead of whoever does.
+// TakeLead makes this broker the leader of a replicated log.
 func (b *Broker) TakeLead(ctx context.Context, id geo.CommitLog) error {
 	return b.leads().TakeLead(ctx, id)
 }
 
-// Reports are what the cluster's other brokers say of the logs that they lead.
+// Reports returns the other brokers' reports about the logs that they lead.
 func (b *Broker) Reports() *leads.Reports { return b.reports }
 
-// KnownLeader names the broker of the cluster that leads a log, with a majority of its copies, as far as
-// that is known without asking.
+// KnownLeader returns the broker that leads a log with a quorum, from local knowledge only.
 func (b *Broker) KnownLeader(id geo.CommitLog) (name string, known bool) {
 	if b.api.Leading(id.Stream()) != nil {
 		return b.cfg.Name, true
@@ -271,16 +260,15 @@ func (b *Broker) KnownLeader(id geo.CommitLog) (name string, known bool) {
 	return report.Broker, report.Recent()
 }
 
-// Archives are the streams that lie at this broker, as backups take and give them back.
+// Archives returns the backup and restore interface for this broker's streams.
 func (b *Broker) Archives() *archives.Archives {
 	return &archives.Archives{API: b.api, Server: b.server, Teams: b.teams.Names, Connect: b.engine.Connect, Secret: b.cfg.Secret}
 }
 
 func (b *Broker) leads() *leads.Leads { return leads.Of(b.cfg.Name, b.api) }
 
-// Close ends the agent's connection, stops the server, waits until its files are
-// closed and gives the data folder back. Readers and Appenders end with an
-// error. Calling it again does nothing.
+// Close closes the agent's connection, stops the server, waits until its files are closed and unlocks the data
+// directory. Readers and Appenders fail. Close is idempotent.
 func (b *Broker) Close() error {
 	b.closing.Do(func() {
 		if b.stopVirtual != nil {

@@ -35,7 +35,7 @@ func openBroker(t testing.TB, cfg Config) *Broker {
 	return b
 }
 
-// deadline is a context that no step of a test should outlive.
+// deadline returns a context with the timeout for one test step.
 func deadline(t testing.TB) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
@@ -71,7 +71,7 @@ func connect(t testing.TB, b *Broker, opts ...nats.Option) *nats.Conn {
 	return c
 }
 
-// made returns entries first to last whose content follows from the offset.
+// makeEntries returns the entries from first to last, with content derived from the offset.
 func made(first, last geo.Offset) []entry.Entry {
 	var entries []entry.Entry
 	for o := first; o <= last; o++ {
@@ -85,7 +85,7 @@ func made(first, last geo.Offset) []entry.Entry {
 	return entries
 }
 
-// readTo collects clones of everything from an offset to another.
+// readTo returns copies of the entries in a range of offsets.
 func readTo(t testing.TB, l *CommitLog, from, to geo.Offset) []entry.Entry {
 	t.Helper()
 	r, err := l.Read(deadline(t), from, 1<<20)

@@ -7,23 +7,23 @@ import (
 	"geomq/geo"
 )
 
-// BucketState is what a bucket that all regions have shows here.
+// BucketState is the local state of a multi-region bucket.
 type BucketState = buckets.State
 
-// Reserve keeps a bucket's name and topic from clients' own streams, Release lets them have both again.
+// Reserve prevents clients' own streams from using a bucket's name and topic.
 func (b *Broker) Reserve(bucket geo.Bucket) { b.own.Take([]geo.Topic{bucket.Topic()}) }
 
-// Release is Reserve's end.
+// Release undoes Reserve.
 func (b *Broker) Release(bucket geo.Bucket) { b.own.Release([]geo.Topic{bucket.Topic()}) }
 
-// OpenBucket has NATS clients find a bucket that all regions have: it shows what lies here of a log, whose
-// offsets are the revisions. Where it showed another log it is made anew. A bucket of that name which a client has
-// made is a *ConflictError.
+// OpenBucket makes a multi-region bucket available to NATS clients, as a mirror of the local copy of log. The log's
+// offsets are the revisions. A bucket that mirrored another log is rebuilt. If a client has created a bucket of that
+// name, the error is a *ConflictError.
 func (b *Broker) OpenBucket(ctx context.Context, log geo.CommitLog) error {
 	return b.buckets.Open(ctx, log)
 }
 
-// CloseBucket takes it away from clients; its log stays.
+// CloseBucket removes the bucket's stream and keeps its log.
 func (b *Broker) CloseBucket(ctx context.Context, bucket geo.Bucket) error {
 	return b.buckets.Close(ctx, bucket)
 }
@@ -34,7 +34,7 @@ func (b *Broker) CloseDivergedBucket(ctx context.Context, bucket geo.Bucket) err
 	return b.engine.RepairDiverged(bucket.Stream(), func() error { return b.buckets.Remove(ctx, bucket.Stream()) })
 }
 
-// Bucket tells what a bucket shows; the error is OpenBucket's.
+// Bucket returns a bucket's local state. The errors are those of OpenBucket.
 func (b *Broker) Bucket(ctx context.Context, bucket geo.Bucket) (BucketState, error) {
 	return b.buckets.State(ctx, bucket)
 }
@@ -45,5 +45,5 @@ func (b *Broker) BucketStale(ctx context.Context, log geo.CommitLog, truncated g
 	return b.buckets.Stale(ctx, log, truncated)
 }
 
-// PutRefusal is what a client gets for a put that nobody stores.
+// PutRefusal returns the error response for a put that was not stored.
 func PutRefusal(why string) []byte { return buckets.Refusal(why) }

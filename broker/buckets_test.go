@@ -15,10 +15,10 @@ import (
 	"geomq/geo/entry"
 )
 
-// conf is the log of a bucket at home in us-east.
+// conf is the log of a bucket whose home is us-east.
 var conf = geo.CommitLog{Log: geo.Bucket("conf").Log(1), Queue: geo.SoleQueue, Origin: "us-east"}
 
-// openBucket opens the bucket's log and shows it.
+// openBucket opens the bucket and its log.
 func openBucket(t testing.TB, b *Broker, open func(context.Context) (*CommitLog, error)) *CommitLog {
 	t.Helper()
 	log, err := open(deadline(t))
@@ -52,7 +52,7 @@ func keyValue(t *testing.T, b *Broker) jetstream.KeyValue {
 	return kv
 }
 
-// shows waits until a key has so many revisions in a bucket's history, the newest of which is that one.
+// awaitHistory waits until a key's history has exactly the given revisions.
 func shows(t *testing.T, kv jetstream.KeyValue, key string, want ...uint64) {
 	t.Helper()
 	await(t, func() bool {
@@ -65,7 +65,7 @@ func shows(t *testing.T, kv jetstream.KeyValue, key string, want ...uint64) {
 	})
 }
 
-// TestABucketAtHome does what any NATS server's does, with the log's offsets as its revisions.
+// The revisions are the log's offsets.
 func TestABucketAtHome(t *testing.T) {
 	t.Parallel()
 	b, _ := atHome(t)
@@ -86,7 +86,7 @@ func TestABucketAtHome(t *testing.T) {
 		t.Errorf("create it again: %v", err)
 	}
 	if _, err = kv.Create(ctx, "short", nil, jetstream.KeyTTL(1e9)); err == nil {
-		t.Error("a time to live is taken, and nobody would keep it")
+		t.Error("a TTL was accepted but would not be enforced")
 	}
 	if _, err = kv.Put(ctx, "color", []byte("green")); err != nil {
 		t.Fatal(err)
@@ -101,7 +101,7 @@ func TestABucketAtHome(t *testing.T) {
 	}
 }
 
-// TestABucketElsewhere shows what the replica holds, under the same revisions, and is taken for no mirror.
+// The bucket has the same revisions as at its home, and clients do not see it as a mirror.
 func TestABucketElsewhere(t *testing.T) {
 	t.Parallel()
 	home, origin := atHome(t)
@@ -128,11 +128,11 @@ func TestABucketElsewhere(t *testing.T) {
 	shows(t, kv, "a", 3, 4)
 	shows(t, kv, "b", 5)
 	if stream := kv.(interface{ Bucket() string }).Bucket(); stream != "conf" {
-		t.Errorf("clients take it for %s", stream)
+		t.Errorf("clients see the bucket as %s", stream)
 	}
 }
 
-// TestABucketThatAllRegionsHaveIsNoClients: it may be made again by who wants the same, and nothing else.
+// Only a create request with the same settings succeeds.
 func TestABucketThatAllRegionsHaveIsNoClients(t *testing.T) {
 	t.Parallel()
 	b, _ := atHome(t)
@@ -165,7 +165,7 @@ func TestABucketThatAllRegionsHaveIsNoClients(t *testing.T) {
 	}
 }
 
-// TestAClientsBucketIsInTheWay of one that all regions are to have, and is left alone.
+// The client's bucket is left unchanged.
 func TestAClientsBucketIsInTheWay(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "eu-west"))
@@ -190,11 +190,11 @@ func TestAClientsBucketIsInTheWay(t *testing.T) {
 	}
 	b.Reserve("conf")
 	if err := js.DeleteKeyValue(deadline(t), "conf"); err != nil {
-		t.Errorf("a client can't take its own out of the way: %v", err)
+		t.Errorf("a client cannot delete its conflicting bucket: %v", err)
 	}
 }
 
-// TestABucketsLogKeepsItsHistoryThroughAFence: while holes are made in it, nothing is discarded.
+// The history limit is suspended while the log is fenced.
 func TestABucketsLogKeepsItsHistoryThroughAFence(t *testing.T) {
 	t.Parallel()
 	b, log := atHome(t)

@@ -18,7 +18,7 @@ import (
 	"geomq/geo"
 )
 
-// region is a broker with an origin of its own and a replica, both filled.
+// region returns a broker with an origin and a replica, both with entries.
 func region(t *testing.T) (b *Broker, origin, replica *CommitLog) {
 	t.Helper()
 	return regionOf(t, testConfig(t, "us-east"))
@@ -47,14 +47,14 @@ func regionOf(t *testing.T, cfg Config) (b *Broker, origin, replica *CommitLog) 
 
 var foreign = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "eu-west"}
 
-// plainClient connects without credentials; its errors come through the channel.
+// plainClient connects without credentials, and returns a channel of its asynchronous errors.
 func plainClient(t *testing.T, b *Broker) (*nats.Conn, chan error) {
 	t.Helper()
 	errs := make(chan error, 100)
 	return connect(t, b, nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { errs <- err })), errs
 }
 
-// refused waits for the refusal of what was just sent.
+// refused waits for a permission violation.
 func refused(t *testing.T, what string, errs chan error) {
 	t.Helper()
 	select {
@@ -93,7 +93,7 @@ func TestClientsMayNotChangeLogs(t *testing.T) {
 	}
 }
 
-// ordersAreRefused has a client ask for all that changes logs, and be told why not.
+// checkAdminRequestsRefused sends every request that changes a log, and expects an explanatory error.
 func ordersAreRefused(t *testing.T, c *nats.Conn, prefix string) {
 	t.Helper()
 	for _, endpoint := range []string{
@@ -154,7 +154,7 @@ func TestOrdinaryClientsReadEverything(t *testing.T) {
 	for range js.Streams() {
 		lists++
 	}
-	if names != 2 || lists != 2 { // seals have streams of their own from the first one on
+	if names != 2 || lists != 2 { // a seal stream is created with the first seal
 		t.Errorf("%d names and %d infos of streams, want 2", names, lists)
 	}
 	if _, err := js.StreamInfo("NONE"); !errors.Is(err, nats.ErrStreamNotFound) {
@@ -165,8 +165,7 @@ func TestOrdinaryClientsReadEverything(t *testing.T) {
 	}
 }
 
-// TestClientsNeverLearnTokens looks at everything a client may ask for or
-// listen to while the agent works.
+// The test inspects everything that a client can request or subscribe to while the agent works.
 func TestClientsNeverLearnTokens(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	c, _ := plainClient(t, b)
@@ -221,9 +220,8 @@ func TestClientsNeverLearnTokens(t *testing.T) {
 	}
 }
 
-// TestJetStreamIsNobodysCourier: JetStream publishes for a client without asking
-// for its permissions, but it never calls its own API so. A consumer that would deliver
-// there is refused (10112), and so is whatever wants its answer there.
+// JetStream publishes for a client without checking its permissions, but must not call its own API that way. A consumer
+// that delivers to an API subject is rejected (10112), and so is a request with such a reply subject.
 func TestJetStreamIsNobodysCourier(t *testing.T) {
 	b, origin, _ := region(t)
 	c, _ := plainClient(t, b)

@@ -26,7 +26,7 @@ import (
 	"geomq/geo/users"
 )
 
-// openGate makes what stands before all servers of the Broker.
+// openGate creates the gate, which outlives server restarts.
 func (b *Broker) openGate() {
 	cfg := gate.Config{
 		Name: b.cfg.Name, Cluster: b.cfg.Cluster, Server: b.server, Shut: b.cfg.Shut, Protected: b.cfg.Protected, SystemAccount: access.SystemAccount, Permit: b.cfg.Permit,
@@ -44,23 +44,21 @@ func (b *Broker) openGate() {
 	b.gate = gate.New(cfg)
 }
 
-// Shut keeps clients' publishes to topics from reaching their logs: they are
-// answered with "no responders" and stored nowhere, while everything that is
-// stored can still be read. What was let in before may still be stored
-// (CommitLog.Fence waits for that). Every broker of a cluster shuts for the clients
-// that are connected to it.
+// Shut blocks client publishes to topics. They get a "no responders" error and are not stored, while reads continue.
+// Messages that were already accepted may still be stored; CommitLog.Fence waits for those. In a cluster, each broker
+// blocks only its own clients.
 func (b *Broker) Shut(topics []geo.Topic) error {
 	b.own.Take(topics)
 	return b.gate.Shut(topics)
 }
 
-// Keep has clients' own streams leave topics alone that no log takes, and geomq hears.
+// Keep prevents clients' own streams from capturing topics that geomq subscribes to without a log.
 func (b *Broker) Keep(topics []geo.Topic) { b.own.Take(topics) }
 
-// OwnStream is a stream that a client has made for itself.
+// OwnStream is a stream that a client has created.
 type OwnStream = own.Stream
 
-// OwnStreams are clients' own, in this region alone, those of teams among them.
+// OwnStreams lists the streams that clients, including teams, have created in this region.
 func (b *Broker) OwnStreams(ctx context.Context) ([]OwnStream, error) {
 	all, err := b.own.List(ctx)
 	for _, team := range b.teams.Names() {
@@ -70,21 +68,21 @@ func (b *Broker) OwnStreams(ctx context.Context) ([]OwnStream, error) {
 	return all, err
 }
 
-// ShutOwn keeps clients from making streams of their own, and from publishing to those that are there; why is
-// told to who tries to make one.
+// ShutOwn prevents clients from creating streams and from publishing to the given ones. A client that tries to create
+// one receives why as the error.
 func (b *Broker) ShutOwn(why string, streams []OwnStream) error {
 	b.own.Shut(why)
 	topics := topicsOf(streams)
 	return errors.Join(b.gate.Shut(topics[""]), b.teams.Shut(topics))
 }
 
-// AdmitOwn lets them again.
+// AdmitOwn undoes ShutOwn.
 func (b *Broker) AdmitOwn(streams []OwnStream) error {
 	b.own.Shut("")
 	return errors.Join(b.gate.Admit(topicsOf(streams)[""]), b.teams.Shut(nil))
 }
 
-// topicsOf are those of streams, by team.
+// topicsOf returns the streams' topics by team.
 func topicsOf(streams []OwnStream) map[string][]geo.Topic {
 	topics := map[string][]geo.Topic{}
 	for _, s := range streams {
@@ -93,28 +91,25 @@ func topicsOf(streams []OwnStream) map[string][]geo.Topic {
 	return topics
 }
 
-// Admit lets clients publish to topics again. Topics that aren't shut stay as
-// they are. Those of logs with several queues are opened by Spread; a log that had
-// several has one from here on. The error is Config.Permit's.
+// Admit unblocks publishes to topics. Topics that are not blocked are unaffected. Use Spread for a log with several
+// queues; after Admit, such a log has one queue. The error is that of Config.Permit.
 func (b *Broker) Admit(topics []geo.Topic) error { return b.gate.Admit(topics) }
 
-// Spread lets clients publish to the topics of a log with several queues: each
-// message goes to the queue that s says, or is answered with "no responders" while
-// that one is fenced or away. What has no key passes by the queues that are said to
-// be away. It holds until Shut, or until it is called again.
+// Spread unblocks the topics of a log with several queues and routes each message to the queue that s selects. A
+// publish to a fenced or unavailable queue gets a "no responders" error. Messages without a key avoid the queues in
+// away. The routing applies until Shut or the next call.
 func (b *Broker) Spread(log geo.LogName, topics []geo.Topic, s geo.Spread, away ...geo.Queue) error {
 	return b.gate.Spread(log, topics, s, away...)
 }
 
-// Withhold keeps these streams, and no others, from clients of this broker until it is
-// called again; reason is a sentence for them. It counts from the next request on.
+// Withhold replaces the set of streams that this broker's clients may not read. Clients receive reason as the error. It
+// takes effect with the next request.
 func (b *Broker) Withhold(streams []string, reason string) error {
 	return b.gate.Withhold(streams, reason)
 }
 
-// TakeTurns has members of these groups wait until they are admitted, on every log, in
-// addition to those that do already. A Broker that stands alone does so from its start on
-// with Config.Groups. In a cluster it does nothing: members wait at the paused consumers.
+// TakeTurns adds groups whose members must wait, on every log, until they are admitted. A standalone Broker starts with
+// Config.Groups. In a cluster it does nothing, because members wait at the paused consumers.
 func (b *Broker) TakeTurns(groups ...string) error { return b.gate.TakeTurns(groups...) }
 
 // ProtectGroup keeps clients from reconfiguring the consumers of a group; see Config.IsGroup.
@@ -133,7 +128,7 @@ func (b *Broker) isGroup(stream, name string) bool {
 	return b.cfg.IsGroup != nil && b.cfg.IsGroup(stream, name)
 }
 
-// Clients are the names that programs have given their connections to this broker.
+// Clients returns the names of the client connections to this broker.
 func (b *Broker) Clients() (names []string) {
 	s := b.server()
 	if s == nil {
@@ -149,7 +144,7 @@ func (b *Broker) Clients() (names []string) {
 	return names
 }
 
-// Reads tells whether a stream of a log may be read by who listens at inbox.
+// Reads reports whether the subscriber of inbox may read a log's stream.
 func (b *Broker) Reads(inbox, stream string) bool { return b.teams.Reads(inbox, stream) }
 
 // Courier returns a Courier on the first of the streams that this broker has, or on any stream if there are none.
@@ -157,18 +152,17 @@ func (b *Broker) Courier(streams []string) (*Courier, error) {
 	return b.courier.get(b.server(), streams)
 }
 
-// About has clients that ask for a stream's info find in its metadata what of says of the
-// stream by then; nothing is added where that is nothing.
+// About sets a function whose result is added to the metadata in each stream info response to clients.
 func (b *Broker) About(of func(stream string) map[string]string) { b.infos.About(of) }
 
-// Monitoring is NATS's own, without what nobody is to know. While no server runs it tells of the last one.
+// Monitoring serves the NATS monitoring endpoints with secrets redacted. While no server is running, it reports on the
+// last one.
 func (b *Broker) Monitoring() http.Handler { return access.Monitoring(b.server) }
 
 // Leaf is a NATS server that is attached as a leaf node.
 type Leaf = leafs.Leaf
 
-// Leafs are those that are attached to this broker. Topics are those of logs: which streams there take them,
-// too, is told.
+// Leafs lists the leaf nodes attached to this broker, and their streams that also capture any of the logs' topics.
 func (b *Broker) Leafs(ctx context.Context, topics []geo.Topic) ([]Leaf, error) {
 	texts := make([]string, len(topics))
 	for i, topic := range topics {
@@ -177,20 +171,19 @@ func (b *Broker) Leafs(ctx context.Context, topics []geo.Topic) ([]Leaf, error) 
 	return leafs.Look(ctx, b.api.Conn, b.server(), texts)
 }
 
-// ConfirmSubject is where clients' requests for confirmations arrive, followed by a stream's
-// name. Whoever answers them does so by Conn.
+// ConfirmSubject, followed by a stream name, receives clients' confirmation requests. Responders must reply on Conn.
 const ConfirmSubject = access.ConfirmSubject
 
-// AskProducer asks who calls himself so what is to become of a message to subject, wherever he is connected to this
-// broker's cluster: also in the accounts of those teams that may publish to it. It returns the first answer, and waits
-// for one until ctx ends, or nobody is called so; where there are teams that doesn't show.
+// AskProducer asks the named producer for the outcome of a transactional message to subject. The request reaches the
+// whole cluster, including the accounts of teams that may publish to subject. It returns the first reply, and fails
+// when ctx is cancelled or there are no responders. The latter is not detected if teams are asked too.
 func (b *Broker) AskProducer(ctx context.Context, name, subject string, question []byte) (answer []byte, err error) {
 	inbox := nats.NewInbox()
 	answers, err := b.api.Conn.SubscribeSync(inbox)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = answers.Unsubscribe() }() // fails only on a connection that is gone
+	defer func() { _ = answers.Unsubscribe() }() // fails only if the connection is closed
 	accounts := append(b.teams.Asks(name, subject), later.AskSubject(name))
 	for _, at := range accounts {
 		if err := b.api.Conn.PublishRequest(at, inbox, question); err != nil {
@@ -199,7 +192,7 @@ func (b *Broker) AskProducer(ctx context.Context, name, subject string, question
 	}
 	for {
 		m, err := answers.NextMsgWithContext(ctx)
-		if errors.Is(err, nats.ErrNoResponders) && len(accounts) > 1 { // in one of them
+		if errors.Is(err, nats.ErrNoResponders) && len(accounts) > 1 { // another account may still reply
 			continue
 		}
 		if err != nil {
@@ -212,31 +205,32 @@ func (b *Broker) AskProducer(ctx context.Context, name, subject string, question
 // LinkUser is the user name that goes with LinkPassword.
 const LinkUser = access.Link
 
-// LinkPassword is what a sink of another region needs to connect as LinkUser.
+// LinkPassword returns the password with which sinks in other regions connect as LinkUser.
 func LinkPassword(secret []byte) string { return access.Password(secret, access.Link) }
 
-// OwnLinkPassword is what this process connects with as LinkUser to its own broker.
+// OwnLinkPassword returns the password with which this process connects to its own broker as LinkUser.
 func (b *Broker) OwnLinkPassword() string { return access.Password(b.inner, access.Link) }
 
-// Snippet is what makes any NATS cluster spread a log as an embedded broker does.
+// Snippet returns the configuration that makes an external NATS cluster route messages to a log's queues as an embedded
+// broker does.
 func Snippet(log geo.LogName, origin geo.Region, topics []geo.Topic, s geo.Spread, secret []byte) (string, error) {
 	return streams.Snippet(log, origin, topics, s, secret)
 }
 
-// TakenIn is how many messages the server has taken in for its logs since it started. Who
-// watches how fast they grow asks ten times a second: no message is sent for it.
+// TakenIn returns the number of messages that the logs' account has received since the server started. It sends no
+// request, so it can be polled ten times a second.
 func (b *Broker) TakenIn() (uint64, error) {
 	told, err := b.server().AccountStatz(&server.AccountStatzOptions{Accounts: []string{datafolder.AppAccount}, IncludeUnused: true})
 	if err != nil {
 		return 0, err
 	}
 	if len(told.Accounts) != 1 {
-		return 0, fmt.Errorf("the server of %s does not say what it has taken in", b.cfg.Name)
+		return 0, fmt.Errorf("the server of %s reports no message count", b.cfg.Name)
 	}
 	return uint64(told.Accounts[0].Received.Msgs), nil
 }
 
-// openLogins has all servers of the Broker ask who somebody is, if there are users, or keys that may change.
+// openLogins enables custom authentication if there are users, rotatable keys or leaf nodes.
 func (b *Broker) openLogins() {
 	if b.cfg.Users == nil && len(b.cfg.Keys) == 0 && b.cfg.LeafListen == "" { // leaf nodes need access.ForLeaf
 		return
@@ -254,27 +248,27 @@ func (b *Broker) keys() [][]byte {
 	return b.cfg.Keys
 }
 
-// SetKeys goes by other keys than Config.Keys, of which there were some, and cuts off who connected by one that is
-// gone. Links come back at once.
+// SetKeys replaces Config.Keys, which must not have been empty, and closes connections that used a removed key. Links
+// reconnect immediately.
 func (b *Broker) SetKeys(keys [][]byte) {
 	if b.logins != nil {
 		b.logins.SetKeys(keys)
 	}
 }
 
-// SetUsers goes by another directory than Config.Users, which is not nil, and cuts off whom that concerns. A
-// Broker that was opened without users stays so. An error names teams that lack something; users count in any
-// case.
+// SetUsers replaces Config.Users with a non-nil directory and disconnects the affected clients. It does nothing if the
+// Broker was opened without users. An error names the teams that could not be fully configured; the users take effect
+// regardless.
 func (b *Broker) SetUsers(directory *users.Directory) error {
 	if b.cfg.Users == nil {
 		return nil
 	}
-	err := b.teams.Set(directory.BrokerTeams()) // first, since who is cut off comes back at once
+	err := b.teams.Set(directory.BrokerTeams()) // first, because disconnected clients reconnect immediately
 	b.logins.Set(directory)
 	return err
 }
 
-// Plain is how geomq itself connects as clients do whom nobody has listed.
+// Plain returns the configuration with which geomq connects as an unlisted client.
 func (b *Broker) Plain(name string) wire.Config {
 	cfg := b.engine.Wire()
 	cfg.Name, cfg.User, cfg.Password = name, "", ""
@@ -284,16 +278,16 @@ func (b *Broker) Plain(name string) wire.Config {
 	return cfg
 }
 
-// Shown is the certificate of the link of another region that listens to a subject, and where it comes
-// from; nil where that isn't known.
+// Shown returns the address and certificate of the remote link that subscribes to subject. The certificate is nil if it
+// is unknown.
 func (b *Broker) Shown(subject string) (address string, shown *x509.Certificate) {
 	return b.engine.Shown(subject)
 }
 
-// Visitor is a program that came without being listed as a user.
+// Visitor is a client that connected without being listed as a user.
 type Visitor = logins.Visitor
 
-// Visitors are those of the last day, the newest first.
+// Visitors returns the unlisted clients of the last 24 hours, newest first.
 func (b *Broker) Visitors() []Visitor {
 	if b.cfg.Users == nil {
 		return nil

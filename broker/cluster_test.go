@@ -27,14 +27,14 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// clusterConfigs are those of three brokers of one region, each told of the others.
+// clusterConfigs returns the configurations of a three-broker cluster.
 func clusterConfigs(t *testing.T) []Config {
 	t.Helper()
 	const size = 3
-	sidebyside.Deploy(t, size) // who is starved loses elections
+	sidebyside.Deploy(t, size) // a broker starved of CPU loses elections
 	var routes []string
 	for range size {
-		routes = append(routes, geotest.FreePort(t)) // no connection takes it while a broker is closed
+		routes = append(routes, geotest.FreePort(t)) // stays reserved while a broker is closed
 	}
 	all, log := make([]Config, size), toldOnFailure(t)
 	for i := range all {
@@ -47,7 +47,7 @@ func clusterConfigs(t *testing.T) []Config {
 	return all
 }
 
-// toldOnFailure logs everything, elections among it, for a test that fails.
+// logOnFailure returns a debug logger whose output is printed if the test fails.
 func toldOnFailure(t *testing.T) *slog.Logger {
 	file, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	if err != nil {
@@ -56,7 +56,7 @@ func toldOnFailure(t *testing.T) *slog.Logger {
 	t.Cleanup(func() {
 		file.Close()
 		if t.Failed() {
-			text, _ := os.ReadFile(file.Name()) // what there is of it
+			text, _ := os.ReadFile(file.Name()) // best effort
 			t.Logf("the brokers' log ends with:\n%s", text[max(len(text)-16<<10, 0):])
 		}
 	})
@@ -76,7 +76,7 @@ func brokersIdentity(t *testing.T) *certs.Identity {
 	return identity
 }
 
-// openBrokers starts brokers side by side, and closes those that are left in the end.
+// openBrokers starts brokers concurrently, and closes them when the test ends.
 func openBrokers(t *testing.T, cfgs []Config) []*Broker {
 	t.Helper()
 	brokers := make([]*Broker, len(cfgs))
@@ -106,15 +106,15 @@ func openBrokers(t *testing.T, cfgs []Config) []*Broker {
 	return brokers
 }
 
-// TestBrokersThatAreOpenReachEachOther with all of their accounts, and not only to elect a leader. Those that start at
-// once often get in each other's way. Rarely two have not even met by then, and take each other for dead.
+// Open must wait for the routes of all accounts, not only for an election. Brokers that start together often collide
+// when they dial each other. Rarely two have not connected at all, so one failure is tolerated.
 func TestBrokersThatAreOpenReachEachOther(t *testing.T) {
 	t.Parallel()
 	const starts, all = 5, 2 * (server.DEFAULT_ROUTE_POOL_SIZE + 1)
 	var early atomic.Int32
 	t.Cleanup(func() {
 		if early.Load() > 1 {
-			t.Errorf("in %d of %d starts a broker is open before it has its connections", early.Load(), starts)
+			t.Errorf("in %d of %d starts, Open returned before the routes were complete", early.Load(), starts)
 		}
 	})
 	for range starts {
@@ -127,8 +127,7 @@ func TestBrokersThatAreOpenReachEachOther(t *testing.T) {
 	}
 }
 
-// openCluster starts three brokers of one region that has users. All that they say to each other is
-// encrypted.
+// openCluster starts a three-broker cluster with users and TLS.
 func openCluster(t *testing.T) []*Broker {
 	t.Helper()
 	identity, cfgs := brokersIdentity(t), clusterConfigs(t)
@@ -139,8 +138,7 @@ func openCluster(t *testing.T) []*Broker {
 	return openBrokers(t, cfgs)
 }
 
-// TestACluster shares one cluster among its stories, which have logs of their own: it takes
-// seconds to start.
+// TestCluster shares one cluster, which takes seconds to start. Each subtest has its own logs.
 func TestACluster(t *testing.T) {
 	t.Parallel()
 	brokers := openCluster(t)
@@ -170,19 +168,19 @@ func TestACluster(t *testing.T) {
 		}
 	})
 	t.Run("users log in at any broker", func(t *testing.T) { usersAtAnyBroker(t, brokers) })
-	t.Run("who asks for some entries gets no more", func(t *testing.T) { asManyAsAskedFor(t, brokers) })
-	t.Run("each knows the subjects of its Raft groups", func(t *testing.T) { groupsAreHeard(t, brokers) })
+	t.Run("a fetch returns no more than requested", func(t *testing.T) { asManyAsAskedFor(t, brokers) })
+	t.Run("GroupSubjects matches the server's Raft subjects", func(t *testing.T) { groupsAreHeard(t, brokers) })
 	for name, w := range writers {
-		if w != chained { // several copies are never written so
+		if w != chained { // replicated streams never use this transport
 			t.Run("a replica while its leader steps down, "+name, func(t *testing.T) { t.Parallel(); stepDowns(t, brokers, name, w) })
 		}
 	}
-	t.Run("copies are made anew while another broker opens the log", func(t *testing.T) { renewedWhileOpened(t, brokers) })
-	t.Run("the next leader knows retries of what was written back", func(t *testing.T) { retriesAtTheNextLeader(t, brokers) })
+	t.Run("copies are rebuilt while another broker opens the log", func(t *testing.T) { renewedWhileOpened(t, brokers) })
+	t.Run("the next leader deduplicates restored entries", func(t *testing.T) { retriesAtTheNextLeader(t, brokers) })
 	t.Run("a reader at a lagging follower misses nothing", func(t *testing.T) { readAtLaggingFollower(t, brokers) })
 	t.Run("a bucket whose log begins with a gap stops no broker", func(t *testing.T) { bucketAfterGap(t, brokers) })
-	t.Run("all copies leave offsets out at once", func(t *testing.T) { copiesLeap(t, brokers) })
-	t.Run("entries keep their age, and can be published on", func(t *testing.T) {
+	t.Run("all copies skip a large range", func(t *testing.T) { copiesLeap(t, brokers) })
+	t.Run("entries keep their age and can be republished", func(t *testing.T) {
 		t.Parallel()
 		l, err := brokers[0].OpenReplica(deadline(t), ReplicaConfig{ID: geo.CommitLog{Log: "AGES", Queue: geo.SoleQueue, Origin: "eu-west"}, Replicas: 3})
 		if err != nil {
@@ -193,17 +191,17 @@ func TestACluster(t *testing.T) {
 	t.Run("queues with three copies are fenced while they are written", func(t *testing.T) { t.Parallel(); fencedCopiesAgree(t, brokers) })
 }
 
-// TestBrokersOfAClusterStartAgain is apart: each of its stories needs the others' brokers.
+// TestClusterBrokerRestarts is separate because its subtests stop brokers.
 func TestBrokersOfAClusterStartAgain(t *testing.T) {
 	t.Parallel()
 	brokers := openCluster(t)
 	t.Run("leaf nodes", func(t *testing.T) { leafsOfACluster(t, brokers) })
 	t.Run("readers of a queue that moves", func(t *testing.T) { readersMoveAlong(t, brokers) })
-	t.Run("a journal while a broker is started again", func(t *testing.T) { journalInACluster(t, brokers) })
-	t.Run("each knows who leads a log, until the majority is gone", func(t *testing.T) { leadsAreReported(t, brokers) })
+	t.Run("a journal during a broker restart", func(t *testing.T) { journalInACluster(t, brokers) })
+	t.Run("all brokers know the leader until quorum is lost", func(t *testing.T) { leadsAreReported(t, brokers) })
 }
 
-// TestQueuesOfAClusterWhoseBrokersStartAgain has a cluster of its own, so that those stories need not wait.
+// TestClusterQueuesSurviveRestarts has its own clusters, so that it can run in parallel with TestClusterBrokerRestarts.
 func TestQueuesOfAClusterWhoseBrokersStartAgain(t *testing.T) {
 	t.Parallel()
 	for name, spread := range map[string]geo.Spread{"by a token": {Queues: 3, Key: 2}, "by a header": {Queues: 3, Header: "Customer"}} {
@@ -214,7 +212,7 @@ func TestQueuesOfAClusterWhoseBrokersStartAgain(t *testing.T) {
 	}
 }
 
-// leadsAreReported leaves one broker running.
+// checkLeaderReports leaves only one broker running.
 func leadsAreReported(t *testing.T, brokers []*Broker) {
 	id := geo.CommitLog{Log: "REPORTED", Queue: geo.SoleQueue, Origin: "eu-west"}
 	l, err := brokers[0].OpenReplica(deadline(t), ReplicaConfig{ID: id, Replicas: len(brokers)})
@@ -246,12 +244,11 @@ func leadsAreReported(t *testing.T, brokers []*Broker) {
 	}
 	await(t, func() bool { _, known := l.broker.KnownLeader(id); return !known })
 	if !l.broker.server().JetStreamIsStreamLeader(datafolder.AppAccount, id.Stream()) {
-		t.Error("the log was taken for led until its leader had stepped down, which takes seconds")
+		t.Error("the loss of quorum was not detected before the leader stepped down, which takes seconds")
 	}
 }
 
-// asManyAsAskedFor: one broker answers a request for entries, whichever it is sent to.
-// Clients drop what they have no room for.
+// checkFetchLimit checks that only one broker serves a fetch, whichever receives it. Clients drop excess messages.
 func asManyAsAskedFor(t *testing.T, brokers []*Broker) {
 	for _, b := range brokers {
 		js, err := connect(t, b).JetStream()
@@ -263,21 +260,20 @@ func asManyAsAskedFor(t *testing.T, brokers []*Broker) {
 			t.Fatal(err)
 		}
 		for got := 0; got < 30; got += 10 {
-			await(t, func() bool { _, err = reader.Fetch(10); return err == nil }) // brokers hear of a new consumer one by one
+			await(t, func() bool { _, err = reader.Fetch(10); return err == nil }) // a new consumer propagates to the brokers gradually
 			info, err := reader.ConsumerInfo()
 			if err != nil {
 				t.Fatal(err)
 			}
 			if sent := info.Delivered.Consumer; sent != uint64(got+10) {
-				t.Fatalf("%s has sent %d entries to who asked for %d", b.Name(), sent, got+10)
+				t.Fatalf("%s sent %d entries for requests of %d", b.Name(), sent, got+10)
 			}
 		}
 	}
 }
 
-// groupsAreHeard fails when a new version of nats-server has its groups talk at other
-// subjects: a broker would then vote on logs whose end it may have lost. Bring package isolation up
-// to date.
+// checkRaftSubjects fails if a new nats-server version changes the subjects of Raft groups. A broker could then vote on
+// logs whose tail it has lost, so package isolation must be updated.
 func groupsAreHeard(t *testing.T, brokers []*Broker) {
 	for _, b := range brokers {
 		subjects, err := isolation.GroupSubjects(b.cfg.Data)
@@ -290,8 +286,8 @@ func groupsAreHeard(t *testing.T, brokers []*Broker) {
 	}
 }
 
-// A second broker of a name is refused before its server starts, though it is told of the
-// others only; one whose namesake has ended is not.
+// A duplicate is rejected before its server starts, even if its routes list only the other brokers. It is accepted once
+// the original has stopped.
 func TestASecondBrokerOfOneName(t *testing.T) {
 	t.Parallel()
 	brokers := openCluster(t)
@@ -308,15 +304,15 @@ func TestASecondBrokerOfOneName(t *testing.T) {
 		t.Fatal(err)
 	}
 	if named, _ := cfg.embedded().HasNamesake(t.Context()); named {
-		t.Errorf("%s has ended, and would have to wait all the same", cfg.Name)
+		t.Errorf("%s has stopped, but is still reported as running", cfg.Name)
 	}
 	if brokers[2], err = Open(deadline(t), cfg); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// stepDowns appends to a replica of three copies while its leader is deposed
-// again and again; where that ends the Appender, it goes on from Extent.
+// appendDuringStepDowns appends to a replicated replica while its leader repeatedly steps down, and resumes from Extent
+// after each failure.
 func stepDowns(t *testing.T, brokers []*Broker, name string, w writer) {
 	id := geo.CommitLog{Log: geo.LogName(fmt.Sprintf("R%d", len(name))), Queue: geo.SoleQueue, Origin: "eu-west"}
 	l, err := brokers[0].OpenReplica(deadline(t), ReplicaConfig{ID: id, Replicas: 3})
@@ -355,8 +351,8 @@ func stepDowns(t *testing.T, brokers []*Broker, name string, w writer) {
 	sameEntries(t, readTo(t, l, 1, last), all)
 }
 
-// renewedWhileOpened: after a power cut brokers come back one after the other, and each asks
-// for as many copies as are configured, while the first makes them anew.
+// renewWhileOpening simulates brokers that return one by one after a power failure. Each requests the configured number
+// of copies while the first rebuilds them.
 func renewedWhileOpened(t *testing.T, brokers []*Broker) {
 	cfg := LogConfig{ID: geo.CommitLog{Log: "RENEWED", Queue: geo.SoleQueue, Origin: "us-east"}, Topics: []geo.Topic{"renewed.>"}, Replicas: len(brokers), Fenced: true}
 	l, err := brokers[0].OpenOrigin(deadline(t), cfg)
@@ -381,8 +377,8 @@ func renewedWhileOpened(t *testing.T, brokers []*Broker) {
 	})
 }
 
-// copiesLeap leaves out more offsets than could be filled one by one: a region whose brokers
-// lost power has to, before its log opens. Every broker's copy is what it should be then.
+// skipOnAllCopies skips more offsets than could be filled individually, as recovery after a power failure must, and
+// checks every copy.
 func copiesLeap(t *testing.T, brokers []*Broker) {
 	const through = 1_000_000_000
 	id := geo.CommitLog{Log: "LEAPS", Queue: geo.SoleQueue, Origin: "eu-west"}
@@ -456,7 +452,7 @@ func readAtLaggingFollower(t *testing.T, brokers []*Broker) {
 	}
 }
 
-// atLeader is a log as the broker that leads it has it.
+// atLeader returns the log's handle on the broker that leads it.
 func atLeader(t *testing.T, brokers []*Broker, l *CommitLog) *CommitLog {
 	t.Helper()
 	var at *CommitLog
@@ -472,13 +468,13 @@ func atLeader(t *testing.T, brokers []*Broker, l *CommitLog) *CommitLog {
 	return at
 }
 
-// writesItself tells whether Appenders write the log by the server's own functions.
+// writesDirectly reports whether Appenders can call the server directly for the log.
 func writesItself(l *CommitLog) bool {
 	_, err := private.WriterOf(l.broker.server(), datafolder.AppAccount, l.id.Stream())
 	return err == nil
 }
 
-// depose makes the leader step down; while there is none, nobody answers.
+// stepDown asks the leader to step down. It ignores the timeout that occurs while there is none.
 func depose(b *Broker, id geo.CommitLog) {
 	ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
 	defer cancel()

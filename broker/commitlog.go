@@ -16,9 +16,8 @@ import (
 	"geomq/geo"
 )
 
-// CommitLog is what a cluster holds of one CommitLog: the origin or a replica.
-// It keeps no state of its own, so any number of goroutines may use it, and as
-// many of them as they like for the same log.
+// CommitLog is a cluster's copy of one CommitLog, either the origin or a replica. It is a stateless handle and safe for
+// concurrent use. Several handles may refer to the same log.
 type CommitLog struct {
 	groupConsumers
 	sealed
@@ -29,19 +28,19 @@ type CommitLog struct {
 	broker   *Broker
 	id       geo.CommitLog
 	role     Role
-	replicas int // copies that there are to be
+	replicas int // desired number of copies
 
 	reading   reading.Log
 	appending appending.Log
 }
 
-// ID names the log.
+// ID identifies the log.
 func (l *CommitLog) ID() geo.CommitLog { return l.id }
 
-// Role says which side of the log this cluster holds.
+// Role reports whether this cluster holds the origin or a replica.
 func (l *CommitLog) Role() Role { return l.role }
 
-// Extent tells what the log holds now, as the leader of its stream sees it.
+// Extent returns the log's current extent according to the stream's leader.
 func (l *CommitLog) Extent(ctx context.Context) (geo.Extent, error) {
 	if info := l.broker.api.Leading(l.id.Stream()); info != nil && ctx.Err() == nil {
 		return streams.Extent(info), nil
@@ -53,13 +52,13 @@ func (l *CommitLog) Extent(ctx context.Context) (geo.Extent, error) {
 	return streams.Extent(info), nil
 }
 
-// end is the newest offset.
+// end returns the newest offset.
 func (l *CommitLog) end(ctx context.Context) (geo.Offset, error) {
 	have, err := l.Extent(ctx)
 	return have.Last, err
 }
 
-// Leader names the server that leads the stream; empty while there is none.
+// Leader returns the name of the server that leads the stream, or "" if there is none.
 func (l *CommitLog) Leader(ctx context.Context) (string, error) {
 	info, err := l.broker.info(ctx, l.id)
 	if err != nil {
@@ -77,8 +76,8 @@ func (l *CommitLog) Created(ctx context.Context) (time.Time, error) {
 	return info.Created, nil
 }
 
-// LedFor is how long the stream has been led by the broker that leads it now, by that
-// broker's clock; for a single copy, without end.
+// LedFor returns how long the current leader has led the stream, by that broker's clock. For a single copy it is
+// unbounded.
 func (l *CommitLog) LedFor(ctx context.Context) (time.Duration, error) {
 	info, err := l.broker.info(ctx, l.id)
 	if err != nil {
@@ -87,9 +86,8 @@ func (l *CommitLog) LedFor(ctx context.Context) (time.Duration, error) {
 	return placement.LedFor(info), nil
 }
 
-// SetEpochs records a newer epoch table. A table that forgets or changes an
-// epoch which the log knows is refused with geo.ErrEpochs. When it returns, the
-// table survives a power cut of this server.
+// SetEpochs durably records a newer epoch table. A table that drops or changes a known epoch is rejected with
+// geo.ErrEpochs.
 func (l *CommitLog) SetEpochs(ctx context.Context, epochs geo.Epochs) error {
 	if err := epochs.Validate(); err != nil {
 		return fmt.Errorf("set the epochs of %s: %w", l.id, err)
@@ -97,7 +95,7 @@ func (l *CommitLog) SetEpochs(ctx context.Context, epochs geo.Epochs) error {
 	err := l.change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
 		known := streams.Extent(info).Epochs
 		if !epochs.Extends(known) {
-			return info.Config, fmt.Errorf("%w: %v forgets some of %v", geo.ErrEpochs, epochs, known)
+			return info.Config, fmt.Errorf("%w: %v does not extend %v", geo.ErrEpochs, epochs, known)
 		}
 		return metadata.With(info.Config, metadata.EpochsKey, epochs.String()), nil
 	})
@@ -107,9 +105,8 @@ func (l *CommitLog) SetEpochs(ctx context.Context, epochs geo.Epochs) error {
 	return nil
 }
 
-// Trim removes the entries before first, and the seals of blocks that
-// are gone with them. It never goes beyond the end (ErrBeyondEnd): JetStream
-// would skip offsets that are still to come.
+// Trim removes the entries before first and the seals of their blocks. It returns ErrBeyondEnd if first is beyond the
+// end, because JetStream would skip future offsets.
 func (l *CommitLog) Trim(ctx context.Context, first geo.Offset) error {
 	have, err := l.Extent(ctx)
 	switch {
@@ -127,12 +124,11 @@ func (l *CommitLog) Trim(ctx context.Context, first geo.Offset) error {
 	return l.TrimSeals(ctx, first)
 }
 
-// change reads the stream's configuration, lets edit alter it, and brings it to
-// the server unless edit made no difference. Two changes by one Broker never
-// undo each other. What was changed survives a power cut when change returns.
+// change applies edit to the stream's configuration and durably stores the result if it differs. Changes by one Broker
+// are serialized.
 func (l *CommitLog) change(ctx context.Context, edit func(*server.StreamInfo) (server.StreamConfig, error)) error {
 	defer l.broker.configs.Lock(l.id.Stream())()
-	info, err := l.broker.api.StreamInfo(ctx, l.id.Stream()) // which is ours to change
+	info, err := l.broker.api.StreamInfo(ctx, l.id.Stream()) // a private copy, which edit may modify
 	if err != nil {
 		return notInfo(l.id, err)
 	}

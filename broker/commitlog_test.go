@@ -26,7 +26,7 @@ func TestReplicaMayBeginAnywhere(t *testing.T) {
 			want := made(1_000_001, 1_000_500)
 			appendAll(t, l, AppendConfig{Last: 1_000_000, Plain: w == single}, want)
 			sameEntries(t, readTo(t, l, 1_000_001, 1_000_500), want)
-			// The first offset counts at creation only.
+			// The first offset applies only at creation.
 			again := openReplica(t, b, 2_000_000)
 			if e := extentOf(t, again); e.First != 1_000_001 || e.Last != 1_000_500 {
 				t.Fatalf("opened again, it holds %+v", e)
@@ -56,8 +56,7 @@ func TestTrimRemovesFromTheFront(t *testing.T) {
 	sameEntries(t, readTo(t, l, 101, 110), made(101, 110))
 }
 
-// TestAnOriginIsTrimmedWhileItIsWritten: an operator's purge must not make a live
-// log skip offsets.
+// An operator's purge must not make a live log skip offsets.
 func TestAnOriginIsTrimmedWhileItIsWritten(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	origin := openOrigin(t, b)
@@ -192,7 +191,7 @@ func TestWhatMayChangeIsChanged(t *testing.T) {
 	}
 }
 
-// TestForeignStreamsAreAdoptedOrRefused creates streams as others might have.
+// The streams are created as other tools might create them.
 func TestForeignStreamsAreAdoptedOrRefused(t *testing.T) {
 	t.Parallel()
 	plain := func() server.StreamConfig {
@@ -210,7 +209,7 @@ func TestForeignStreamsAreAdoptedOrRefused(t *testing.T) {
 		"interest":           {func(s *server.StreamConfig) { s.Retention = server.InterestPolicy }, []string{"interest"}},
 		"discard new":        {func(s *server.StreamConfig) { s.Discard = server.DiscardNew }, []string{"discard: old"}},
 		"per subject":        {func(s *server.StreamConfig) { s.MaxMsgsPer = 1 }, []string{"per subject"}},
-		"time to live":       {func(s *server.StreamConfig) { s.AllowMsgTTL = true }, []string{"time to live"}},
+		"time to live":       {func(s *server.StreamConfig) { s.AllowMsgTTL = true }, []string{"TTLs"}},
 		"roll-up":            {func(s *server.StreamConfig) { s.AllowRollup = true }, []string{"roll-up"}},
 		"counter":            {func(s *server.StreamConfig) { s.AllowMsgCounter = true }, []string{"counter"}},
 		"schedules":          {func(s *server.StreamConfig) { s.AllowMsgSchedules = true }, []string{"scheduled", "roll-up"}},
@@ -218,7 +217,7 @@ func TestForeignStreamsAreAdoptedOrRefused(t *testing.T) {
 			[]string{"mirror"}},
 		"sources":   {func(s *server.StreamConfig) { s.Sources = []*server.StreamSource{{Name: "X"}} }, []string{"other streams"}},
 		"republish": {func(s *server.StreamConfig) { s.RePublish = &server.RePublish{Source: ">", Destination: "x.>"} }, []string{"republish"}},
-		"no acks":   {func(s *server.StreamConfig) { s.NoAck = true }, []string{"acknowledges nothing"}},
+		"no acks":   {func(s *server.StreamConfig) { s.NoAck = true }, []string{"no acknowledgements"}},
 		"no purge":  {func(s *server.StreamConfig) { s.DenyPurge = true }, []string{"trimmed"}},
 		"async": {func(s *server.StreamConfig) { s.AllowBatchPublish, s.PersistMode = false, server.AsyncPersistMode },
 			[]string{"persist_mode"}},

@@ -19,7 +19,7 @@ import (
 	"geomq/geo"
 )
 
-// These give a CommitLog its methods.
+// CommitLog embeds these types for their methods.
 type (
 	groupConsumers = consumers.Log
 	sealed         = seals.Log
@@ -29,7 +29,7 @@ type (
 	holed          = holes.Log
 )
 
-// compose gives each job what it has to know of the log, whose stream is as info says.
+// compose wires up the log's components for the stream described by info.
 func (l *CommitLog) compose(info *server.StreamInfo) {
 	b, id, home := l.broker, l.id, info.Config.Placement
 	ask := func(ctx context.Context) (*server.StreamInfo, error) { return b.info(ctx, id) }

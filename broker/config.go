@@ -10,42 +10,40 @@ import (
 	"geomq/geo/users"
 )
 
-// DefaultMaxPayload is the largest message of a Broker whose Config names none.
+// DefaultMaxPayload is the default of Config.MaxPayload.
 const DefaultMaxPayload = 1 << 20
 
 const (
-	// Reserve is what an origin keeps free of the server's max_payload, for the
-	// lines a replica adds to an entry.
+	// Reserve is the part of max_payload that an origin leaves free for the headers that a replica adds.
 	Reserve = streams.Reserve
-	// LeastReserve is what those lines may take at most. Entries that geomq itself makes of
-	// others, with more headers, may use the rest.
+	// LeastReserve is the maximum size of those headers. Entries that geomq derives from others may use the rest of
+	// Reserve for additional headers.
 	LeastReserve = streams.LeastReserve
 )
 
 // Config describes one server of a region's cluster.
 type Config struct {
-	// Name is the server's, unique in the cluster, e.g. "us-east-1".
+	// Name is the server name, unique in the cluster, such as "us-east-1".
 	Name string
-	// Cluster is the region's name; cluster and JetStream domain are called so.
+	// Cluster is the region name. It is also the name of the cluster and the JetStream domain.
 	Cluster string
-	// Data is the folder for the JetStream store, the server's configuration and
-	// a lock; it is created if missing.
+	// Data is the directory for the JetStream store, the server configuration and the lock file. It is created if
+	// missing.
 	Data string
-	// Listen is host:port for clients; port 0 takes a free one.
+	// Listen is host:port for clients. Port 0 selects a free port.
 	Listen string
-	// ClientAdvertise is the address told to clients, if it isn't Listen.
+	// ClientAdvertise is the address advertised to clients, if it differs from Listen.
 	ClientAdvertise string
 
-	// Brokers is the number of servers in the cluster; 1 or 0 stands alone and
-	// needs none of the other three. Routes are host:port of the others'
-	// ClusterListen.
+	// Brokers is the number of servers in the cluster. With 0 or 1 the server is standalone and the next three fields
+	// are unused. Routes are the ClusterListen addresses of the other servers.
 	Brokers          int
 	ClusterListen    string
 	ClusterAdvertise string
 	Routes           []string
 
-	// LeafListen is host:port for NATS servers that attach to this one as leaf nodes; empty: none may.
-	// LeafAdvertise is the address told to them, if it isn't LeafListen.
+	// LeafListen is host:port for leaf nodes, or empty to disable them. LeafAdvertise is the address advertised to
+	// them, if it differs.
 	LeafListen, LeafAdvertise string
 
 	// MaxPayload is the largest message, headers and body together, in bytes;
@@ -53,34 +51,32 @@ type Config struct {
 	MaxPayload int64
 	// MaxStore bounds the JetStream store, in bytes; 0 is no limit.
 	MaxStore int64
-	// SyncAlways makes every acknowledged entry wait for the disk. A server that stands alone
-	// leaves out the logs that Lazy names; nil: none.
+	// SyncAlways syncs every entry to disk before it is acknowledged. A standalone server exempts the logs for which
+	// Lazy, if not nil, returns true.
 	SyncAlways bool
 	Lazy       func(geo.CommitLog) bool
-	// Shut are topics that clients can't publish to from the very start, until
-	// Broker.Admit; see Broker.Shut.
+	// Shut lists the topics that are blocked from the start until Broker.Admit. See Broker.Shut.
 	Shut []geo.Topic
-	// Strange says that Data may lack what the cluster has this server keep alone: it is
-	// new, a copy, or was not written to the end. Open then asks the cluster, before
-	// clients of other servers can write here; that takes a start of the server more.
+	// Strange means that Data may be missing single-copy streams that the cluster has assigned to this server, because
+	// the directory is new, copied or incompletely written. Open then checks with the cluster before clients of other
+	// servers can write here, which costs an extra server restart.
 	Strange bool
-	// Noted is set where the newest entries that this server had acknowledged with others
-	// may be gone, as after a loss of power. Open then closes the logs of several copies
-	// that have no leader without it: see CommitLog.Doubt. Noted tells how far a log had
-	// come, and what nothing acknowledged had passed.
+	// Noted is set if this server may have lost acknowledged entries of replicated logs, as after a power failure. Open
+	// then blocks the replicated logs that have no leader without this server; see CommitLog.Doubt. Noted returns a
+	// log's checkpoint: the last offset seen, and an upper bound on acknowledged offsets.
 	Noted func(geo.CommitLog) (seen, ceiling geo.Offset)
-	// Permit is asked at the moment at which Admit or Spread would let clients in; its error
-	// keeps them out. It must not call the Broker. nil always permits.
+	// Permit is called when Admit or Spread is about to unblock clients. An error keeps them blocked. It must not call
+	// the Broker. A nil function always permits.
 	Permit func() error
-	// Plain tells whether all who read what this server stores of other regions know the
-	// plain form (entry.Entry.Stored), in which readers can publish it on as it is; empty says
-	// that the log has no entries yet. nil: they do.
+	// Plain reports whether all readers of this server's replicas support the plain entry format (entry.Entry.Stored),
+	// which can be republished unchanged. empty is set if the log has no entries yet. A nil function means that they
+	// do.
 	Plain func(empty bool) bool
-	// NoOwn is why clients may have no streams of their own; empty: they may.
+	// NoOwn, if not empty, is the reason why clients may not create streams.
 	NoOwn string
-	// Users are who may connect; nil: everybody, with the same rights. See Broker.SetUsers.
+	// Users lists who may connect. If it is nil, anyone may connect, with equal permissions. See Broker.SetUsers.
 	Users *users.Directory
-	// Groups are consumer groups that take turns: see Broker.TakeTurns.
+	// Groups lists the consumer groups whose members wait for admission. See Broker.TakeTurns.
 	Groups []string
 	// Protected are the groups that are protected from the start: see Broker.ProtectGroup. IsGroup
 	// reports whether the consumer of such a name on a stream belongs to the group.
@@ -88,19 +84,19 @@ type Config struct {
 	IsGroup   func(stream, name string) bool
 	// Catalog provides the virtual streams; nil: there are none.
 	Catalog Catalog
-	// Secret is what passwords and ingest subjects are derived from, the same in
-	// every server and region.
+	// Secret is the input from which passwords and ingest subjects are derived. It is the same on all servers in all
+	// regions.
 	Secret []byte
-	// Keys are secrets, too: those by which other nodes may connect, of which this one shows the first. Broker.SetKeys
-	// changes them. None: that is Secret, for good.
+	// Keys are the secrets with which other nodes may connect. This node presents the first. Broker.SetKeys rotates
+	// them. If Keys is empty, Secret is the only key and cannot be rotated.
 	Keys [][]byte
-	// Identity, if set, encrypts every connection to the server. Verify refuses clients, too,
-	// that show no certificate; the cluster's other servers have to in any case.
+	// Identity, if set, enables TLS on all connections. Verify also requires certificates from clients. Other servers
+	// of the cluster always need one.
 	Identity *certs.Identity
 	Verify   bool
-	// Optional has it speak in clear, too, with clients and servers that do so.
+	// Optional also accepts plaintext connections from clients and servers.
 	Optional bool
-	// Log gets the server's lines; default: discard.
+	// Log receives the server's log. By default it is discarded.
 	Log *slog.Logger
 }
 
@@ -119,7 +115,7 @@ func (c Config) withDefaults() Config {
 
 func (c Config) clustered() bool { return c.Brokers > 1 }
 
-// embedded is what the server itself has to know.
+// embedded returns the settings of the server itself.
 func (c Config) embedded() embedded.Config {
 	return embedded.Config{
 		Name: c.Name, Cluster: c.Cluster, Data: c.Data, Listen: c.Listen, ClientAdvertise: c.ClientAdvertise,

@@ -23,7 +23,7 @@ import (
 
 var billing = ConsumerConfig{Name: "BILLING", Topic: "orders.>", AckWait: time.Minute, MaxAckPending: 1000}
 
-// member fetches up to n entries of a group's consumer as any client of NATS does.
+// member fetches up to n entries from a group's consumer with a standard NATS client.
 func member(t *testing.T, b *Broker, log geo.CommitLog, n int) []jetstream.Msg {
 	t.Helper()
 	js, err := jetstream.New(connect(t, b))
@@ -58,7 +58,7 @@ func offsetsOf(t *testing.T, all []jetstream.Msg) []geo.Offset {
 	return offsets
 }
 
-// failed is the error of what returns a consumer.
+// errOf returns only the error of a call that returns a Consumer.
 func failed(_ Consumer, err error) error { return err }
 
 func TestAConsumerOfAGroup(t *testing.T) {
@@ -87,7 +87,7 @@ func TestAConsumerOfAGroup(t *testing.T) {
 	steps := []error{
 		replica.ResetConsumer(deadline(t), billing.Name, 3),
 		replica.MarkConsumer(deadline(t), billing.Name, Marks{Life: 7, Turn: 2}),
-		failed(replica.MakeConsumer(deadline(t), billing)), // which keeps all but the settings
+		failed(replica.MakeConsumer(deadline(t), billing)), // updates only the settings
 		replica.ResumeConsumer(deadline(t), billing.Name),
 	}
 	if err := errors.Join(steps...); err != nil {
@@ -95,7 +95,7 @@ func TestAConsumerOfAGroup(t *testing.T) {
 	}
 	got := member(t, b, foreign, 4)
 	if offsets := offsetsOf(t, got); !slices.Equal(offsets, []geo.Offset{4, 5, 6, 7}) {
-		t.Fatalf("a member gets %v behind 3", offsets)
+		t.Fatalf("a member gets %v after a reset to 3", offsets)
 	}
 	if err := errors.Join(got[0].DoubleAck(deadline(t)), got[2].DoubleAck(deadline(t))); err != nil {
 		t.Fatal(err)
@@ -110,7 +110,7 @@ func TestAConsumerOfAGroup(t *testing.T) {
 	if err := replica.PauseConsumer(deadline(t), billing.Name); err != nil {
 		t.Fatal(err)
 	}
-	if err := got[1].DoubleAck(deadline(t)); err != nil { // a member finishes what it has
+	if err := got[1].DoubleAck(deadline(t)); err != nil { // a member can still acknowledge
 		t.Fatal(err)
 	}
 	if c := state(); !c.Paused || c.Open != 1 {
@@ -141,8 +141,7 @@ func TestAConsumerOfSomebodyElseIsLeftAlone(t *testing.T) {
 	}
 }
 
-// TestAckedIsWhatClientsDid: the file of the server must mean what we read in it,
-// whatever is acknowledged, refused and repeated.
+// Acked must decode the server's state file correctly for any mix of acks, naks and terminations.
 func TestAckedIsWhatClientsDid(t *testing.T) {
 	b, origin, _ := region(t)
 	js, err := connect(t, b).JetStream()
@@ -184,7 +183,7 @@ func TestAckedIsWhatClientsDid(t *testing.T) {
 		}
 	}
 	if last != 405 {
-		t.Fatalf("400 entries behind 5 end at %d", last)
+		t.Fatalf("400 entries after 5 end at %d", last)
 	}
 	var acked Acked
 	await(t, func() bool {
@@ -214,7 +213,7 @@ func sorted(set map[geo.Offset]bool) []geo.Offset {
 	return all
 }
 
-// TestClientsMayNotResetConsumers: how far a group is is every region's.
+// A group's position is shared by all regions.
 func TestClientsMayNotResetConsumers(t *testing.T) {
 	b, origin, _ := region(t)
 	if err := failed(origin.MakeConsumer(deadline(t), billing)); err != nil {
@@ -228,8 +227,7 @@ func TestClientsMayNotResetConsumers(t *testing.T) {
 	refused(t, subject, errs)
 }
 
-// TestAPositionIsGivenExactly: members wait all the while, in a client's own loop, and
-// get what is open, and nothing that is done.
+// A member consumes throughout, and must receive exactly the unacknowledged entries.
 func TestAPositionIsGivenExactly(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "us-east")
@@ -272,7 +270,7 @@ func TestAPositionIsGivenExactly(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		got[geo.Offset(meta.Sequence.Stream)]++
-	}, jetstream.PullExpiry(2*time.Second), jetstream.ConsumeErrHandler(func(_ jetstream.ConsumeContext, err error) { t.Errorf("a member that waits is told %v", err) }))
+	}, jetstream.PullExpiry(2*time.Second), jetstream.ConsumeErrHandler(func(_ jetstream.ConsumeContext, err error) { t.Errorf("a waiting member got the error %v", err) }))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -285,11 +283,11 @@ func TestAPositionIsGivenExactly(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := asked.NextMsgWithContext(deadline(t)); err != nil { // it was answered, and repeated
+	if _, err := asked.NextMsgWithContext(deadline(t)); err != nil { // the request expired and was repeated
 		t.Fatal(err)
 	}
 	if count() != 0 {
-		t.Fatalf("%d entries came to a member that waits", count())
+		t.Fatalf("a waiting member received %d entries", count())
 	}
 	done, want := geo.Ranges{{First: 1, Last: 100}}, 0
 	for o := geo.Offset(101); o <= n; o++ {
@@ -304,7 +302,7 @@ func TestAPositionIsGivenExactly(t *testing.T) {
 	again, err := log.PrimeConsumer(deadline(t), billing.Name, done)
 	t.Logf("primed within %s", time.Since(began))
 	if err != nil || again != 0 || count() != 0 {
-		t.Fatalf("%d will come again, %d came already, %v", again, count(), err)
+		t.Fatalf("%d will be redelivered, %d were delivered already, %v", again, count(), err)
 	}
 	if err := log.ResumeConsumer(deadline(t), billing.Name); err != nil {
 		t.Fatal(err)
@@ -323,8 +321,7 @@ func TestAPositionIsGivenExactly(t *testing.T) {
 	}
 }
 
-// TestWhatIsGivenUpIsNotForgotten: JetStream takes it for done; it must come to the dead
-// letters before anybody else may.
+// JetStream treats such an entry as done, but geomq must track it until it is dead-lettered.
 func TestWhatIsGivenUpIsNotForgotten(t *testing.T) {
 	t.Parallel()
 	b, origin, _ := region(t)
@@ -360,8 +357,7 @@ func TestWhatIsGivenUpIsNotForgotten(t *testing.T) {
 	is(9)
 }
 
-// TestMembersWaitWhateverWayTheyAsk: a request may name the domain, and the group may
-// take turns from the start of the broker on, or only later.
+// The request may name the domain, and the group may be registered at startup or later.
 func TestMembersWaitWhateverWayTheyAsk(t *testing.T) {
 	for _, later := range []bool{false, true} {
 		cfg := testConfig(t, "us-east")
@@ -397,7 +393,7 @@ func TestMembersWaitWhateverWayTheyAsk(t *testing.T) {
 				}
 				await(t, func() bool { return waiting() == 0 })
 			}
-			if err := b.Shut([]geo.Topic{"orders.>"}); err != nil { // the server mixes its mappings up when one goes
+			if err := b.Shut([]geo.Topic{"orders.>"}); err != nil { // removing a mapping reorders the others
 				t.Fatal(err)
 			}
 			b.Admit([]geo.Topic{"orders.>"})
@@ -405,8 +401,7 @@ func TestMembersWaitWhateverWayTheyAsk(t *testing.T) {
 	}
 }
 
-// TestAConsumerWhoseStateWasTornBeginsAnew: a power cut may leave a file without what was written
-// into it, with a part of that, or with zeros in its place.
+// A power failure may leave the state file empty, truncated or zeroed.
 func TestAConsumerWhoseStateWasTornBeginsAnew(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "us-east")
@@ -438,10 +433,10 @@ func TestAConsumerWhoseStateWasTornBeginsAnew(t *testing.T) {
 		b = openBroker(t, cfg)
 		origin = openOrigin(t, b)
 		if acked, err := origin.Acked(billing.Name); err != nil || acked.Last != 0 {
-			t.Errorf("with %q in its place the state is read %+v, %v", torn, acked, err)
+			t.Errorf("with the file content %q the state is %+v, %v", torn, acked, err)
 		}
 		if again := offsetsOf(t, member(t, b, origin.ID(), 1)); !slices.Equal(again, []geo.Offset{1}) {
-			t.Errorf("with %q in its place the consumer goes on at %v", torn, again)
+			t.Errorf("with the file content %q the consumer resumes at %v", torn, again)
 		}
 	}
 }

@@ -17,8 +17,8 @@ import (
 	"geomq/geo/entry"
 )
 
-// FetchSubject is where members of groups ask for entries with a condition, followed by the group's name.
-// Whoever answers them does so by a Courier.
+// FetchSubject, followed by a group name, receives the filtered fetch requests of group members. Responders must reply
+// with a Courier.
 const FetchSubject = access.FetchSubject
 
 // Courier delivers messages to clients as JetStream does: under their original subject, with a reply subject that

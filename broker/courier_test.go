@@ -10,9 +10,8 @@ import (
 	"geomq/broker/jsapi"
 )
 
-// TestJetStreamCarriesNoOrders asks JetStream, as a plain client, for stored
-// messages and statuses, and names endpoints that change something as the reply
-// subject. JetStream publishes there as itself; nothing may come of it.
+// A plain client requests stored messages and statuses with administrative endpoints as the reply subject. JetStream
+// publishes there without a permission check, which must have no effect.
 func TestJetStreamCarriesNoOrders(t *testing.T) {
 	b, origin, replica := region(t)
 	nc, _ := plainClient(t, b)
@@ -20,7 +19,7 @@ func TestJetStreamCarriesNoOrders(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Orders lie in the log as bodies, to be delivered where they do harm.
+	// Store API requests as message bodies, to be delivered to the endpoints.
 	evil, err := json.Marshal(server.StreamConfig{Name: "EVIL", Subjects: []string{"evil"}, Storage: server.FileStorage, Replicas: 1})
 	if err != nil {
 		t.Fatal(err)
@@ -44,8 +43,7 @@ func TestJetStreamCarriesNoOrders(t *testing.T) {
 		}
 	}
 	askForCouriers(ask)
-	// What was asked for is answered in order: a last question tells when all is
-	// done, on the client's connection and in the API's queue behind it.
+	// Requests are answered in order, so these final ones wait for the client's connection and the API queue to drain.
 	if _, err := js.GetMsg("ORDERS@us-east", 1); err != nil {
 		t.Fatal(err)
 	}
@@ -73,7 +71,7 @@ func TestJetStreamCarriesNoOrders(t *testing.T) {
 	}
 }
 
-// askForCouriers asks for whatever JetStream answers, each time with an order as the reply subject.
+// sendWithAPIReplies sends every kind of read request with each administrative endpoint as the reply subject.
 func askForCouriers(ask func(subject, reply, body string)) {
 	for _, victim := range []string{"ORDERS@us-east", "ORDERS@eu-west", "GEOMQ-SEALS-ORDERS@us-east"} {
 		for _, order := range []string{"STREAM.PURGE." + victim, "STREAM.DELETE." + victim, "STREAM.MSG.DELETE." + victim, "STREAM.UPDATE." + victim,

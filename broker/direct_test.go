@@ -8,8 +8,6 @@ import (
 	"geomq/geo/entry"
 )
 
-// TestAnAppenderThatAnotherHasFollowedWritesNothing: an Appender that another one has followed may not write
-// any more.
 func TestAnAppenderThatAnotherHasFollowedWritesNothing(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	first, err := l.Appender(deadline(t), AppendConfig{})
@@ -31,17 +29,16 @@ func TestAnAppenderThatAnotherHasFollowedWritesNothing(t *testing.T) {
 	if err := second.Append(deadline(t), made(21, 21), true); err != nil {
 		t.Fatal(err)
 	}
-	var end *FencedError // says that it was let in, and came to another end
+	var end *FencedError // would mean that it passed the owner check
 	if err := first.Append(deadline(t), made(21, 21), true); !errors.Is(err, ErrFenced) || errors.As(err, &end) {
-		t.Errorf("the one before says %v", err)
+		t.Errorf("the superseded Appender returned %v", err)
 	}
 	if last := extentOf(t, l).Last; last != 21 {
 		t.Errorf("the log ends at %d", last)
 	}
 }
 
-// TestConsumersHearOfWhatIsStoredDirectly: one that waits is woken, and counts
-// right.
+// A waiting consumer is woken, and its pending count is correct.
 func TestConsumersHearOfWhatIsStoredDirectly(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	r, err := l.Read(deadline(t), 1, 1<<20)
@@ -71,6 +68,6 @@ func TestConsumersHearOfWhatIsStoredDirectly(t *testing.T) {
 	}
 	sameEntries(t, got, made(1, 500))
 	if n := r.Pending(); n != 0 {
-		t.Errorf("%d are said to be pending", n)
+		t.Errorf("%d entries are reported as pending", n)
 	}
 }

@@ -18,9 +18,8 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// fullDisk lets no file of this process grow beyond size bytes, which to the
-// server is a disk without room: a write stores a part and fails. The result makes
-// room again.
+// fullDisk simulates a full disk by limiting this process's file size, so that a write stores a part and fails. The
+// returned function lifts the limit.
 func fullDisk(t *testing.T, size uint64) (free func()) {
 	t.Helper()
 	signal.Ignore(syscall.SIGXFSZ)
@@ -41,8 +40,7 @@ func fullDisk(t *testing.T, size uint64) (free func()) {
 	return free
 }
 
-// TestAFullDiskIsNoticedAndARestartGoesOn: JetStream gives producers no answer
-// once a write has failed, for good, whatever room there is.
+// After a failed write, JetStream stops responding to producers even if space is freed.
 func TestAFullDiskIsNoticedAndARestartGoesOn(t *testing.T) {
 	if sidebyside.Apart(t) {
 		return
@@ -87,7 +85,6 @@ func TestAFullDiskIsNoticedAndARestartGoesOn(t *testing.T) {
 	}
 }
 
-// TestAJournalTellsWhyItDoesNotWrite: who waits for an ack learns of the disk.
 func TestAJournalTellsWhyItDoesNotWrite(t *testing.T) {
 	if sidebyside.Apart(t) {
 		return
@@ -112,8 +109,7 @@ func TestAJournalTellsWhyItDoesNotWrite(t *testing.T) {
 	put(t, j, "after", "x")
 }
 
-// TestReadersAndAppendersEndAndGoOn: a restart in the middle of a link's work
-// leaves neither a gap nor a double.
+// A restart during replication leaves no gaps or duplicates.
 func TestReadersAndAppendersEndAndGoOn(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "eu-west"))
@@ -139,7 +135,7 @@ func TestReadersAndAppendersEndAndGoOn(t *testing.T) {
 	}
 	<-a.Done()
 	if err := a.Append(deadline(t), made(1001, 1001), false); err == nil {
-		t.Error("the appender goes on")
+		t.Error("the appender did not fail")
 	}
 	if e := extentOf(t, l); e.Last != 1000 || e.Entries != 1000 {
 		t.Fatalf("the replica holds %+v", e)
@@ -148,7 +144,7 @@ func TestReadersAndAppendersEndAndGoOn(t *testing.T) {
 	sameEntries(t, readTo(t, l, 1, 2000), made(1, 2000))
 }
 
-// TestARestartUnderAJournalsWriters: no record gets lost or stands twice.
+// No record is lost or duplicated.
 func TestARestartUnderAJournalsWriters(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "us-east"))
@@ -183,8 +179,7 @@ func TestARestartUnderAJournalsWriters(t *testing.T) {
 	}
 }
 
-// TestClientsAreServedAfterARestart: the agent answers for the server, with a
-// subscription that has to come back.
+// The agent's subscriptions must be restored.
 func TestClientsAreServedAfterARestart(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "us-east"))
@@ -206,7 +201,6 @@ func TestClientsAreServedAfterARestart(t *testing.T) {
 	}
 }
 
-// TestAServerThatDoesNotComeBack: the next Restart tries again, Close ends one.
 func TestAServerThatDoesNotComeBack(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "us-east")

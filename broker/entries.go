@@ -12,36 +12,32 @@ import (
 )
 
 type (
-	// Reader delivers a CommitLog's entries in order, in canonical form whichever
-	// role the log has here.
+	// Reader delivers a CommitLog's entries in order, in canonical form for both origins and replicas.
 	Reader = reading.Reader
-	// Replay delivers them like a Reader, and much cheaper while there is a lot to catch up
-	// with.
+	// Replay is like Reader, but much cheaper for a large backlog.
 	Replay = reading.Replay
 )
 
 type (
 	// AppendConfig describes an Appender.
 	AppendConfig = appending.Config
-	// Appender writes a replica, or an origin behind its fence.
+	// Appender writes a replica or a fenced origin.
 	Appender = appending.Appender
 )
 
-// Read opens a Reader that begins at from, or at the first offset behind it that
-// is kept. An offset behind the next one to be written is refused with
-// ErrBeyondEnd. window is in bytes.
+// Read opens a Reader at from, or at the first retained offset after it. It returns ErrBeyondEnd if from is after the
+// next offset to be written. window is in bytes.
 func (l *CommitLog) Read(ctx context.Context, from geo.Offset, window int) (*Reader, error) {
 	return reading.Open(ctx, l.reading, from, window)
 }
 
-// Replay opens a Replay that begins where a Reader would. window is in bytes, and bounds what
-// is in memory as it does for a Reader.
+// Replay is like Read, but opens a Replay. window limits its memory use in bytes.
 func (l *CommitLog) Replay(ctx context.Context, from geo.Offset, window int) (*Replay, error) {
 	return reading.OpenReplay(ctx, l.reading, from, window)
 }
 
-// Entry returns the one entry at offset. It costs one question to the server, where
-// a Reader takes several. The error wraps ErrNoEntry where there is none.
+// Entry returns the entry at offset with a single request, whereas opening a Reader takes several. The error wraps
+// ErrNoEntry if there is none.
 func (l *CommitLog) Entry(ctx context.Context, offset geo.Offset) (entry.Entry, error) {
 	return l.reading.Entry(ctx, offset)
 }
@@ -59,12 +55,10 @@ func (l *CommitLog) Newest(ctx context.Context, topics ...geo.Topic) (newest geo
 	return newest, nil
 }
 
-// Appender opens a writer for a replica, or for a fenced origin where
-// BeginRestore has announced what it is going to write. The log ends at
-// cfg.Last; a wrong Last is noticed with the first entry (ErrFenced), and an
-// Appender of the same replica that is still open may end with that too. Fillers
-// that a crash has left in the log become the holes they were written for. Until
-// its first entry an Appender holds no connection.
+// Appender opens a writer for a replica, or for a fenced origin whose offsets BeginRestore has announced. The log must
+// end at cfg.Last. If it does not, the first entry fails with ErrFenced. Another open Appender of the same replica may
+// also fail with that error. Fillers left by a crash are removed. The Appender connects only when it has an entry to
+// write.
 func (l *CommitLog) Appender(ctx context.Context, cfg AppendConfig) (*Appender, error) {
 	return appending.Open(ctx, &l.appending, cfg)
 }

@@ -14,43 +14,40 @@ import (
 )
 
 var (
-	// ErrPortBusy goes to whoever opens a Broker: another process listens on the
-	// address named in the *PortBusyError. Choose another port or stop it.
+	// ErrPortBusy is returned by Open, as a *PortBusyError, if another process listens on one of the broker's
+	// addresses.
 	ErrPortBusy = embedded.ErrPortBusy
-	// ErrNameInUse goes to whoever opens a Broker: its cluster has a live server of that
-	// name, see *NameInUseError. Stop that one, or choose another name.
+	// ErrNameInUse is returned by Open, as a *NameInUseError, if the cluster has a running server of the same name.
 	ErrNameInUse = embedded.ErrNameInUse
-	// ErrConfig says that a Config can't be used; the text says why.
+	// ErrConfig is wrapped by errors that describe an invalid Config.
 	ErrConfig = embedded.ErrConfig
-	// ErrStart says that the server did not come up; the text is the server's own
-	// last complaint. A second attempt helps only if that was temporary.
+	// ErrStart means that the server failed to start. The wrapping error has the server's last logged error.
 	ErrStart = embedded.ErrStart
-	// ErrEngine goes to who asks Failing, and to writers that get no answer: the
-	// server's storage refuses writes for good, for what the text says, most often a
-	// full disk. Make room, then Restart.
+	// ErrEngine is returned by Failing, and to writers that get no response, if the server's storage has stopped
+	// accepting writes. The usual cause is a full disk. Free up space, then call Restart.
 	ErrEngine = embedded.ErrEngine
-	// ErrNoLog goes to callers that name a CommitLog this cluster doesn't hold.
+	// ErrNoLog is returned for a CommitLog that this cluster does not hold.
 	ErrNoLog = errors.New("no such log in this cluster")
-	// ErrNoEntry goes to who asks for one entry: none stands at the offset.
+	// ErrNoEntry is returned if there is no entry at the requested offset.
 	ErrNoEntry = reading.ErrNoEntry
-	// ErrSequence goes to callers of Append whose entries don't follow the last
-	// one (*SequenceError); nothing was sent and the Appender lives on.
+	// ErrSequence is returned by Append, as a *SequenceError, if the offsets are not consecutive. Nothing was sent, and
+	// the Appender remains usable.
 	ErrSequence = appending.ErrSequence
-	// ErrDoubt goes to who unfences a log whose newest entries may be lost. Open it as one
-	// after a power cut, then Trust it.
+	// ErrDoubt is returned by Unfence if the log may have lost its newest entries. Recover it as after a power failure,
+	// then call Trust.
 	ErrDoubt = fence.ErrDoubt
-	// ErrRole goes to callers of methods that only an origin or only a replica
-	// has: a mistake in the calling program.
+	// ErrRole is returned if an origin's method is called on a replica, or vice versa. It indicates a bug in the
+	// caller.
 	ErrRole = streams.ErrRole
 )
 
-// ErrStillLeads goes to who has a broker hand over its leads: no other broker can take
-// the rest now. Ask again when the others have caught up.
+// ErrStillLeads is returned by HandOver if no other broker can take over the remaining streams. Retry when the others
+// have caught up.
 var ErrStillLeads = leads.ErrStillLeads
 
-// These say what the server's refusals mean.
+// Error types with details.
 type (
-	// ConflictError is ErrConflict with every difference, each in words of its own.
+	// ConflictError is ErrConflict with a description of each difference.
 	ConflictError = jsapi.ConflictError
 	// PortBusyError is ErrPortBusy with the address.
 	PortBusyError = embedded.PortBusyError
@@ -58,45 +55,41 @@ type (
 	NameInUseError = embedded.NameInUseError
 	// SequenceError is ErrSequence with the offsets.
 	SequenceError = appending.SequenceError
-	// FencedError is ErrFenced with the stream's true end.
+	// FencedError is ErrFenced with the stream's actual last offset.
 	FencedError = jsapi.FencedError
 )
 
 var (
-	// ErrConflict says that a stream of the log's name exists and is not what is
-	// asked for; the *ConflictError lists every difference.
+	// ErrConflict is returned, as a *ConflictError, if a stream of the log's name exists with a different
+	// configuration.
 	ErrConflict = jsapi.ErrConflict
-	// ErrFenced ends an Appender: the stream's end is another than it was opened
-	// for, see *FencedError, or another Appender was opened. Resynchronise from
-	// Extent: somebody else writes, or an earlier Appender's entries landed late.
+	// ErrFenced stops an Appender if the stream does not end at the expected offset (*FencedError) or another Appender
+	// was opened. There is another writer, or an earlier Appender's entries arrived late. Resynchronise from Extent.
 	ErrFenced = jsapi.ErrFenced
-	// ErrRefused ends an Appender for what the server says in the text. Repeating
-	// helps only where that is temporary.
+	// ErrRefused stops an Appender whose entry the server rejected. The wrapping error has the reason, which may be
+	// temporary.
 	ErrRefused = jsapi.ErrRefused
-	// ErrSilent ends a Reader whose server stopped its heartbeats, and an Appender
-	// whose server stopped acknowledging. Resynchronise from Extent, open another.
+	// ErrSilent stops a Reader that receives no heartbeats, or an Appender that receives no acks. Resynchronise from
+	// Extent and open a new one.
 	ErrSilent = jsapi.ErrSilent
-	// ErrClosed goes to callers of a Broker, Reader or Appender after Close.
+	// ErrClosed is returned by a Broker, Reader or Appender after Close.
 	ErrClosed = jsapi.ErrClosed
 )
 
-// These end readers.
+// Errors of readers.
 var (
-	// ErrBeyondEnd goes to readers that ask for an offset behind the next one to
-	// be written, and to Trim likewise. Ask again from the log's Extent.
+	// ErrBeyondEnd is returned by reads and by Trim for an offset after the next one to be written. Retry within the
+	// log's Extent.
 	ErrBeyondEnd = reading.ErrBeyondEnd
-	// ErrReadGap ends a Reader to which the server did not deliver everything.
-	// Open another one from the last offset that was returned + 1.
+	// ErrReadGap stops a Reader that missed a delivery. Open a new one after the last offset returned.
 	ErrReadGap = reading.ErrReadGap
-	// ErrReader ends a Reader for what the server says in the text, such as a
-	// consumer that was removed. Open another one.
+	// ErrReader stops a Reader on a server error, such as a deleted consumer. Open a new one.
 	ErrReader = reading.ErrReader
 )
 
-// ErrMetadata says that what a stream's metadata tells of the log can't be
-// read: somebody else wrote it. Nothing is guessed; restore the metadata.
+// ErrMetadata means that a log's stream metadata cannot be parsed, because something other than geomq modified it. The
+// metadata must be restored.
 var ErrMetadata = metadata.ErrMetadata
 
-// Temporary tells whether what failed with err may succeed a moment later, as while brokers
-// choose who leads a log or a journal.
+// Temporary reports whether a retry may succeed shortly, for example after a leader election.
 func Temporary(err error) bool { return jsapi.Temporary(err) }

@@ -13,8 +13,7 @@ import (
 	"geomq/geo"
 )
 
-// flood publishes without waiting, on several connections, until stopped; what
-// was acknowledged comes through acked when it ends.
+// flood publishes asynchronously on several connections. stop returns the highest acknowledged sequence.
 func flood(t *testing.T, b *Broker) (stop func() (highest uint64)) {
 	t.Helper()
 	quit := make(chan struct{})
@@ -65,8 +64,7 @@ func newestAck(futures []nats.PubAckFuture) (most uint64) {
 	return most
 }
 
-// TestTheFencesEndIsExact fences under a flood: nothing may land behind the end
-// it names, and nothing that was acknowledged may lie there.
+// Under load, nothing may be stored or acknowledged after the end that Fence returns.
 func TestTheFencesEndIsExact(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "us-east"))
@@ -108,8 +106,7 @@ func TestTheFencesEndIsExact(t *testing.T) {
 	}
 }
 
-// TestAFenceOutlivesRestartsAndOpening: what an opening that was killed left
-// fenced must not be opened by reading the configuration once more.
+// A log left fenced by an interrupted recovery must stay fenced when it is opened again.
 func TestAFenceOutlivesRestartsAndOpening(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
@@ -162,7 +159,7 @@ func TestAFenceOutlivesRestartsAndOpening(t *testing.T) {
 	}
 }
 
-// TestOnlyOriginsHaveTopicsToTakeAway: a replica is asked for its exact end.
+// For a replica, Fence only returns the exact end.
 func TestOnlyOriginsHaveTopicsToTakeAway(t *testing.T) {
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
@@ -183,7 +180,7 @@ func TestOnlyOriginsHaveTopicsToTakeAway(t *testing.T) {
 	appendAll(t, l, AppendConfig{Last: 77}, made(78, 80))
 }
 
-// TestUnfencingNeedsFreeTopics: meanwhile another stream has taken them.
+// Another stream has captured the topics in the meantime.
 func TestUnfencingNeedsFreeTopics(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	l := openOrigin(t, b)

@@ -50,8 +50,7 @@ func TestAppendRefusesWhatDoesNotFollow(t *testing.T) {
 	}
 }
 
-// TestOnlyTheNextOffsetEnters sends around the Appender's own check what a
-// faulty link might bring, and looks at what the server lets in.
+// The test bypasses the Appender's own check, to see what the server accepts from a faulty link.
 func TestOnlyTheNextOffsetEnters(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	conn, err := l.broker.engine.Dial(deadline(t), "test")
@@ -92,13 +91,12 @@ func TestASecondWriterIsFenced(t *testing.T) {
 			}
 			<-late.Done()
 			if err := late.Append(deadline(t), made(1501, 1501), false); !errors.Is(err, ErrFenced) && !errors.Is(err, ErrSequence) {
-				t.Fatalf("a fenced appender went on: %v", err)
+				t.Fatalf("a fenced appender continued: %v", err)
 			}
-			if w == direct || w == chained { // it has learnt the end before its first entry
+			if w == direct || w == chained { // these check the end before their first entry
 				return
 			}
-			// Single entries that are under way when the first is refused may
-			// still fit behind the end: they are the right ones there.
+			// Single entries in flight after the first rejection may still follow the end, where they are correct.
 			if err := connection().Ping(deadline(t)); err != nil {
 				t.Fatal(err)
 			}
@@ -111,7 +109,7 @@ func TestASecondWriterIsFenced(t *testing.T) {
 	}
 }
 
-// lastDialled is the connection that an Appender of the log has opened last.
+// lastDialled returns a function that returns the newest connection of the log's Appenders.
 func lastDialled(l *CommitLog) func() *wire.Conn {
 	var last atomic.Pointer[wire.Conn]
 	dial := l.appending.Dial
@@ -123,8 +121,7 @@ func lastDialled(l *CommitLog) func() *wire.Conn {
 	return last.Load
 }
 
-// probedEnd is the log's end behind everything that the server has queued: a
-// message that can't enter is refused with it.
+// probedEnd returns the log's end after all queued messages, from the rejection of a probe.
 func probedEnd(t *testing.T, l *CommitLog) geo.Offset {
 	t.Helper()
 	m := nats.NewMsg(strings.TrimSuffix(capturedBy(t, l), ">") + "probe")
@@ -144,8 +141,7 @@ func probedEnd(t *testing.T, l *CommitLog) geo.Offset {
 	return fenced.Last
 }
 
-// TestLostConnectionsLeaveNeitherHoleNorDouble cuts the appender's connection at
-// random moments and goes on from the replica's own end, as a link does.
+// The test closes the appender's connection at random times and resumes from the replica's end, as a link does.
 func TestLostConnectionsLeaveNeitherHoleNorDouble(t *testing.T) {
 	t.Parallel()
 	for name, w := range writers {
@@ -157,7 +153,7 @@ func TestLostConnectionsLeaveNeitherHoleNorDouble(t *testing.T) {
 			rounds, told := 0, geo.Offset(0)
 			for end := extentOf(t, l).Last; end < last; end = extentOf(t, l).Last {
 				if told > end {
-					t.Fatalf("offset %d was called applied, the log ends at %d", told, end)
+					t.Fatalf("offset %d was reported as applied, but the log ends at %d", told, end)
 				}
 				told = max(told, appendUntilCut(t, l, all[end:], int(last)/60, w, random))
 				rounds++
@@ -171,8 +167,8 @@ func TestLostConnectionsLeaveNeitherHoleNorDouble(t *testing.T) {
 	}
 }
 
-// appendUntilCut appends in chunks of up to most entries until the connection, which is closed at a
-// random moment of the first eight, is gone; it returns the newest offset that was called applied.
+// appendUntilCut appends chunks of random size, and closes the connection at a random time during the first eight. It
+// returns the newest offset reported as applied.
 func appendUntilCut(t *testing.T, l *CommitLog, entries []entry.Entry, most int, w writer, random *rand.Rand) geo.Offset {
 	t.Helper()
 	var told atomic.Uint64
@@ -189,7 +185,7 @@ func appendUntilCut(t *testing.T, l *CommitLog, entries []entry.Entry, most int,
 		t.Fatal(err)
 	}
 	begun := random.IntN(8)
-	for chunk := 0; chunk < 10 && len(entries) > 0 && a.Err() == nil; chunk++ { // it may hear of the cut late
+	for chunk := 0; chunk < 10 && len(entries) > 0 && a.Err() == nil; chunk++ { // the Appender may notice the cut late
 		switch chunk {
 		case begun:
 			defer time.AfterFunc(time.Duration(random.IntN(1000))*time.Microsecond, cut).Stop()
@@ -197,8 +193,7 @@ func appendUntilCut(t *testing.T, l *CommitLog, entries []entry.Entry, most int,
 			cut()
 		}
 		n := min(len(entries), 1+random.IntN(most))
-		// Its error is the cut, or that the Appender before has left something on
-		// its way: Extent tells.
+		// The error is due to the cut or to the previous Appender's entries in flight. The caller checks Extent.
 		_ = a.Append(deadline(t), entries[:n], random.IntN(2) == 0)
 		entries = entries[n:]
 	}

@@ -15,9 +15,7 @@ import (
 	"geomq/geo"
 )
 
-// TestClientsCantWriteBehindAFence: what they may ask, listen to and have
-// JetStream publish while a log is fenced, pulled back and given holes; and what
-// they know of its subjects.
+// While a log is fenced, restored and skipped, clients can neither write to it nor learn its subjects.
 func TestClientsCantWriteBehindAFence(t *testing.T) {
 	b, origin, _ := region(t)
 	c, errs := plainClient(t, b)
@@ -54,7 +52,7 @@ func TestClientsCantWriteBehindAFence(t *testing.T) {
 		}
 		refused(t, "publishing to "+target, errs)
 	}
-	// Whoever doesn't know the token can have JetStream publish where they like.
+	// Without the token, making JetStream publish has no effect.
 	for _, target := range []string{hidden + "x", hidden + holes.Filler(orders), holes.Filler(orders), "orders.x"} {
 		for _, question := range []string{"$JS.API.DIRECT.GET.ORDERS@us-east.orders.a", "$JS.API.STREAM.INFO.ORDERS@us-east"} {
 			if err := c.PublishRequest(question, target, nil); err != nil {
@@ -69,19 +67,17 @@ func TestClientsCantWriteBehindAFence(t *testing.T) {
 		t.Fatal(err)
 	}
 	if end, err := origin.Fence(deadline(t)); err != nil || end != 600 {
-		t.Fatalf("somebody wrote behind the fence: it ends at %d, %v", end, err)
+		t.Fatalf("the fenced log was written: it ends at %d, %v", end, err)
 	}
 	sameExtent(t, origin, 1, 600, 20)
 	for m, err := heard.NextMsg(0); err == nil; m, err = heard.NextMsg(0) {
 		if all, _ := json.Marshal(m.Header); strings.Contains(m.Subject+m.Reply+string(all)+string(m.Data), secret) {
-			t.Errorf("the token was heard in %s %s", m.Subject, m.Data)
+			t.Errorf("the token leaked in %s %s", m.Subject, m.Data)
 		}
 	}
 }
 
-// TestOnlyAFenceKeepsJetStreamOut: JetStream answers a request that names a topic
-// as the reply by publishing there, past the gate. A fenced log takes nothing of
-// that.
+// A JetStream response to a topic bypasses the gate, but not a fence.
 func TestOnlyAFenceKeepsJetStreamOut(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	origin := openOrigin(t, b)
@@ -111,7 +107,7 @@ func TestOnlyAFenceKeepsJetStreamOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	ask()
-	await(t, func() bool { return extentOf(t, origin).Last == 1 }) // else nothing is tested
+	await(t, func() bool { return extentOf(t, origin).Last == 1 }) // otherwise nothing is tested
 	if end, err := origin.Fence(deadline(t)); err != nil || end != 1 {
 		t.Fatalf("got %d, %v", end, err)
 	}
@@ -121,8 +117,7 @@ func TestOnlyAFenceKeepsJetStreamOut(t *testing.T) {
 	}
 }
 
-// TestEpochsOfAnOriginSurviveEverything: they are set while it is fenced, and
-// kept by opening it, by unfencing it, and by the next start.
+// Epochs are set while the log is fenced, and survive opening, unfencing and a restart.
 func TestEpochsOfAnOriginSurviveEverything(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
@@ -146,7 +141,7 @@ func TestEpochsOfAnOriginSurviveEverything(t *testing.T) {
 	l = openOrigin(t, b)
 	check("after a restart")
 	if err := l.Unfence(deadline(t), []geo.Topic{"orders.>"}); !errors.Is(err, fence.ErrHoles) {
-		t.Errorf("producers are let in in front of the new epoch: %v", err)
+		t.Errorf("producers are admitted before the new epoch's first offset: %v", err)
 	}
 	skip(t, l, 5, 1000)
 	if err := l.Unfence(deadline(t), []geo.Topic{"orders.>"}); err != nil {

@@ -12,8 +12,8 @@ import (
 	"geomq/geo"
 )
 
-// fencedCopiesAgree: a broker stores an entry when it comes to it, perhaps behind a fence
-// that came down or went up since. It must do so under the entry's own subject.
+// fencedCopiesAgree checks that every copy stores entries under their original subjects, even if the log was fenced or
+// unfenced before the copy applied them.
 func fencedCopiesAgree(t *testing.T, brokers []*Broker) {
 	s, topics := geo.Spread{Queues: 2, Key: 3}, []geo.Topic{"keyed.>"}
 	var queues []*CommitLog
@@ -37,7 +37,7 @@ func fencedCopiesAgree(t *testing.T, brokers []*Broker) {
 	go func() { written <- publishKeyed(ctx, js) }()
 	for range 15 {
 		for _, l := range queues {
-			ctx := deadline(t) // on a busy machine the brokers may elect meanwhile
+			ctx := deadline(t) // a busy machine may cause an election
 			err := jsapi.Retry(ctx, func() error { _, err := l.Fence(ctx); return err })
 			if err == nil {
 				err = jsapi.Retry(ctx, func() error { return l.Unfence(ctx, topics) })
@@ -66,8 +66,7 @@ func fencedCopiesAgree(t *testing.T, brokers []*Broker) {
 	}
 }
 
-// publishKeyed returns the subjects of what was acknowledged until ctx ended, by stream and
-// offset.
+// publishKeyed publishes until ctx is cancelled, and returns the acknowledged subjects by stream and offset.
 func publishKeyed(ctx context.Context, js nats.JetStreamContext) map[string]map[uint64]string {
 	all := map[string]map[uint64]string{}
 	for n := 0; ctx.Err() == nil; n++ {

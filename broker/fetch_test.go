@@ -9,8 +9,7 @@ import (
 	"geomq/geo/group"
 )
 
-// TestATeamFetchesForItsGroups, and nobody else does. What a Courier brings looks as if JetStream had
-// brought it.
+// Other teams cannot fetch for the group. A Courier's delivery looks like JetStream's.
 func TestATeamFetchesForItsGroups(t *testing.T) {
 	t.Parallel()
 	b, _, _ := teamRegion(t)
@@ -34,7 +33,7 @@ func TestATeamFetchesForItsGroups(t *testing.T) {
 			t.Fatal(err)
 		}
 		if team == "stock" {
-			continue // the next one's is the first to come
+			continue // dropped, so the next team's request arrives first
 		}
 		m, err := asked.NextMsg(5 * time.Second)
 		if err != nil || string(m.Data) != "shop" {
@@ -48,7 +47,7 @@ func TestATeamFetchesForItsGroups(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !courier.Hears(m.Reply) || courier.Hears(m.Reply+".x") {
-			t.Errorf("who listens at %s is not known", m.Reply)
+			t.Errorf("wrong interest reported for %s", m.Reply)
 		}
 		const ack = "$JS.ACK.ORDERS@us-east.billing.1.1.1.0.0"
 		courier.Bring(m.Reply, &nats.Msg{Subject: "orders.created.1", Reply: ack, Data: []byte("x"), Header: nats.Header{"total": {"5", "6"}}})

@@ -9,22 +9,20 @@ import (
 	"geomq/broker/private"
 )
 
-// Flush returns when everything that the log's stream has acknowledged is on
-// this server's disk, whatever the server's own policy. In a cluster, a server
-// that holds no copy has nothing to flush.
+// Flush syncs everything that the log's stream has acknowledged to this server's disk, regardless of the sync policy.
+// It does nothing on a server without a copy.
 func (l *CommitLog) Flush(ctx context.Context) error {
 	info, err := l.broker.info(ctx, l.id)
 	if err != nil {
 		return err
 	}
 	if err := datafolder.NewFlusher(l.broker.cfg.Data, info).Created(); err != nil && !errors.Is(err, datafolder.ErrNoCopy) {
-		return fmt.Errorf("bring %s to the disk: %w", l.id, err)
+		return fmt.Errorf("sync %s to disk: %w", l.id, err)
 	}
 	return nil
 }
 
-// flusher is nil where the log's store doesn't flush every message, or is made otherwise
-// than expected.
+// flusher returns nil if the log's store does not sync every message or the nats-server version is unsupported.
 func (l *CommitLog) flusher() *private.Flusher {
 	if !l.broker.cfg.SyncAlways {
 		return nil

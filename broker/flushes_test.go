@@ -11,7 +11,7 @@ import (
 	"geomq/geo"
 )
 
-// flushSpy tells how far a store's messages are when it is asked to flush them.
+// flushSpy records a store's last sequence at each flush.
 type flushSpy struct {
 	server.StreamStore
 	flushed *atomic.Uint64
@@ -25,8 +25,7 @@ func (s flushSpy) FlushAllPending() error {
 	return err
 }
 
-// TestEntriesAreFlushedTogether where each acknowledged one has to be on the disk: not one
-// by one, and not after they are said to be applied.
+// With SyncAlways, entries are synced in groups, and before they are reported as applied.
 func TestEntriesAreFlushedTogether(t *testing.T) {
 	t.Parallel()
 	for name, w := range writers {
@@ -43,7 +42,7 @@ func TestEntriesAreFlushedTogether(t *testing.T) {
 			}
 			a, err := l.Appender(deadline(t), AppendConfig{Plain: w == single, OnApplied: func(o geo.Offset) {
 				if told.Store(uint64(o)); uint64(o) > flushed.Load() {
-					t.Errorf("%d is said to be applied, and only up to %d is flushed", o, flushed.Load())
+					t.Errorf("%d is reported as applied, but only up to %d is flushed", o, flushed.Load())
 				}
 			}})
 			if err != nil {

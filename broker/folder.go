@@ -16,40 +16,38 @@ import (
 	"geomq/geo"
 )
 
-// These look into a data folder while no Broker is open there.
+// Types for inspecting a data directory while no Broker has it open.
 
 type (
-	// Unloaded is a stream with messages that JetStream will not load, and that can't be mended.
+	// Unloaded is a stream with messages that JetStream will not load and that cannot be repaired.
 	Unloaded = datafolder.Unloaded
-	// UnopenableError names a file of the store that this process may not use.
+	// UnopenableError reports a store file that this process cannot open.
 	UnopenableError = datafolder.UnopenableError
-	// DataInUseError is ErrDataInUse with the folder.
+	// DataInUseError is ErrDataInUse with the directory.
 	DataInUseError = datafolder.DataInUseError
 )
 
-// ErrDataInUse goes to whoever opens a Broker: a live process holds the data
-// folder named in the *DataInUseError. Stop it, or choose another folder.
+// ErrDataInUse is returned by Open, as a *DataInUseError, if a running process has locked the data directory.
 var ErrDataInUse = datafolder.ErrDataInUse
 
-// LockFolder takes a data folder for this process until the result is closed.
+// LockFolder locks a data directory until the result is closed.
 func LockFolder(folder string) (io.Closer, error) { return datafolder.Lock(folder) }
 
-// CheckStore looks whether this process may use every file of the store in a data folder. The error
-// is an *UnopenableError that names the first one which it may not.
+// CheckStore verifies that this process can open every store file in a data directory. It returns an *UnopenableError
+// for the first one that it cannot.
 func CheckStore(data string) error { return datafolder.Check(data) }
 
-// MendStreams makes streams in the folder of a broker that stands alone loadable again where that
-// can be, and names them and the others.
+// MendStreams repairs the unloadable streams in a standalone broker's data directory. It returns the repaired streams
+// and those beyond repair.
 func MendStreams(data string) (mended []string, unloaded []Unloaded, err error) {
 	return datafolder.Mend(data)
 }
 
-// DropIndexes has the server read all blocks of all streams when it starts next, instead of
-// believing its notes, as after a power cut. It tells whether there are any.
+// DropIndexes removes the indexes of all streams, so that the server rebuilds them from the blocks at its next start.
+// Call it after a power failure. It reports whether there are any streams.
 func DropIndexes(data string) (found bool, err error) { return datafolder.DropIndexes(data) }
 
-// Topics are what producers could write into the streams that lie in a data folder, by the
-// logs that take it, before a broker runs there. What can't be read is left out.
+// Topics returns the topics of each log in a data directory, without starting a broker. It skips unreadable streams.
 func Topics(data string) (map[geo.CommitLog][]geo.Topic, error) {
 	folders, err := os.ReadDir(datafolder.Streams(data))
 	if errors.Is(err, fs.ErrNotExist) {

@@ -14,7 +14,7 @@ import (
 	"geomq/geo"
 )
 
-// wildTopics, and what clients publish to for each of them.
+// wildTopics, and a matching subject for each.
 var (
 	wildTopics = []geo.Topic{"orders.>", "a.*.b", "x.*.y.>", "plain", "odd.{name}.$x"}
 	subjectsOf = []string{"orders.created.1", "a.7.b", "x.1.y.2.3", "plain", "odd.{name}.$x"}
@@ -25,8 +25,7 @@ func publishes(c *nats.Conn, subject string) error {
 	return err
 }
 
-// TestAShutTopicTakesNothing: clients that are connected already, whatever the
-// topics look like, and somebody who listens to everything.
+// It covers existing connections, all forms of topics, and a wildcard subscriber.
 func TestAShutTopicTakesNothing(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	l, err := b.OpenOrigin(deadline(t), LogConfig{ID: orders, Topics: wildTopics})
@@ -62,7 +61,7 @@ func TestAShutTopicTakesNothing(t *testing.T) {
 		b.Admit(wildTopics)
 	}
 	if heard := bodies(everything); heard != int(stored) {
-		t.Fatalf("%d messages were heard, %d let in", heard, stored)
+		t.Fatalf("%d messages were received, %d admitted", heard, stored)
 	}
 }
 
@@ -80,7 +79,7 @@ func readsGoOn(t *testing.T, c *nats.Conn) {
 	}
 }
 
-// bodies counts what a subscription has heard of publishes.
+// bodies counts the test messages that a subscription has received.
 func bodies(s *nats.Subscription) (heard int) {
 	for m, err := s.NextMsg(time.Second); err == nil; m, err = s.NextMsg(50 * time.Millisecond) {
 		if string(m.Data) == "body" && !strings.HasPrefix(m.Subject, nats.InboxPrefix) {
@@ -90,8 +89,8 @@ func bodies(s *nats.Subscription) (heard int) {
 	return heard
 }
 
-// TestNobodyAnswersForAShutLog: a client that could listen where shut publishes
-// lead would acknowledge what nobody stored.
+// A client that could subscribe to the destination of blocked publishes could acknowledge messages that were never
+// stored.
 func TestNobodyAnswersForAShutLog(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	cfg.Shut = []geo.Topic{"orders.>"}
@@ -119,9 +118,8 @@ func TestNobodyAnswersForAShutLog(t *testing.T) {
 	}
 }
 
-// TestPublishersThatWaitAtTheGate has clients publish in a loop from before the
-// port opens; nothing may be stored until the log is admitted, and then
-// everything that was acknowledged.
+// Clients publish in a loop from before the port opens. Nothing may be stored until Admit, and then every acknowledged
+// message must be.
 func TestPublishersThatWaitAtTheGate(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "us-east")
@@ -152,7 +150,7 @@ func TestPublishersThatWaitAtTheGate(t *testing.T) {
 	}
 }
 
-// crowd is a few clients that publish as soon as there is somebody to publish to.
+// producerPool is a set of clients that publish as soon as they can connect.
 type crowd struct {
 	clients        sync.WaitGroup
 	stop           atomic.Bool

@@ -12,9 +12,8 @@ import (
 	"geomq/geo"
 )
 
-// queuesAtHome has each of three brokers keep a queue, which all clients can write,
-// but not between a start of its broker and its opening; and also while it is moved
-// to another broker.
+// checkPinnedQueues pins a queue to each of three brokers. All clients can write each queue, including while it moves,
+// but not between its broker's start and its recovery.
 func queuesAtHome(t *testing.T, brokers []*Broker, s geo.Spread) {
 	const log = "HOMES"
 	topics := []geo.Topic{geo.Topic(log + ".>")}
@@ -26,7 +25,7 @@ func queuesAtHome(t *testing.T, brokers []*Broker, s geo.Spread) {
 			t.Fatal(err)
 		}
 		if fenced, err := l.Fenced(deadline(t)); err != nil || !fenced {
-			t.Fatalf("%s is open from its beginning, %v", id, err)
+			t.Fatalf("%s was not created fenced, %v", id, err)
 		}
 		if err := l.Unfence(deadline(t), topics); err != nil {
 			t.Fatal(err)
@@ -46,13 +45,13 @@ func queuesAtHome(t *testing.T, brokers []*Broker, s geo.Spread) {
 		if err := b.Spread(log, topics, s); err != nil {
 			t.Fatal(err)
 		}
-		await(t, func() bool { // two of three are enough for a cluster to begin
+		await(t, func() bool { // a cluster starts with two of three brokers
 			near, err := b.Neighbours()
 			return err == nil && len(near) == 3 && near[2] == "us-east-3"
 		})
 		clients[i] = connect(t, b, nats.IgnoreDiscoveredServers(), nats.ReconnectWait(50*time.Millisecond))
 	}
-	// publish goes to the queue that broker to keeps, from a client of another one.
+	// publish sends from a client of broker from to the queue on broker to.
 	publish := func(from, to int) error {
 		stream, err := publishKey(clients[from], keys[geo.Queue(to)])
 		if err == nil && stream != queues[to].ID().Stream() {
@@ -69,14 +68,14 @@ func queuesAtHome(t *testing.T, brokers []*Broker, s geo.Spread) {
 		}
 	}
 	all()
-	// A broker that starts again has its queue, and shows it to nobody until it has
-	// been opened; others go on. The second time it is the other entrance.
+	// A restarted broker hides its queue from the cluster until it is reopened, while other queues continue. The
+	// entrance alternates.
 	for range 3 {
 		if err := brokers[0].Restart(deadline(t)); err != nil {
 			t.Fatal(err)
 		}
 		var opened *CommitLog
-		await(t, func() bool { // its cluster asks who leads the queue until it has heard that the broker is back
+		await(t, func() bool { // requests fail until the cluster knows that the broker is back
 			var err error
 			opened, err = brokers[1].OpenOrigin(deadline(t), LogConfig{ID: queues[0].ID(), Topics: append(topics, geo.Topic("more."+log+".>")), Spread: s, Home: brokers[0].Name()})
 			if err != nil && !Temporary(err) {
@@ -84,7 +83,7 @@ func queuesAtHome(t *testing.T, brokers []*Broker, s geo.Spread) {
 			}
 			return err == nil
 		})
-		await(t, func() bool { return publish(0, 0) == nil }) // the gate is for its own clients
+		await(t, func() bool { return publish(0, 0) == nil }) // its own clients are blocked only by the gate
 		for range 20 {
 			if err := publish(1, 0); !errors.Is(err, nats.ErrNoResponders) {
 				t.Fatalf("before the queue of %s was opened: %v", brokers[0].Name(), err)
@@ -134,7 +133,7 @@ func queuesAtHome(t *testing.T, brokers []*Broker, s geo.Spread) {
 	}
 	end := extentOf(t, queues[0])
 	if end.Last < before+count || uint64(end.Last) != end.Entries {
-		t.Fatalf("%d entries were acknowledged behind %d, and the log has %+v", count, before, end)
+		t.Fatalf("%d entries were acknowledged after %d, and the log has %+v", count, before, end)
 	}
 	t.Logf("moved in %s while %d entries were acknowledged", took, count)
 }

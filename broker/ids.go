@@ -17,16 +17,15 @@ import (
 	"geomq/geo/entry"
 )
 
-// A retry is known by its Nats-Msg-Id, which the server remembers of what producers send, and
-// reads from the stream when it starts. It finds none in what was written back into an origin,
-// or into a copy that has become one: these headers are escaped.
+// The server detects retries by Nats-Msg-Id, and rebuilds its ID table from the stream at startup. It misses the IDs of
+// entries that were restored into an origin, or stored in a replica that became one, because their headers are escaped.
 
-// RecallIDs has this broker know retries of such entries, too, as long as DedupeWindow says.
-// It is to be called whenever the server has started, before producers are let in.
+// RecallIDs adds the message IDs of escaped entries within DedupeWindow to the server's duplicate detection. Call it
+// after each server start, before producers are admitted.
 func (l *CommitLog) RecallIDs(ctx context.Context) error {
 	info, err := l.broker.info(ctx, l.id)
 	if err != nil {
-		return fmt.Errorf("recall message ids of %s: %w", l.id, err)
+		return fmt.Errorf("restore the message IDs of %s: %w", l.id, err)
 	}
 	escaped, err := streams.Escaped(&info.Config)
 	s := l.broker.server()
@@ -35,7 +34,7 @@ func (l *CommitLog) RecallIDs(ctx context.Context) error {
 	}
 	stream, err := private.StreamOf(s, datafolder.AppAccount, l.id.Stream())
 	if err != nil && !errors.Is(err, private.ErrOther) {
-		return nil // other brokers keep the log
+		return nil // this broker has no copy of the log
 	}
 	var ids []private.ID
 	if err == nil {
@@ -45,13 +44,13 @@ func (l *CommitLog) RecallIDs(ctx context.Context) error {
 		err = stream.Remember(ids)
 	}
 	if err != nil && ctx.Err() == nil {
-		l.broker.cfg.Log.Warn("producers' retries of what was written back into a log may be stored twice", "log", l.id.String(), "err", err)
+		l.broker.cfg.Log.Warn("producer retries of restored messages may be stored twice", "log", l.id.String(), "err", err)
 		err = nil
 	}
 	return err
 }
 
-// idsSince are those of escaped entries whose producers sent them at a time or later, the oldest first.
+// idsSince returns the IDs of escaped entries that were published at or after since, oldest first.
 func idsSince(ctx context.Context, stream private.Stream, escaped geo.Ranges, since time.Time) (ids []private.ID, err error) {
 	store, err := stream.Store()
 	if err != nil {
@@ -74,7 +73,7 @@ func idsSince(ctx context.Context, stream private.Stream, escaped geo.Ranges, si
 			m := private.See(&loaded)
 			e, err := entry.FromStored(geo.Offset(at), m.SubjectBytes(), m.Header, m.Body)
 			if err != nil {
-				continue // whoever reads the log tells
+				continue // readers of the log report the error
 			}
 			if e.When().Before(since) {
 				return ids, nil

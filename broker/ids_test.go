@@ -11,8 +11,7 @@ import (
 	"geomq/geo"
 )
 
-// TestRetriesOfWhatWasWrittenBackAreKnown: a producer whose acknowledgement was lost with the
-// origin's tail sends the message again when both are back.
+// A producer whose ack was lost with the origin's tail retries after the tail has been restored.
 func TestRetriesOfWhatWasWrittenBackAreKnown(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "us-east")
@@ -34,7 +33,7 @@ func TestRetriesOfWhatWasWrittenBackAreKnown(t *testing.T) {
 	known := func(id string, offset uint64) {
 		t.Helper()
 		if ack := sent(id); !ack.Duplicate || ack.Sequence != offset {
-			t.Errorf("%s is taken for %+v, and is at offset %d", id, ack, offset)
+			t.Errorf("%s is acknowledged as %+v, want a duplicate of offset %d", id, ack, offset)
 		}
 	}
 	sent("before")
@@ -50,7 +49,7 @@ func TestRetriesOfWhatWasWrittenBackAreKnown(t *testing.T) {
 		back[i].Time = time.Now().Add(-time.Minute).UnixNano()
 	}
 	back[0].Time = time.Now().Add(-time.Hour).UnixNano()
-	long := strings.Repeat("x", 61<<10) // does not stay a header
+	long := strings.Repeat("x", 61<<10) // too large to be stored as a header
 	back[100].Header = fmt.Appendf(nil, "NATS/1.0\r\nNats-Msg-Id: back-102\r\nLong: %s\r\n\r\n", long)
 	appendAll(t, l, AppendConfig{Last: 1}, back)
 	skip(t, l, 300, 100_000)
@@ -81,7 +80,7 @@ func TestRetriesOfWhatWasWrittenBackAreKnown(t *testing.T) {
 	known("before", 1)
 }
 
-// retriesAtTheNextLeader: each broker of a cluster remembers ids by itself.
+// retriesAtTheNextLeader checks deduplication across leader changes, since each broker has its own ID table.
 func retriesAtTheNextLeader(t *testing.T, brokers []*Broker) {
 	cfg := LogConfig{ID: geo.CommitLog{Log: "RETRIES", Queue: geo.SoleQueue, Origin: "us-east"}, Topics: []geo.Topic{"retries.>"}, Replicas: len(brokers), Fenced: true}
 	l, err := brokers[0].OpenOrigin(deadline(t), cfg)
@@ -110,13 +109,13 @@ func retriesAtTheNextLeader(t *testing.T, brokers []*Broker) {
 		var ack *nats.PubAck
 		await(t, func() bool { ack, err = js.Publish("retries.a", nil, nats.MsgId("id-0")); return err == nil })
 		if !ack.Duplicate || ack.Sequence != 1 {
-			t.Fatalf("%s takes a retry for %+v", l.broker.Name(), ack)
+			t.Fatalf("%s acknowledges a retry as %+v", l.broker.Name(), ack)
 		}
 		depose(l.broker, cfg.ID)
 	}
 }
 
-// BenchmarkRecallIDs is what producers wait for when a copy becomes an origin.
+// BenchmarkRecallIDs measures the delay for producers when a replica becomes an origin.
 func BenchmarkRecallIDs(b *testing.B) {
 	l := openOrigin(b, openBroker(b, testConfig(b, "us-east")))
 	if _, err := l.Fence(deadline(b)); err != nil {

@@ -11,8 +11,7 @@ import (
 	"geomq/geo/entry"
 )
 
-// stranger writes at the subject that follows from the deployment's secret, with
-// all that an entry of the log has.
+// writeForeign publishes well-formed entries to an ingest prefix without an Appender.
 func stranger(t *testing.T, l *CommitLog, ingest string, entries []entry.Entry) {
 	t.Helper()
 	conn, err := l.broker.engine.Dial(deadline(t), "stranger")
@@ -31,8 +30,7 @@ func stranger(t *testing.T, l *CommitLog, ingest string, entries []entry.Entry) 
 	}
 }
 
-// TestNobodyWritesIntoTheMiddleOfAChain: an entry of somebody else's would take
-// the place of one of ours without anybody hearing of it.
+// A foreign entry would silently replace one of the chain's.
 func TestNobodyWritesIntoTheMiddleOfAChain(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	a, err := l.Appender(deadline(t), AppendConfig{})
@@ -53,9 +51,7 @@ func TestNobodyWritesIntoTheMiddleOfAChain(t *testing.T) {
 	sameEntries(t, readTo(t, l, 1, 200), made(1, 200))
 }
 
-// TestWhatAnEarlierChainLeftOnItsWayNeverEnters lets entries of an Appender that
-// has been followed by another one come late, in the middle of the other's chain,
-// where they would fit.
+// A superseded Appender's entries arrive late, at offsets where they would fit into its successor's chain.
 func TestWhatAnEarlierChainLeftOnItsWayNeverEnters(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	first, second := twoAppenders(t, l)
@@ -72,11 +68,11 @@ func TestWhatAnEarlierChainLeftOnItsWayNeverEnters(t *testing.T) {
 	}
 	sameEntries(t, readTo(t, l, 1, 300), made(1, 300))
 	if err := errors.Join(first.Append(deadline(t), made(11, 11), false), first.Settle(deadline(t))); !errors.Is(err, ErrFenced) {
-		t.Errorf("the Appender whose subject was taken says %v", err)
+		t.Errorf("the superseded Appender returned %v", err)
 	}
 }
 
-// TestAChainDoesNotBeginBehindAWrongEnd: it learns the end when it takes over.
+// The end is checked at the takeover.
 func TestAChainDoesNotBeginBehindAWrongEnd(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	appendAll(t, l, AppendConfig{}, made(1, 100))
@@ -88,14 +84,13 @@ func TestAChainDoesNotBeginBehindAWrongEnd(t *testing.T) {
 		}
 		var fenced *FencedError
 		if !errors.As(err, &fenced) || fenced.Last != 100 || fenced.Offset != last+1 {
-			t.Errorf("behind %d: got %v", last, err)
+			t.Errorf("after %d: got %v", last, err)
 		}
 	}
 }
 
-// TestAnAppendersSubjectOutlivesRestartsAndOpening: opening a replica must not take the subject
-// from the Appender that writes it, and a stream that is written at a subject
-// which the secret does not give is still refused.
+// Opening a replica must not take the subject from its Appender. A subject that does not match the secret is still
+// rejected.
 func TestAnAppendersSubjectOutlivesRestartsAndOpening(t *testing.T) {
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
@@ -114,7 +109,7 @@ func TestAnAppendersSubjectOutlivesRestartsAndOpening(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !streams.IsOwnIngest(l.id, b.cfg.Secret, &info.Config) || streams.IsOwnIngest(l.id, []byte("another secret"), &info.Config) {
-		t.Errorf("%q is not told from another secret's", info.Config.Subjects)
+		t.Errorf("%q is not distinguished from another secret's", info.Config.Subjects)
 	}
 	other := info.Config
 	other.Subjects = []string{streams.OwnIngest(l.id, []byte("another secret")) + ">"}
@@ -126,8 +121,7 @@ func TestAnAppendersSubjectOutlivesRestartsAndOpening(t *testing.T) {
 	}
 }
 
-// TestAnEntryRefusedInsideAChainIsNamedByTheNextAppender: nobody hears of the
-// refusal itself, but nothing enters behind it, and who tries again is told.
+// The rejection itself has no ack, but nothing is stored after it, and a retry reports it.
 func TestAnEntryRefusedInsideAChainIsNamedByTheNextAppender(t *testing.T) {
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1).as(chained)
@@ -159,8 +153,7 @@ func TestAnEntryRefusedInsideAChainIsNamedByTheNextAppender(t *testing.T) {
 	sameEntries(t, readTo(t, l, 1, 149), entries[:149])
 }
 
-// TestAnAppenderAtRestHoldsNothing: most links have nothing to write, and the subject
-// is left alone until there is something.
+// Most links are idle, so the connection and the takeover wait for the first entry.
 func TestAnAppenderAtRestHoldsNothing(t *testing.T) {
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
@@ -182,7 +175,7 @@ func TestAnAppenderAtRestHoldsNothing(t *testing.T) {
 		t.Error("it was written without a subject of its own")
 	}
 	if err := a.Append(deadline(t), made(2, 2), false); !errors.Is(err, ErrClosed) {
-		t.Errorf("a closed Appender says %v", err)
+		t.Errorf("a closed Appender returned %v", err)
 	}
 }
 
@@ -195,7 +188,7 @@ func capturedBy(t *testing.T, l *CommitLog) string {
 	return info.Config.Subjects[0]
 }
 
-// twoAppenders are one that has written ten entries, and another one that was opened behind it.
+// twoAppenders returns an Appender that has written ten entries, and its successor.
 func twoAppenders(t *testing.T, l *CommitLog) (first, second *Appender) {
 	t.Helper()
 	open := func(cfg AppendConfig) *Appender {

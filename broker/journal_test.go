@@ -38,7 +38,7 @@ func put(t testing.TB, j *Journal, key, data string) uint64 {
 	return seq
 }
 
-// contents are a journal's records as "seq key=data".
+// contents returns a journal's records as "seq key=data".
 func contents(t testing.TB, j *Journal, from uint64) (all []string) {
 	t.Helper()
 	err := j.Each(deadline(t), from, func(r Record) error {
@@ -61,8 +61,7 @@ func sameContents(t testing.TB, j *Journal, want ...string) {
 	}
 }
 
-// TestTheFirstRecordOfAKeyStays: two brokers decide at once, one of them again
-// after its answer got lost.
+// Two writers compete, and one retries after a lost response.
 func TestTheFirstRecordOfAKeyStays(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
@@ -88,7 +87,7 @@ func TestTheFirstRecordOfAKeyStays(t *testing.T) {
 		t.Errorf("got %+v, %t, %v", r, any, err)
 	}
 	if _, any, err := j.RecordOf(deadline(t), "c"); err != nil || any {
-		t.Errorf("a record of nobody: %t, %v", any, err)
+		t.Errorf("a missing key: %t, %v", any, err)
 	}
 	sameContents(t, j, "1 a=1", "2 b=2")
 }
@@ -116,11 +115,11 @@ func TestOfManyWritersOneIsFirst(t *testing.T) {
 	}
 }
 
-// TestAnAppendFollowsWhatItsWriterSaw: who decided on an old state must not write.
+// A writer with a stale view must fail.
 func TestAnAppendFollowsWhatItsWriterSaw(t *testing.T) {
 	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), JournalConfig{})
 	for i, data := range []string{"one", "two"} {
-		for range 2 { // the second time as after a lost answer
+		for range 2 { // the second simulates a retry after a lost response
 			if seq, err := j.Append(deadline(t), uint64(i), data, []byte(data)); err != nil || seq != uint64(i)+1 {
 				t.Fatalf("%s: %d, %v", data, seq, err)
 			}
@@ -133,7 +132,7 @@ func TestAnAppendFollowsWhatItsWriterSaw(t *testing.T) {
 		}
 	}
 	if _, err := j.Append(deadline(t), 0, "one", []byte("other")); !errors.Is(err, ErrFenced) {
-		t.Errorf("a lost answer's place with other bytes: %v", err)
+		t.Errorf("a retry with different bytes: %v", err)
 	}
 	if _, err := j.Append(deadline(t), 2, "one", []byte("again")); !errors.Is(err, ErrTaken) {
 		t.Errorf("a taken key: %v", err)
@@ -149,7 +148,7 @@ func TestDeletedRecordsAreGone(t *testing.T) {
 	for i := range 6 {
 		put(t, j, fmt.Sprint("k", i), "x")
 	}
-	for _, seq := range []uint64{1, 3, 6, 6, 99} { // again, and one that never was
+	for _, seq := range []uint64{1, 3, 6, 6, 99} { // includes a repeat and a nonexistent record
 		if err := j.Delete(deadline(t), seq); err != nil {
 			t.Errorf("delete %d: %v", seq, err)
 		}
@@ -183,8 +182,7 @@ func TestEachEndsWithTheCallersError(t *testing.T) {
 	}
 }
 
-// TestManyRecordsAtOnce: a replica that retires a long tail, is killed in the
-// middle, and does it again.
+// A replica records a long orphaned tail, is killed partway, and repeats it.
 func TestManyRecordsAtOnce(t *testing.T) {
 	t.Parallel()
 	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), JournalConfig{Flush: true})
@@ -226,8 +224,7 @@ func TestManyRecordsAtOnce(t *testing.T) {
 	}
 }
 
-// TestWhatIsTakenIsShown: a retirement that is made again for another reason
-// learns which entries are kept already, and keeps the others.
+// PutAll reports the keys that have different records, and stores the others.
 func TestWhatIsTakenIsShown(t *testing.T) {
 	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), JournalConfig{})
 	put(t, j, "b", "first")
@@ -280,7 +277,7 @@ func TestAStreamThatIsNoJournalIsLeftAlone(t *testing.T) {
 	}
 	held, err := b.CommitLogs(deadline(t))
 	if err != nil || len(held) != 1 {
-		t.Errorf("a journal passes for a log: %+v, %v", held, err)
+		t.Errorf("a journal is listed as a log: %+v, %v", held, err)
 	}
 }
 
@@ -295,8 +292,7 @@ func TestAJournalSurvivesANewSecret(t *testing.T) {
 	sameContents(t, j, "1 a=1", "2 b=2")
 }
 
-// TestClientsReadJournalsAndDontWriteThem: a record that a client could make up
-// would be taken for the origin's word.
+// A forged record would be trusted as the origin's decision.
 func TestClientsReadJournalsAndDontWriteThem(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	c, errs := plainClient(t, b)

@@ -11,8 +11,7 @@ import (
 	"geomq/broker/jsapi"
 )
 
-// journalInACluster: three brokers write the same journal while one of them is
-// started again.
+// journalInACluster writes one journal from three brokers while one of them restarts.
 func journalInACluster(t *testing.T, brokers []*Broker) {
 	opened := make([]*Journal, len(brokers))
 	var all sync.WaitGroup
@@ -62,8 +61,7 @@ func journalInACluster(t *testing.T, brokers []*Broker) {
 	contested(t, opened)
 }
 
-// contested: all want the same keys at the same time. One is first, and the others
-// learn who.
+// contested puts the same keys from all brokers concurrently. One wins, and the others get ErrTaken.
 func contested(t *testing.T, opened []*Journal) {
 	var all sync.WaitGroup
 	for n := range 50 {

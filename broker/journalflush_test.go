@@ -37,8 +37,7 @@ func (s *syncs) of(name string) int {
 	return s.count[name]
 }
 
-// TestARecordIsOnTheDiskWhenPutReturns: each Put is behind an fsync of the block
-// that holds it, and what was in the files then is a whole journal.
+// Each Put syncs the block that holds its record before it returns.
 func TestARecordIsOnTheDiskWhenPutReturns(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
@@ -60,7 +59,7 @@ func TestARecordIsOnTheDiskWhenPutReturns(t *testing.T) {
 	}
 }
 
-// TestAnotherHandleSyncsWhatItFinds: the first writer died between ack and sync.
+// The first writer died between the ack and the sync.
 func TestAnotherHandleSyncsWhatItFinds(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	put(t, openJournal(t, b, JournalConfig{}), "a", "1")
@@ -91,8 +90,7 @@ func TestManyRecordsShareASync(t *testing.T) {
 	}
 }
 
-// TestADiskThatDoesNotSync: the caller must not act on a record that a power cut
-// takes back, and may put it again.
+// The caller must not act on a record that a power failure could lose, and may put it again.
 func TestADiskThatDoesNotSync(t *testing.T) {
 	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), JournalConfig{Flush: true})
 	s := countSyncs(j)
@@ -107,8 +105,7 @@ func TestADiskThatDoesNotSync(t *testing.T) {
 	}
 }
 
-// TestOnlyGrowingBlocksAreSynced fills several blocks: each must be synced once
-// when it is full, and those before never again.
+// A full block is synced one last time, and older blocks are not synced again.
 func TestOnlyGrowingBlocksAreSynced(t *testing.T) {
 	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), JournalConfig{Flush: true})
 	s := countSyncs(j)

@@ -12,7 +12,7 @@ import (
 	"geomq/broker/access"
 )
 
-// TestKeysChangeWhileABrokerRuns: links come in by those that count, and ordinary clients notice nothing of them.
+// Links authenticate with the current keys, and ordinary clients are unaffected.
 func TestKeysChangeWhileABrokerRuns(t *testing.T) {
 	old, next := []byte("old"), []byte("next")
 	cfg := testConfig(t, "us-east")
@@ -29,7 +29,7 @@ func TestKeysChangeWhileABrokerRuns(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// What counts is the greeting: nats-server's INFO behind the first PONG says auth_required in any case.
+	// Check the first INFO. The one after the first PONG always has auth_required.
 	raw, err := net.Dial("tcp", client.ConnectedAddr())
 	if err != nil {
 		t.Fatal(err)
@@ -56,11 +56,11 @@ func TestKeysChangeWhileABrokerRuns(t *testing.T) {
 	b.SetKeys([][]byte{next})
 	for began := time.Now(); !link.IsClosed(); time.Sleep(time.Millisecond) {
 		if time.Since(began) > time.Minute {
-			t.Fatal("who came by the old key stays")
+			t.Fatal("a connection with the old key stays open")
 		}
 	}
 	if _, err := connect(LinkUser, LinkPassword(old)); err == nil {
-		t.Error("the old key is taken")
+		t.Error("the old key is accepted")
 	}
 	if !client.IsConnected() {
 		t.Error("a client was cut off")

@@ -9,8 +9,7 @@ import (
 	"geomq/geo"
 )
 
-// TestALazyLogLeavesTheDiskToTheSystem beside one whose every message is flushed, also after
-// its configuration was changed and the server started again.
+// Another log syncs every message. The policy must survive a configuration update and a restart.
 func TestALazyLogLeavesTheDiskToTheSystem(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	cfg.SyncAlways, cfg.Lazy = true, func(id geo.CommitLog) bool { return id == orders }
@@ -35,7 +34,7 @@ func TestALazyLogLeavesTheDiskToTheSystem(t *testing.T) {
 		} {
 			p, err := private.PolicyOf(b.api.Store(stream))
 			if err != nil {
-				t.Fatalf("%v: it is made otherwise", err)
+				t.Fatalf("%v: unexpected store layout", err)
 			}
 			if p.Always() != always || p.Each.Load() != always || p.Asked.Load() {
 				t.Errorf("%s %s flushes every message: %t", when, stream, p.Always())

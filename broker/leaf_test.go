@@ -27,15 +27,14 @@ import (
 	"geomq/geotest"
 )
 
-// leafConfig is testConfig with a place for leaf nodes.
+// leafConfig is testConfig with a leaf node listener.
 func leafConfig(t testing.TB, region string) Config {
 	cfg := testConfig(t, region)
 	cfg.LeafListen = geotest.FreePort(t)
 	return cfg
 }
 
-// attached is a plain NATS server with JetStream in a domain, attached to a region by one remote that
-// names some of its brokers.
+// attached starts a plain NATS server with a JetStream domain, as a leaf node of the given brokers.
 func attached(t testing.TB, domain string, identity *certs.Identity, brokers ...*Broker) *server.Server {
 	t.Helper()
 	remote := &server.RemoteLeafOpts{}
@@ -69,7 +68,7 @@ func plainServer(t testing.TB, domain string, remotes ...*server.RemoteLeafOpts)
 	return s
 }
 
-// at is a client of a plain server, as it is, and one that names the region's domain.
+// clientOf connects to a plain server, and returns JetStream contexts for its own domain and the region's.
 func at(t testing.TB, s *server.Server) (nc *nats.Conn, own, region jetstream.JetStream) {
 	t.Helper()
 	nc, err := nats.Connect(s.ClientURL())
@@ -87,8 +86,8 @@ func at(t testing.TB, s *server.Server) (nc *nats.Conn, own, region jetstream.Je
 	return nc, own, region
 }
 
-// worksFromALeaf: applications stay at their server. They publish into the log, get its acks, and consume
-// it by the region's domain; they may have streams there, too.
+// worksFromALeaf checks that clients of a leaf node can publish to a log, consume it through the region's domain, and
+// create streams there.
 func worksFromALeaf(t *testing.T, leaf *server.Server, replicas int) {
 	t.Helper()
 	_, js, far := at(t, leaf)
@@ -108,7 +107,7 @@ func worksFromALeaf(t *testing.T, leaf *server.Server, replicas int) {
 	useOwn(t, far, replicas)
 }
 
-// nextOf asks until it has an entry: brokers hear of a new consumer one by one.
+// nextOf retries until it gets an entry, because a new consumer propagates to the brokers gradually.
 func nextOf(t *testing.T, c jetstream.Consumer) (m jetstream.Msg) {
 	t.Helper()
 	await(t, func() bool {
@@ -128,7 +127,6 @@ func TestLeafNodesUseARegion(t *testing.T) {
 	}
 }
 
-// TestLeafNodesShowACertificate where clients have to.
 func TestLeafNodesShowACertificate(t *testing.T) {
 	t.Parallel()
 	cfg := leafConfig(t, "us-east")
@@ -142,7 +140,7 @@ func TestLeafNodesShowACertificate(t *testing.T) {
 	}
 }
 
-// leafsOfACluster have no more rights than those of one broker, and go on at another one when theirs ends.
+// checkClusterLeafs checks leaf nodes' permissions in a cluster, and that they reconnect when their broker stops.
 func leafsOfACluster(t *testing.T, brokers []*Broker) {
 	var origin *CommitLog
 	for _, b := range brokers {
@@ -169,8 +167,8 @@ func leafsOfACluster(t *testing.T, brokers []*Broker) {
 	worksFromALeaf(t, leaf, 3)
 }
 
-// rawLeaf speaks as a leaf node whose server refuses its clients nothing, as old versions do. More goes
-// into what it says of itself.
+// rawLeaf simulates a leaf node that enforces no permissions, as old versions do. more is appended to its CONNECT
+// options.
 func rawLeaf(t testing.TB, b *Broker, identity *certs.Identity, more string) (conn net.Conn, send func(subject, reply, body string), lines *bufio.Reader) {
 	t.Helper()
 	conn, err := net.Dial("tcp", b.cfg.LeafListen)
@@ -196,7 +194,6 @@ func rawLeaf(t testing.TB, b *Broker, identity *certs.Identity, more string) (co
 	return conn, send, lines
 }
 
-// TestRulesHoldForLeafNodes: what a client can't do, one behind a leaf node can't, by whatever way.
 func TestRulesHoldForLeafNodes(t *testing.T) {
 	t.Parallel()
 	cfg := leafConfig(t, "us-east")
@@ -211,7 +208,7 @@ func TestRulesHoldForLeafNodes(t *testing.T) {
 	rulesHold(t, []*Broker{b}, origin, replica)
 }
 
-// rulesHold tries everything at the brokers of a region. Nothing else writes the logs meanwhile.
+// checkLeafRestrictions tries every forbidden operation through a leaf node. Nothing else may write the logs meanwhile.
 func rulesHold(t *testing.T, brokers []*Broker, origin, replica *CommitLog) {
 	t.Helper()
 	for _, b := range brokers {
@@ -223,14 +220,14 @@ func rulesHold(t *testing.T, brokers []*Broker, origin, replica *CommitLog) {
 	leaf := attached(t, "old", b.cfg.Identity, b)
 	nc, _, far := at(t, leaf)
 	for subject, body := range map[string]string{"orders.nothing": "", "orders.empty": "{}", "orders.reset": `{"seq":1}`, "orders.pause": `{"pause_until":"2999-01-01T00:00:00Z"}`} {
-		if _, err := far.Publish(deadline(t), subject, []byte(body), jetstream.WithRetryAttempts(40)); err != nil { // as in anybody
+		if _, err := far.Publish(deadline(t), subject, []byte(body), jetstream.WithRetryAttempts(40)); err != nil { // interest propagates gradually
 			t.Fatal(err)
 		}
 	}
 	group := workedOn(t, origin, far)
 	before, copied := extentOf(t, origin), extentOf(t, replica)
-	copied.Last, copied.Entries = copied.Last+2, copied.Entries+2 // by rawOrders
-	t.Run("orders to JetStream", func(t *testing.T) { ordersAreRefused(t, nc, "$JS.us-east.API.") })
+	copied.Last, copied.Entries = copied.Last+2, copied.Entries+2 // appended by sendRawRequests
+	t.Run("administrative requests", func(t *testing.T) { ordersAreRefused(t, nc, "$JS.us-east.API.") })
 	t.Run("streams at the region", func(t *testing.T) { logsAreUntouched(t, far) })
 	t.Run("streams at the leaf node", func(t *testing.T) { mirrorsAtALeaf(t, b, leaf) })
 	for _, more := range []string{"", `,"is_hub":true`} {
@@ -248,7 +245,7 @@ func rulesHold(t *testing.T, brokers []*Broker, origin, replica *CommitLog) {
 	}
 }
 
-// workedOn makes a consumer that has acknowledged two entries.
+// workedOn creates a consumer that has acknowledged two entries.
 func workedOn(t *testing.T, origin *CommitLog, js jetstream.JetStream) (name string) {
 	t.Helper()
 	c, err := js.CreateConsumer(deadline(t), origin.ID().Stream(), jetstream.ConsumerConfig{Durable: "others", AckPolicy: jetstream.AckExplicitPolicy})
@@ -263,7 +260,7 @@ func workedOn(t *testing.T, origin *CommitLog, js jetstream.JetStream) (name str
 	return "others"
 }
 
-// mirrorsAtALeaf: a server may have what it likes of a log, and answers for it to nobody else.
+// mirrorsAtALeaf checks that a leaf node may mirror a log, but cannot answer direct gets for it.
 func mirrorsAtALeaf(t *testing.T, b *Broker, leaf *server.Server) {
 	_, own, _ := at(t, leaf)
 	external := &jetstream.ExternalStream{APIPrefix: "$JS.us-east.API"}
@@ -297,7 +294,7 @@ func mirrorsAtALeaf(t *testing.T, b *Broker, leaf *server.Server) {
 	}
 }
 
-// rawOrders sends what a server that refuses its clients nothing would pass on.
+// sendRawRequests sends the requests that a leaf node without permissions would forward.
 func rawOrders(t *testing.T, b *Broker, replica *CommitLog, group, more string) {
 	reset := "CONSUMER.RESET." + orders.Stream() + "." + group
 	for _, subject := range []string{
@@ -336,7 +333,7 @@ func rawOrders(t *testing.T, b *Broker, replica *CommitLog, group, more string) 
 	}
 }
 
-// TestStreamsThatTakeWhatALogTakes are found at a leaf node, unless its JetStream has no domain.
+// They cannot be listed if the leaf node's JetStream has no domain.
 func TestStreamsThatTakeWhatALogTakes(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, leafConfig(t, "us-east"))
@@ -368,7 +365,6 @@ func TestStreamsThatTakeWhatALogTakes(t *testing.T) {
 	}
 }
 
-// TestMonitoringTellsNoTokens, whatever it is asked, and no passwords.
 func TestMonitoringTellsNoTokens(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, leafConfig(t, "us-east"))
@@ -395,7 +391,7 @@ func TestMonitoringTellsNoTokens(t *testing.T) {
 		}
 		for _, hidden := range []string{access.Token(secret, foreign.Stream()), "geomq.r.", access.Password(secret, access.Agent), "subscriptions_list"} {
 			if strings.Contains(string(text), hidden) {
-				t.Errorf("%s tells %s: %s", path, hidden, text)
+				t.Errorf("%s reveals %s: %s", path, hidden, text)
 			}
 		}
 	}

@@ -10,10 +10,8 @@ import (
 	"geomq/geo"
 )
 
-// TestOffsetsAreLeftOutAtOnce where every write waits for the disk: a million of them
-// would take half an hour one by one. The log is what it should be then, whatever was
-// at its end before, for readers, consumers and after restarts with and without the
-// server's notes.
+// With SyncAlways, filling a million offsets would take half an hour. The result must be correct for any previous tail,
+// and after restarts with and without the server's index.
 func TestOffsetsAreLeftOutAtOnce(t *testing.T) {
 	t.Parallel()
 	const through = 1_000_000
@@ -66,7 +64,6 @@ func TestOffsetsAreLeftOutAtOnce(t *testing.T) {
 	}
 }
 
-// TestAnotherAppenderLeavesNothingOut, though the log ends where it thinks.
 func TestAnotherAppenderLeavesNothingOut(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	first, second := twoAppenders(t, l)
@@ -74,7 +71,7 @@ func TestAnotherAppenderLeavesNothingOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := first.Skip(deadline(t), 30); !errors.Is(err, ErrFenced) {
-		t.Errorf("the one before says %v", err)
+		t.Errorf("the superseded Appender returned %v", err)
 	}
 	if last := extentOf(t, l).Last; last != 20 {
 		t.Errorf("the log ends at %d", last)

@@ -14,9 +14,7 @@ import (
 	"geomq/geotest"
 )
 
-// TestEverySubjectHasOneMappingIntoItsQueue compares what the server makes of the
-// mappings with what geo.Spread says, for subjects that a topic captures and for
-// others.
+// The test compares the server's result with geo.Spread, for subjects inside and outside each topic.
 func TestEverySubjectHasOneMappingIntoItsQueue(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
@@ -32,7 +30,7 @@ func TestEverySubjectHasOneMappingIntoItsQueue(t *testing.T) {
 				sources[m.Source] = true
 			}
 			if len(sources) != len(all) {
-				t.Fatalf("%s over %s: a source stands twice in %v", topic, s, all)
+				t.Fatalf("%s over %s: duplicate source in %v", topic, s, all)
 			}
 			for range 300 {
 				checkMappings(t, topic, s, all, someSubject(random, topic))
@@ -41,7 +39,7 @@ func TestEverySubjectHasOneMappingIntoItsQueue(t *testing.T) {
 	}
 }
 
-// someSubject fits the topic more often than not.
+// someSubject returns a random subject that usually matches topic.
 func someSubject(random *rand.Rand, topic geo.Topic) string {
 	var tokens []string
 	for _, token := range strings.Split(string(topic), ".") {
@@ -83,19 +81,19 @@ func checkMappings(t *testing.T, topic geo.Topic, s geo.Spread, all []gate.Mappi
 	}
 	if !topic.Matches(subject) {
 		if len(led) > 0 {
-			t.Fatalf("%s doesn't fit %s and is led to %v", subject, topic, led)
+			t.Fatalf("%s does not match %s but is mapped to %v", subject, topic, led)
 		}
 		return
 	}
 	if len(led) != 1 {
-		t.Fatalf("%s of %s over %s is led to %v", subject, topic, s, led)
+		t.Fatalf("%s of %s over %s is mapped to %v", subject, topic, s, led)
 	}
 	queue, rest, _ := strings.Cut(strings.TrimPrefix(led[0], "Q."), "."+gate.BothEntrances)
 	number, err := strconv.Atoi(queue)
 	if err != nil || number < 0 || number >= s.Queues || rest != subject {
-		t.Fatalf("%s of %s over %s is led to %v", subject, topic, s, led)
+		t.Fatalf("%s of %s over %s is mapped to %v", subject, topic, s, led)
 	}
 	if want, keyed := s.Of(subject); keyed && want != geo.Queue(number) {
-		t.Fatalf("%s of %s over %s is led to queue %d, not %d", subject, topic, s, number, want)
+		t.Fatalf("%s of %s over %s is mapped to queue %d, want %d", subject, topic, s, number, want)
 	}
 }

@@ -7,8 +7,7 @@ import (
 	"geomq/geo"
 )
 
-// readersMoveAlong: a reader goes on with its queue when another broker keeps that, and has not to find out by
-// the old one's silence.
+// readersMoveAlong checks that a reader follows its queue to another broker without a heartbeat timeout.
 func readersMoveAlong(t *testing.T, brokers []*Broker) {
 	id, topics := geo.CommitLog{Log: "WANDERS", Origin: "us-east", Queue: geo.SoleQueue}, []geo.Topic{"wander.>"}
 	l, err := brokers[0].OpenOrigin(deadline(t), LogConfig{ID: id, Topics: topics, Home: brokers[0].Name()})

@@ -8,8 +8,7 @@ import (
 	"geomq/broker/embedded"
 )
 
-// Behind a route that takes connections and says nothing there may be anybody: a broker
-// doesn't wait for that.
+// A route that accepts connections but sends nothing must not delay startup.
 func TestASilentNeighbourKeepsNobodyFromStarting(t *testing.T) {
 	t.Parallel()
 	silent, err := net.Listen("tcp", "127.0.0.1:0")

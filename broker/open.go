@@ -20,11 +20,10 @@ import (
 	"geomq/geo"
 )
 
-// OpenOrigin creates the stream of a log that this region writes, or adopts the
-// one that exists. The spread of an existing one stays, see Turn. Topics, retention, window, sizes and replicas of an existing
-// stream are changed to what cfg says; whatever else differs is refused with a
-// *ConflictError that names all of it, and nothing is changed. Several servers
-// of a cluster may do this at once and end with one stream.
+// OpenOrigin creates or adopts the stream of a log that this region writes. An existing stream keeps its queue
+// assignment (see Respread), and its topics, retention, dedupe window, sizes and replicas are updated to cfg. If
+// anything else differs, nothing is changed and a *ConflictError lists the differences. Several servers of a cluster
+// may call it concurrently.
 func (b *Broker) OpenOrigin(ctx context.Context, cfg LogConfig) (*CommitLog, error) {
 	if cfg.MaxMsgSize <= 0 {
 		cfg.MaxMsgSize = int32(min(b.cfg.MaxPayload-Reserve, 1<<30))
@@ -56,8 +55,8 @@ func (b *Broker) OpenOrigin(ctx context.Context, cfg LogConfig) (*CommitLog, err
 	return log, nil
 }
 
-// claim takes topics for a log that doesn't have them yet. Where a client's stream has some, a log of one
-// queue would be refused by JetStream, and one of several would take every message from it.
+// claim reserves topics for a log. It fails if a client's stream captures any of them, because JetStream would reject a
+// single-queue log, and a log with several queues would divert that stream's messages.
 func (b *Broker) claim(ctx context.Context, id geo.CommitLog, topics []geo.Topic) error {
 	b.own.Take(topics)
 	if info, err := b.api.Seen(ctx, id.Stream()); err == nil && slices.Equal(streams.TopicsOf(&info.Config), topics) {
@@ -68,12 +67,11 @@ func (b *Broker) claim(ctx context.Context, id geo.CommitLog, topics []geo.Topic
 		return err
 	}
 	return &ConflictError{Stream: id.Stream(), Differences: []string{
-		fmt.Sprintf("a client's own stream takes some of its topics %q already: delete %s or change its subjects, or give the log other topics", topics, strings.Join(names, ", "))}}
+		fmt.Sprintf("a client's own stream already captures some of its topics %q: delete %s or change its subjects, or give the log other topics", topics, strings.Join(names, ", "))}}
 }
 
-// OpenReplica creates the stream that holds a copy of another region's log, with
-// cfg.First as its first offset, or opens the one that exists. A stream of that
-// name that is something else is refused with a *ConflictError.
+// OpenReplica opens the replica of another region's log, creating it with the first offset cfg.First if necessary. It
+// returns a *ConflictError if a stream of that name is not such a replica.
 func (b *Broker) OpenReplica(ctx context.Context, cfg ReplicaConfig) (*CommitLog, error) {
 	log, err := b.open(ctx, cfg.ID, streams.OfReplica(cfg, b.cfg.Secret), func(have *server.StreamInfo, want *server.StreamConfig) (server.StreamConfig, bool, []string) {
 		return streams.AdoptReplica(have, want, b.cfg.Secret, b.cfg.clustered())
@@ -84,12 +82,12 @@ func (b *Broker) OpenReplica(ctx context.Context, cfg ReplicaConfig) (*CommitLog
 	return log, nil
 }
 
-// adoption judges a stream that exists: what it should be changed to, or what
-// keeps it from being the log that is wanted.
+// adoption compares an existing stream with the wanted log. It returns the updated configuration, or the conflicts that
+// prevent adoption.
 type adoption func(have *server.StreamInfo, want *server.StreamConfig) (next server.StreamConfig, differs bool, found []string)
 
-// open loops because others may create the stream between any two requests, and
-// because a cluster that has just started refuses for a while.
+// open retries because other brokers may create the stream concurrently, and because a cluster rejects requests while
+// it starts.
 func (b *Broker) open(ctx context.Context, id geo.CommitLog, want server.StreamConfig, judge adoption) (*CommitLog, error) {
 	ctx, cancel := context.WithTimeout(ctx, jsapi.StartTimeout)
 	defer cancel()
@@ -108,7 +106,7 @@ func (b *Broker) open(ctx context.Context, id geo.CommitLog, want server.StreamC
 	if err != nil {
 		return nil, err
 	}
-	log.replicas = want.Replicas // there may be fewer while another broker renews them
+	log.replicas = want.Replicas // there may be fewer while another broker rebuilds them
 	return log, log.RemoveFillers(ctx)
 }
 
@@ -129,9 +127,8 @@ func (b *Broker) createOrAdopt(ctx context.Context, want server.StreamConfig, ju
 	return b.adopt(ctx, info, &want, judge)
 }
 
-// create makes the stream; that somebody else was faster is no error. A queue that
-// one broker keeps begins behind its fence, since the cluster hears of it at once.
-// The caller brings the configuration to the disk.
+// create creates the stream unless it exists. A single-copy queue starts fenced, because the cluster can route to it
+// immediately. The caller must sync the configuration.
 func (b *Broker) create(ctx context.Context, want server.StreamConfig) error {
 	if id, err := geo.ParseCommitLog(want.Name); err == nil && want.Metadata[metadata.SpreadKey] != "" && placement.HomeOf(want.Placement) != "" {
 		want = streams.Fence(want, id, b.cfg.Secret)
@@ -145,7 +142,7 @@ func (b *Broker) adopt(ctx context.Context, have *server.StreamInfo, want *serve
 		return &ConflictError{Stream: want.Name, Differences: found}
 	}
 	if !differs {
-		return b.api.SyncConfiguration(want.Name) // it is new, or who made it may have died before
+		return b.api.SyncConfiguration(want.Name) // it is new, or its creator may have died before syncing
 	}
 	err := b.api.UpdateStream(ctx, next)
 	var apiErr *server.ApiError
@@ -158,8 +155,8 @@ func (b *Broker) adopt(ctx context.Context, have *server.StreamInfo, want *serve
 	return err
 }
 
-// Lookup returns the CommitLog that this cluster holds, ErrNoLog if it holds
-// none, or a *ConflictError if a stream of that name isn't a log.
+// Lookup returns a CommitLog of this cluster. The error is ErrNoLog if it does not exist, or a *ConflictError if the
+// stream of that name is not a log.
 func (b *Broker) Lookup(ctx context.Context, id geo.CommitLog) (*CommitLog, error) {
 	info, err := b.seenLog(ctx, id)
 	if err != nil {
@@ -167,7 +164,7 @@ func (b *Broker) Lookup(ctx context.Context, id geo.CommitLog) (*CommitLog, erro
 	}
 	role, isLog := streams.RoleOf(&info.Config)
 	if !isLog {
-		return nil, fmt.Errorf("look up %s: %w", id, &ConflictError{Stream: id.Stream(), Differences: []string{"it wasn't opened as a log"}})
+		return nil, fmt.Errorf("look up %s: %w", id, &ConflictError{Stream: id.Stream(), Differences: []string{"it was not opened as a log"}})
 	}
 	if err := b.showTeams(id); err != nil {
 		return nil, err
@@ -181,8 +178,8 @@ func (b *Broker) Lookup(ctx context.Context, id geo.CommitLog) (*CommitLog, erro
 	return l, nil
 }
 
-// Leader names the broker that leads a log; empty while there is none. Another broker's name may be
-// that of a moment ago. The errors are those of Lookup.
+// Leader returns the broker that leads a log, or "" if there is none. Another broker's name may be slightly stale. The
+// errors are those of Lookup.
 func (b *Broker) Leader(ctx context.Context, id geo.CommitLog) (string, error) {
 	if name, known := b.KnownLeader(id); known {
 		return name, b.showTeams(id)
@@ -194,10 +191,10 @@ func (b *Broker) Leader(ctx context.Context, id geo.CommitLog) (string, error) {
 	return held.Leader(ctx)
 }
 
-// showTeams lets teams read a log at this broker, whichever one has made it.
+// exposeToTeams lets teams read a log on this broker, whichever broker created it.
 func (b *Broker) showTeams(id geo.CommitLog) error {
 	if err := b.teams.Has(id.Stream()); err != nil {
-		return fmt.Errorf("have teams read %s: %w", id, err)
+		return fmt.Errorf("give teams read access to %s: %w", id, err)
 	}
 	return nil
 }
@@ -210,7 +207,7 @@ func (b *Broker) info(ctx context.Context, id geo.CommitLog) (*server.StreamInfo
 	return info, nil
 }
 
-// seenLog is info with the configuration that is written.
+// seenLog is like info, but returns the persisted configuration.
 func (b *Broker) seenLog(ctx context.Context, id geo.CommitLog) (*server.StreamInfo, error) {
 	info, err := b.api.Seen(ctx, id.Stream())
 	if err != nil {
@@ -219,7 +216,7 @@ func (b *Broker) seenLog(ctx context.Context, id geo.CommitLog) (*server.StreamI
 	return info, nil
 }
 
-// notInfo says why nothing is known of a log.
+// lookupError converts the error of a failed stream info request.
 func notInfo(id geo.CommitLog, err error) error {
 	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
 		return fmt.Errorf("%w: %s", ErrNoLog, id)
@@ -227,7 +224,7 @@ func notInfo(id geo.CommitLog, err error) error {
 	return fmt.Errorf("look up %s: %w", id, err)
 }
 
-// openSeals creates the stream for a log's seals unless it is there.
+// openSeals creates the stream for a log's seals unless it exists.
 func (b *Broker) openSeals(ctx context.Context, id geo.CommitLog, replicas int, at *server.Placement) error {
 	if err := seals.Open(ctx, b.api, b.sealToken(id), id, replicas, at); err != nil {
 		return err
@@ -240,7 +237,7 @@ func (b *Broker) sealToken(id geo.CommitLog) string {
 	return access.Token(b.cfg.Secret, seals.Stream(id))
 }
 
-// relax has a log's stores leave it to the system when messages reach the disk, if it is lazy.
+// relax disables per-message syncing for a log that Config.Lazy exempts.
 func (b *Broker) relax(id geo.CommitLog) {
 	if !b.cfg.SyncAlways || b.cfg.Lazy == nil || !b.cfg.Lazy(id) {
 		return
@@ -251,16 +248,15 @@ func (b *Broker) relax(id geo.CommitLog) {
 			continue
 		}
 		if p, err := private.PolicyOf(store); err != nil {
-			b.cfg.Log.Warn("a log is slower than it has to be: it waits for the disk, since another one is to", "log", id.String(), "err", err)
+			b.cfg.Log.Warn("could not disable per-message syncing, which another log requires; this log is slower than necessary", "log", id.String(), "err", err)
 		} else {
 			p.Relax()
 		}
 	}
 }
 
-// OpenJournal creates the journal unless it is there. A stream of that name that
-// is something else is refused with a *ConflictError. While the cluster elects a
-// leader, it waits until ctx ends.
+// OpenJournal opens a journal, creating it if necessary. It returns a *ConflictError if a stream of that name is not a
+// journal. During an election it waits until ctx is cancelled.
 func (b *Broker) OpenJournal(ctx context.Context, cfg JournalConfig) (*Journal, error) {
 	return journals.Open(ctx, journals.Home{
 		API: b.api, MaxPayload: b.cfg.MaxPayload, Failing: b.Failing,

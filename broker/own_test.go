@@ -14,7 +14,7 @@ import (
 	"geomq/geo"
 )
 
-// TestClientsHaveStreamsOfTheirOwn as at any NATS server, through nats.go as it is.
+// Unmodified nats.go works as with any NATS server.
 func TestClientsHaveStreamsOfTheirOwn(t *testing.T) {
 	t.Parallel()
 	b, _, _ := region(t)
@@ -29,7 +29,7 @@ func TestClientsHaveStreamsOfTheirOwn(t *testing.T) {
 	}
 }
 
-// TestClientsOfAClusterHaveStreamsOfTheirOwn through any of its brokers, with as many copies.
+// Each broker is used, with one to three replicas.
 func TestClientsOfAClusterHaveStreamsOfTheirOwn(t *testing.T) {
 	t.Parallel()
 	for i, b := range openBrokers(t, clusterConfigs(t)) {
@@ -41,7 +41,7 @@ func TestClientsOfAClusterHaveStreamsOfTheirOwn(t *testing.T) {
 	}
 }
 
-// useOwn does with streams, buckets and object stores what applications do.
+// useOwn exercises streams, buckets and object stores as applications do.
 func useOwn(t *testing.T, js jetstream.JetStream, replicas int) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -52,8 +52,8 @@ func useOwn(t *testing.T, js jetstream.JetStream, replicas int) {
 			t.Fatalf("%s: %v", what, err)
 		}
 	}
-	// soon repeats what comes too early for a new stream: this broker may hear of it a moment after
-	// the one that has it. A client is told that nobody listens; at a leaf node no answer comes.
+	// soon retries while a new stream has not propagated to this broker. Until then a client gets "no responders", or a
+	// timeout through a leaf node.
 	soon := func(what string, try func(context.Context) error, early ...error) {
 		t.Helper()
 		early = append(early, nats.ErrNoResponders, jetstream.ErrNoStreamResponse, context.DeadlineExceeded)
@@ -69,7 +69,7 @@ func useOwn(t *testing.T, js jetstream.JetStream, replicas int) {
 	bucket := jetstream.KeyValueConfig{Bucket: "conf", History: 3, TTL: time.Hour, LimitMarkerTTL: time.Minute, Replicas: replicas}
 	var kv jetstream.KeyValue
 	var err error
-	await(t, func() bool { // brokers that have just started may take each other for offline
+	await(t, func() bool { // brokers that have just started may see each other as offline
 		kv, err = js.CreateKeyValue(ctx, bucket)
 		var refused *jetstream.APIError
 		return !errors.As(err, &refused) || refused.Code != 503 && !strings.Contains(refused.Description, "peer offline")
@@ -86,7 +86,7 @@ func useOwn(t *testing.T, js jetstream.JetStream, replicas int) {
 		t.Error("an old revision is updated")
 	}
 	var key jetstream.KeyValueEntry
-	soon("get it", func(ctx context.Context) error { // any copy may answer, also one that is a moment behind
+	soon("get it", func(ctx context.Context) error { // any copy may respond, including a lagging one
 		if key, err = kv.Get(ctx, "color"); err == nil && key.Revision() == revision {
 			return jetstream.ErrKeyNotFound
 		}
@@ -97,11 +97,11 @@ func useOwn(t *testing.T, js jetstream.JetStream, replicas int) {
 	}
 	watch, err := kv.WatchAll(ctx)
 	must("watch", err)
-	for e := jetstream.KeyValueEntry(nil); e == nil; { // nil says that all is told that one copy had yet
+	for e := jetstream.KeyValueEntry(nil); e == nil; { // nil marks the end of the initial values of a copy that may lag
 		select {
 		case e = <-watch.Updates():
 		case <-ctx.Done():
-			t.Fatal("nothing is heard of a key")
+			t.Fatal("no update for the key was received")
 		}
 	}
 	must("stop watching", watch.Stop())
@@ -118,7 +118,7 @@ func useOwn(t *testing.T, js jetstream.JetStream, replicas int) {
 		return err
 	})
 	var got []byte
-	soon("get it", func(ctx context.Context) error { // the copy that JetStream reads may lack its end for a moment
+	soon("get it", func(ctx context.Context) error { // the copy that is read may lag
 		got, err = files.GetBytes(ctx, "large")
 		return err
 	}, jetstream.ErrDigestMismatch, jetstream.ErrObjectNotFound)
@@ -148,7 +148,6 @@ func useOwn(t *testing.T, js jetstream.JetStream, replicas int) {
 	must("delete an object store", js.DeleteObjectStore(ctx, "files"))
 }
 
-// TestNoStreamOfAClientTouchesALog, whichever way it could take or publish what lies there.
 func TestNoStreamOfAClientTouchesALog(t *testing.T) {
 	t.Parallel()
 	b, origin, replica := region(t)
@@ -157,7 +156,7 @@ func TestNoStreamOfAClientTouchesALog(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := b.Shut([]geo.Topic{"later.>"}); err != nil { // of a log that has yet to be opened
+	if err := b.Shut([]geo.Topic{"later.>"}); err != nil { // a log that is not open yet
 		t.Fatal(err)
 	}
 	logsAreUntouched(t, js)
@@ -174,7 +173,7 @@ func TestNoStreamOfAClientTouchesALog(t *testing.T) {
 	}
 }
 
-// logsAreUntouched tries to make streams of a client's own that take what lies in the log ORDERS, or publish there.
+// logsAreUntouched checks that clients cannot create streams that capture or republish to the topics of ORDERS.
 func logsAreUntouched(t *testing.T, js jetstream.JetStream) {
 	t.Helper()
 	external := &jetstream.ExternalStream{APIPrefix: "$JS.other.API", DeliverPrefix: "deliver"}
@@ -190,7 +189,7 @@ func logsAreUntouched(t *testing.T, js jetstream.JetStream) {
 		"republishing to a log":     {jetstream.StreamConfig{Subjects: []string{"a"}, RePublish: &jetstream.RePublish{Source: ">", Destination: "orders.x"}}, "orders.>"},
 		"republishing to JetStream": {jetstream.StreamConfig{Subjects: []string{"a"}, RePublish: &jetstream.RePublish{Source: ">", Destination: "$JS.API.STREAM.PURGE.ORDERS@us-east"}}, "$JS.>"},
 		"a mirror of a log":         {jetstream.StreamConfig{Mirror: &jetstream.StreamSource{Name: "ORDERS@us-east"}}, "as a source"},
-		"another domain":            {jetstream.StreamConfig{Sources: []*jetstream.StreamSource{{Name: "X", External: external}}}, "this region alone"},
+		"another domain":            {jetstream.StreamConfig{Sources: []*jetstream.StreamSource{{Name: "X", External: external}}}, "this region directly"},
 		"a log's name":              {jetstream.StreamConfig{Name: "NEW@us-east", Subjects: []string{"a"}}, "geomq config reference"},
 	} {
 		if c.cfg.Name == "" {
@@ -203,7 +202,7 @@ func logsAreUntouched(t *testing.T, js jetstream.JetStream) {
 	}
 }
 
-// TestALogTellsWhichStreamHasItsTopics: the stream was there first.
+// The client's stream was created first.
 func TestALogTellsWhichStreamHasItsTopics(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "us-east"))

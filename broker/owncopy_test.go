@@ -10,8 +10,8 @@ import (
 	"geomq/geo"
 )
 
-// A block in the middle of one broker's copy is damaged. JetStream goes on with a hole
-// and calls the copy current; made anew, it is whole.
+// A block in the middle of one broker's copy is corrupt. JetStream continues with a hole and reports the copy as
+// current. Rebuilding it restores all entries.
 func TestACopyWithAHoleIsRenewed(t *testing.T) {
 	t.Parallel()
 	brokers := openCluster(t)

@@ -42,8 +42,7 @@ func TestReaderEndsWithTheServer(t *testing.T) {
 	}
 }
 
-// TestReaderStopsAtWhatIsNoEntry: a message that was not written by an Appender
-// ends the reading there, behind what came before.
+// A message that no Appender wrote fails the Reader after the earlier entries.
 func TestReaderStopsAtWhatIsNoEntry(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	appendAll(t, l, AppendConfig{}, made(1, 3))
@@ -70,7 +69,7 @@ func TestReaderStopsAtWhatIsNoEntry(t *testing.T) {
 	sameEntries(t, got, made(1, 3))
 }
 
-// TestAClosedReaderLeavesNoConsumer, also when entries are still on their way to it.
+// Entries are still in flight when the Reader is closed.
 func TestAClosedReaderLeavesNoConsumer(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "us-east"))

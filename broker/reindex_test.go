@@ -10,8 +10,7 @@ import (
 	"geomq/geo"
 )
 
-// TestABlockThatLostItsEndIsNoticed: the newest block is as noted, so that the server
-// would believe its notes of the others.
+// The newest block matches the index, so the server would trust the index for the others.
 func TestABlockThatLostItsEndIsNoticed(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "eu-west")
@@ -23,7 +22,7 @@ func TestABlockThatLostItsEndIsNoticed(t *testing.T) {
 	}
 	appendAll(t, l, AppendConfig{}, all)
 	if _, err := datafolder.DropIndexes(cfg.Data); !errors.Is(err, datafolder.ErrDataInUse) {
-		t.Errorf("in a folder that a broker uses: %v", err)
+		t.Errorf("in a directory that a broker uses: %v", err)
 	}
 	b.Close()
 	blocks, err := filepath.Glob(filepath.Join(datafolder.Streams(cfg.Data), l.ID().Stream(), "msgs", "*.blk"))
@@ -42,7 +41,7 @@ func TestABlockThatLostItsEndIsNoticed(t *testing.T) {
 		t.Fatal(found, err)
 	}
 	if notes, err := filepath.Glob(filepath.Join(datafolder.Streams(cfg.Data), "*", "msgs", "index.db")); err != nil || len(notes) > 0 {
-		t.Fatalf("the server would go by %v, %v", notes, err)
+		t.Fatalf("indexes remain: %v, %v", notes, err)
 	}
 	l, err = openBroker(t, cfg).Lookup(deadline(t), orders)
 	if err != nil {
@@ -58,7 +57,7 @@ func TestABlockThatLostItsEndIsNoticed(t *testing.T) {
 }
 
 func TestAFolderWithoutStreamsHasNoIndexes(t *testing.T) {
-	if found, err := datafolder.DropIndexes(t.TempDir()); found || err != nil { // nor is anything said of them
+	if found, err := datafolder.DropIndexes(t.TempDir()); found || err != nil {
 		t.Error(found, err)
 	}
 }

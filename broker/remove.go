@@ -13,24 +13,22 @@ import (
 	"geomq/geo"
 )
 
-// deletionsStream is the journal in which a log's deletions are recorded.
+// deletionsStream returns the stream of a log's deletion journal.
 func deletionsStream(id geo.CommitLog) string { return journals.Stream("DELETIONS-" + id.Stream()) }
 
-// streamsOf are all streams that belong to a log.
+// streamsOf returns all streams that belong to a log.
 func streamsOf(id geo.CommitLog) []string {
 	return []string{id.Stream(), seals.Stream(id), deletionsStream(id)}
 }
 
-// Remove takes away a replica with its seals and its record of deletions. It
-// returns when no file of theirs is left on this server, so that OpenReplica
-// makes an empty one. An origin is refused with ErrRole. Removing what is gone
-// does nothing; after an error or a crash, call it again.
+// Remove deletes a replica with its seals and deletion journal. It waits until their files are gone from this server,
+// so that OpenReplica creates an empty log. It returns ErrRole for an origin. Remove is idempotent; repeat it after an
+// error or a crash.
 func (b *Broker) Remove(ctx context.Context, id geo.CommitLog) error {
 	return b.remove(ctx, id, Replica)
 }
 
-// RemoveOrigin does what Remove does with an origin, so that OpenOrigin makes an
-// empty one. What it held and nobody else has is lost.
+// RemoveOrigin is Remove for an origin. Entries that have not been replicated are lost.
 func (b *Broker) RemoveOrigin(ctx context.Context, id geo.CommitLog) error {
 	return b.remove(ctx, id, Origin)
 }
@@ -40,13 +38,13 @@ func (b *Broker) remove(ctx context.Context, id geo.CommitLog, role Role) error 
 	defer cancel()
 	defer b.configs.Lock(id.Stream())()
 	if log, err := b.Lookup(ctx, id); err == nil && log.role != role {
-		return fmt.Errorf("remove %s: %w: it is of role %s", id, ErrRole, log.role)
+		return fmt.Errorf("remove %s: %w: its role is %s", id, ErrRole, log.role)
 	} else if err != nil && !errors.Is(err, ErrNoLog) {
 		return err
 	}
 	for _, stream := range streamsOf(id) {
 		if b.cfg.clustered() {
-			break // what is to be removed is the cluster's knowledge
+			break // a cluster records removals in its meta group
 		}
 		if err := datafolder.NoteRemoval(b.cfg.Data, stream); err != nil {
 			return fmt.Errorf("remove %s: %w", id, err)
@@ -60,8 +58,7 @@ func (b *Broker) remove(ctx context.Context, id geo.CommitLog, role Role) error 
 	return nil
 }
 
-// Discard does what Remove does, in the data folder of a Broker that is not
-// running.
+// Discard is Remove for the data directory of a Broker that is not running.
 func Discard(data string, id geo.CommitLog) error {
 	for _, stream := range streamsOf(id) {
 		if err := os.RemoveAll(datafolder.Stream(data, stream)); err != nil {
@@ -71,8 +68,8 @@ func Discard(data string, id geo.CommitLog) error {
 	return nil
 }
 
-// finishRemoval does what an earlier Remove has left, before the log is made
-// again: the note would otherwise outlive it and remove what is written now.
+// finishRemoval completes an interrupted Remove before the log is recreated. Its marker would otherwise cause the new
+// log to be removed.
 func (b *Broker) finishRemoval(ctx context.Context, id geo.CommitLog) error {
 	defer b.configs.Lock(id.Stream())()
 	for _, stream := range streamsOf(id) {
@@ -86,7 +83,7 @@ func (b *Broker) finishRemoval(ctx context.Context, id geo.CommitLog) error {
 	return nil
 }
 
-// removeBeside removes a stream that stands beside logs.
+// removeAuxiliary removes a stream that is not a log.
 func (b *Broker) removeBeside(ctx context.Context, stream string) error {
 	ctx, cancel := context.WithTimeout(ctx, jsapi.StartTimeout)
 	defer cancel()
@@ -103,7 +100,7 @@ func (b *Broker) removeBeside(ctx context.Context, stream string) error {
 }
 
 func (b *Broker) removeStream(ctx context.Context, stream string) error {
-	// An older removal in the way would make the server leave the files.
+	// The server leaves the files in place while an earlier removal is running.
 	if err := datafolder.AwaitGone(ctx, datafolder.Removed(b.cfg.Data, stream)); err != nil {
 		return err
 	}
@@ -111,7 +108,7 @@ func (b *Broker) removeStream(ctx context.Context, stream string) error {
 	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
 		err = nil
 		if !b.cfg.clustered() {
-			// Whatever lies there belongs to no stream.
+			// Any remaining files belong to no stream.
 			err = os.RemoveAll(datafolder.Stream(b.cfg.Data, stream))
 		}
 	}

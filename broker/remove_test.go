@@ -19,9 +19,8 @@ func removalJournal(t *testing.T, b *Broker) *Journal {
 	return j
 }
 
-// TestARemovedReplicaBringsNothingBack makes a replica again the moment it is
-// removed, twenty times, each time beginning elsewhere; then the server starts
-// anew.
+// The replica is recreated right after each of twenty removals, at a different first offset, and then the server
+// restarts.
 func TestARemovedReplicaBringsNothingBack(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "eu-west")
@@ -59,8 +58,7 @@ func TestARemovedReplicaBringsNothingBack(t *testing.T) {
 	sameEntries(t, readTo(t, l, first, first+4), made(first, first+4))
 }
 
-// TestARemovalThatWasCutOffIsCompleted at the next start, and before the log is
-// made again: the note must never remove what is written later.
+// It is completed at the next start or before the log is recreated. The marker must never remove a newer log.
 func TestARemovalThatWasCutOffIsCompleted(t *testing.T) {
 	cfg := testConfig(t, "eu-west")
 	b := openBroker(t, cfg)
@@ -100,9 +98,8 @@ func TestARemovalThatWasCutOffIsCompleted(t *testing.T) {
 	sameExtent(t, openReplica(t, b, 1201), 1201, 1200, 0)
 }
 
-// breakOff takes the configuration away, as a server does first when it deletes a
-// stream: it doesn't load such a stream, but one that is made again under its
-// name finds the entries.
+// removeMeta deletes the configuration, as the server does first when it deletes a stream. The server does not load
+// such a stream, but a new one of the same name finds its entries.
 func breakOff(t *testing.T, b *Broker) {
 	t.Helper()
 	if err := os.Remove(filepath.Join(datafolder.Stream(b.cfg.Data, orders.Stream()), "meta.inf")); err != nil {
@@ -120,7 +117,6 @@ func TestAnOriginIsNotRemoved(t *testing.T) {
 	sameExtent(t, l, 1, 3, 3)
 }
 
-// TestAReplicasSealsAreDroppedWithItsTail, as an origin's are.
 func TestAReplicasSealsAreDroppedWithItsTail(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	for block := range geo.Block(3) {

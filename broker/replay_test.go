@@ -31,7 +31,7 @@ func replayed(t testing.TB, l *CommitLog, from geo.Offset) *Replay {
 	return r
 }
 
-// upTo collects clones of what comes until an offset was reached.
+// upTo returns copies of the entries up to an offset.
 func upTo(t testing.TB, r *Replay, to geo.Offset) []entry.Entry {
 	t.Helper()
 	var got []entry.Entry
@@ -47,13 +47,12 @@ func upTo(t testing.TB, r *Replay, to geo.Offset) []entry.Entry {
 	return got
 }
 
-// lacking leaves out some entries.
+// except returns entries without those at the given offsets.
 func lacking(entries []entry.Entry, offsets ...geo.Offset) []entry.Entry {
 	return slices.DeleteFunc(slices.Clone(entries), func(e entry.Entry) bool { return slices.Contains(offsets, e.Offset) })
 }
 
-// TestAReplayReadsWhatAReaderReads: large and strange entries, a hole, deleted
-// entries, and what is written while it reads.
+// It covers large and unusual entries, a hole, deleted entries and concurrent writes.
 func TestAReplayReadsWhatAReaderReads(t *testing.T) {
 	t.Parallel()
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
@@ -89,8 +88,7 @@ func skipTo(t testing.TB, l *CommitLog, last, through geo.Offset) {
 	}
 }
 
-// TestAReplayOfAnOrigin gives entries as their producers sent them, also where some
-// have been pulled back.
+// Entries are returned as their producers sent them.
 func TestAReplayOfAnOrigin(t *testing.T) {
 	l := openOrigin(t, openBroker(t, testConfig(t, "us-east")))
 	produce(t, l, unkeyed(1, 5000))
@@ -101,8 +99,8 @@ func TestAReplayOfAnOrigin(t *testing.T) {
 	}
 }
 
-// TestAReplayWhileItsLogIsCompacted: retention and deletions rewrite and remove blocks
-// under it. What it gives is what was written, in order, and lacks nothing else.
+// Retention and deletions rewrite and remove blocks during the replay, which must return all remaining entries in
+// order.
 func TestAReplayWhileItsLogIsCompacted(t *testing.T) {
 	t.Parallel()
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
@@ -115,7 +113,7 @@ func TestAReplayWhileItsLogIsCompacted(t *testing.T) {
 	r := replayed(t, l, 1)
 	got := upTo(t, r, 1)
 	var deleted []geo.Offset
-	for o := geo.Offset(9001); o <= last-1; o += 2 { // so much that the block is written anew
+	for o := geo.Offset(9001); o <= last-1; o += 2 { // enough to make the server rewrite the block
 		deleted = append(deleted, o)
 	}
 	if err := errors.Join(l.Trim(deadline(t), 8000), l.DeleteEntries(deadline(t), deleted)); err != nil {
@@ -124,12 +122,12 @@ func TestAReplayWhileItsLogIsCompacted(t *testing.T) {
 	read := len(got)
 	got = append(got, upTo(t, r, last)...)
 	if next := got[read].Offset; next != 8000 {
-		t.Errorf("behind the trimmed ones it goes on at %d", next)
+		t.Errorf("after the trimmed entries it continues at %d", next)
 	}
 	sameEntries(t, got[read:], lacking(all[7999:], deleted...))
 }
 
-// TestAReplayEndsWithItsLog, and gives nothing of another one of that name.
+// It must not continue with a new log of the same name.
 func TestAReplayEndsWithItsLog(t *testing.T) {
 	t.Parallel()
 	ends := map[string]func(*Broker) error{
@@ -156,8 +154,7 @@ func TestAReplayEndsWithItsLog(t *testing.T) {
 	}
 }
 
-// TestADamagedEntryIsNotReplayed: the server leaves out what fails its checksum, so
-// that whoever proves the block finds it lacking.
+// The server omits an entry whose checksum fails, so that verifying the block finds it missing.
 func TestADamagedEntryIsNotReplayed(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "eu-west")
@@ -196,15 +193,15 @@ func TestAReplayThatIsClosed(t *testing.T) {
 		upTo(t, r, read)
 		r.Close()
 		if _, err := r.Next(deadline(t)); !errors.Is(err, ErrClosed) {
-			t.Errorf("behind %d: %v", read, err)
+			t.Errorf("after %d: %v", read, err)
 		}
 	}
 }
 
-// TestAReplayReadsTheStoreWhileProducersAreBusy, once they have outrun its Reader, and becomes a
-// Reader, which has a consumer, again when they rest.
+// A Replay switches to the store when producers outrun its Reader, and back to a Reader, which has a consumer, when
+// they pause.
 func TestAReplayReadsTheStoreWhileProducersAreBusy(t *testing.T) {
-	if sidebyside.Apart(t) { // producers are busy or calm for a whole process
+	if sidebyside.Apart(t) { // the busy state is process-wide
 		return
 	}
 	b := openBroker(t, testConfig(t, "us-east"))

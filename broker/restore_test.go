@@ -11,7 +11,7 @@ import (
 	"geomq/geo/entry"
 )
 
-// produce publishes entries byte by byte as a producer's client would.
+// produce publishes entries verbatim, as a producer would.
 func produce(t testing.TB, l *CommitLog, entries []entry.Entry) {
 	t.Helper()
 	conn, err := wire.Dial(deadline(t), wire.Config{URL: l.broker.LocalURL()})
@@ -28,7 +28,7 @@ func produce(t testing.TB, l *CommitLog, entries []entry.Entry) {
 	await(t, func() bool { return extentOf(t, l).Last == before+geo.Offset(len(entries)) })
 }
 
-// unkeyed is made without headers: a log drops what repeats a message id.
+// unkeyed is makeEntries without headers, so that no entry is dropped as a duplicate.
 func unkeyed(first, last geo.Offset) []entry.Entry {
 	entries := made(first, last)
 	for i := range entries {
@@ -37,15 +37,13 @@ func unkeyed(first, last geo.Offset) []entry.Entry {
 	return entries
 }
 
-// forged returns what a producer sends who knows how replicas store entries: the
-// same bytes that an Appender would write.
+// forged returns the bytes that an Appender would store for e, as a producer could send them.
 func forged(e entry.Entry) entry.Entry {
 	subject, header, body := e.Stored(nil)
 	return entry.Entry{Offset: e.Offset, Subject: subject, Header: header, Body: body}
 }
 
-// bare is entries without what the log adds, so that they can be compared before
-// the origin's time is known.
+// bare clears the entries' timestamps, which the origin assigns, for comparison.
 func bare(entries []entry.Entry) []entry.Entry {
 	for i := range entries {
 		entries[i].Time = 0
@@ -53,10 +51,8 @@ func bare(entries []entry.Entry) []entry.Entry {
 	return entries
 }
 
-// TestWhatWasPulledBackReadsLikeBefore: an origin lost its tail, gets it back from
-// a replica, goes on; a producer imitates the form of what was pulled back. Every
-// offset must show the entry that was there before, also to a reader that was
-// open all the time.
+// An origin restores its lost tail from a replica and continues, and a producer imitates the escaped format. Every
+// offset must return its original entry, including for a reader that was open throughout.
 func TestWhatWasPulledBackReadsLikeBefore(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "us-east")
@@ -82,7 +78,7 @@ func TestWhatWasPulledBackReadsLikeBefore(t *testing.T) {
 	if err := l.BeginRestore(deadline(t), 2000); err != nil {
 		t.Fatal(err)
 	}
-	back := made(21, 1500) // the holder died before it had sent all
+	back := made(21, 1500) // the holder died before it had sent everything
 	appendAll(t, l, AppendConfig{Last: 20}, back)
 	if err := l.Unfence(deadline(t), topics); err != nil {
 		t.Fatal(err)
@@ -130,8 +126,7 @@ func readRest(t *testing.T, r *Reader, to geo.Offset) []entry.Entry {
 	return got
 }
 
-// TestPullingBackIsTakenUpAfterACrash: killed in the middle, the origin is opened
-// again and pulls back the rest; what was announced too much is forgotten.
+// The origin is killed partway and restores the rest. Announced offsets that were not written are dropped.
 func TestPullingBackIsTakenUpAfterACrash(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "us-east")
@@ -168,8 +163,8 @@ func TestPullingBackIsTakenUpAfterACrash(t *testing.T) {
 	sameExtent(t, l, 1, 10_151, 151)
 }
 
-// TestAShorterLogForgetsItsPulledBackRanges: an old disk image comes back, whose
-// metadata is younger than its entries; what producers write there is theirs.
+// An old disk image has metadata that is newer than its entries. New messages at those offsets must not be decoded as
+// escaped.
 func TestAShorterLogForgetsItsPulledBackRanges(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	l := openOrigin(t, b)
@@ -185,7 +180,7 @@ func TestAShorterLogForgetsItsPulledBackRanges(t *testing.T) {
 	want := []entry.Entry{forged(made(2, 2)[0])}
 	produce(t, l, want)
 	sameEntries(t, bare(readTo(t, l, 2, 2)), bare(want))
-	// Offset 1 is recorded as pulled back, and is not: nobody guesses.
+	// Offset 1 is wrongly recorded as escaped, which must be an error.
 	r, err := l.Read(deadline(t), 1, 1<<20)
 	if err != nil {
 		t.Fatal(err)
@@ -205,7 +200,7 @@ func TestAShorterLogForgetsItsPulledBackRanges(t *testing.T) {
 	}
 }
 
-// TestAnOriginIsWrittenBehindItsFenceOnly and as announced.
+// Only announced offsets may be written.
 func TestAnOriginIsWrittenBehindItsFenceOnly(t *testing.T) {
 	l := openOrigin(t, openBroker(t, testConfig(t, "us-east")))
 	if _, err := l.Appender(deadline(t), AppendConfig{}); !errors.Is(err, ErrRole) {

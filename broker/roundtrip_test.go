@@ -16,7 +16,7 @@ import (
 	"geomq/geo/entry"
 )
 
-// writer is a way of writing a replica. All are held to the same tests.
+// writer is a method of writing a replica. The same tests run for each.
 type writer int
 
 const (
@@ -28,7 +28,7 @@ const (
 
 var writers = map[string]writer{"the server's own functions": direct, "chains": chained, "batches": batched, "single entries": single}
 
-// as makes a log one that is written in way w.
+// as makes the log use the method w.
 func (l *CommitLog) as(w writer) *CommitLog {
 	l.appending.Alone = l.appending.Alone && (w == direct || w == chained)
 	if w != direct {
@@ -58,8 +58,7 @@ func TestReplicaGivesBackWhatWasAppended(t *testing.T) {
 	}
 }
 
-// strangeHeaders are blocks that JetStream would act on or refuse, or that a
-// parser would tidy up.
+// strangeHeaders returns header blocks that JetStream would act on or reject, or that a parser would normalize.
 func strangeHeaders() [][]byte {
 	var blocks [][]byte
 	for _, line := range []string{
@@ -114,8 +113,7 @@ func TestReplicaKeepsWhateverAProducerMaySend(t *testing.T) {
 	}
 }
 
-// TestOriginAndReplicaMeanTheSame publishes byte by byte what a producer's
-// client might send, and copies it.
+// The test publishes unusual messages verbatim and replicates them.
 func TestOriginAndReplicaMeanTheSame(t *testing.T) {
 	origin := openOrigin(t, openBroker(t, testConfig(t, "us-east")))
 	replica := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
@@ -130,7 +128,7 @@ func TestOriginAndReplicaMeanTheSame(t *testing.T) {
 		}
 	}
 	await(t, func() bool { return conn.Ping(deadline(t)) == nil })
-	// What JetStream refuses at the origin never becomes an entry.
+	// Messages that the origin rejects never become entries.
 	last := stable(t, origin)
 	if last < 50 {
 		t.Fatalf("the origin took %d entries only", last)
@@ -145,8 +143,7 @@ func TestOriginAndReplicaMeanTheSame(t *testing.T) {
 	sameEntries(t, readTo(t, replica, 1, last), want)
 }
 
-// stable waits for the end of what is being stored: a message published behind
-// it that is acknowledged.
+// stable waits until all earlier messages are stored, by publishing one more, and returns its offset.
 func stable(t *testing.T, l *CommitLog) geo.Offset {
 	t.Helper()
 	c := connect(t, l.broker)
@@ -161,13 +158,13 @@ func stable(t *testing.T, l *CommitLog) geo.Offset {
 	return geo.Offset(ack.Sequence)
 }
 
-// await repeats a check until it holds.
+// await polls until holds returns true.
 func await(t testing.TB, holds func() bool) {
 	t.Helper()
 	for ctx := deadline(t); !holds(); {
 		select {
 		case <-ctx.Done():
-			t.Fatal("waited in vain")
+			t.Fatal("timed out waiting for a condition")
 		case <-time.After(2 * time.Millisecond):
 		}
 	}

@@ -47,7 +47,7 @@ func admitByCustomer(t testing.TB, b *Broker) {
 	}
 }
 
-// stored is JetStream's answer to a publish.
+// stored is JetStream's response to a publish.
 type stored struct {
 	Stream    string
 	Seq       geo.Offset
@@ -74,8 +74,7 @@ func customer(n int) (name string, queue geo.Queue) {
 	return name, byCustomer.OfKey([]byte(name))
 }
 
-// TestAHeaderIsTheKey: a message comes to the queue of its header as it was sent, and
-// JetStream's answer of whatever kind to its producer.
+// A message reaches its key's queue unchanged, and every kind of JetStream response reaches the producer.
 func TestAHeaderIsTheKey(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	queues := openByCustomer(t, b)
@@ -119,8 +118,7 @@ func TestAHeaderIsTheKey(t *testing.T) {
 	await(t, func() bool { return extentOf(t, l).Last == end+2 })
 }
 
-// TestMessagesWithoutTheHeaderGoRound, past queues that take nothing; one that is sent
-// again is recognised.
+// They skip closed queues, and retries are deduplicated.
 func TestMessagesWithoutTheHeaderGoRound(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	queues := openByCustomer(t, b)
@@ -164,8 +162,7 @@ func TestMessagesWithoutTheHeaderGoRound(t *testing.T) {
 	}
 }
 
-// TestAClosedQueueOfAHeaderAnswersAtOnce, and so does a log whose gate is shut; clients
-// don't get past it.
+// The same applies to a blocked log, and clients cannot bypass the gate.
 func TestAClosedQueueOfAHeaderAnswersAtOnce(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	queues := openByCustomer(t, b)
@@ -217,8 +214,8 @@ func TestAClosedQueueOfAHeaderAnswersAtOnce(t *testing.T) {
 	}
 }
 
-// TestRoutersAreLost while producers write without waiting for answers: what is
-// acknowledged is there, and each queue has each producer's messages in their order.
+// Router connections are dropped while producers publish asynchronously. Every acknowledged message is stored, in each
+// producer's order per queue.
 func TestRoutersAreLost(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "us-east"))
@@ -243,7 +240,7 @@ func TestRoutersAreLost(t *testing.T) {
 	}
 	close(stop)
 	writing.Wait()
-	acked := make([]map[int]string, len(producers)) // now: what comes later may be stored behind what is read below
+	acked := make([]map[int]string, len(producers)) // snapshot now: later acks may be for entries after those read below
 	for i, p := range producers {
 		acked[i] = p.answers()
 	}
@@ -255,7 +252,7 @@ func TestRoutersAreLost(t *testing.T) {
 			who, number, _ := strings.Cut(string(e.Body), " ")
 			n, err := strconv.Atoi(number)
 			if err != nil || n <= last[who] {
-				t.Fatalf("%s has %s behind %d", l.ID(), e.Body, last[who])
+				t.Fatalf("%s has %s after %d", l.ID(), e.Body, last[who])
 			}
 			last[who] = n
 			there[fmt.Sprintf("%s/%d", l.ID().Stream(), e.Offset)] = string(e.Body)
@@ -271,8 +268,7 @@ func TestRoutersAreLost(t *testing.T) {
 	}
 }
 
-// dropRouter has the server close a connection of the router's: the one by which it hears,
-// or the one by which it leads.
+// dropRouter makes the server close the router's inbound or outbound connection.
 func dropRouter(t *testing.T, b *Broker, hears bool) {
 	t.Helper()
 	await(t, func() bool {
@@ -289,14 +285,14 @@ func dropRouter(t *testing.T, b *Broker, hears bool) {
 	})
 }
 
-// eager publishes numbers under a few keys, a hundred at a time.
+// asyncProducer publishes numbers under a few keys, a hundred at a time.
 type eager struct {
 	id   int
 	conn *nats.Conn
 	sent int
 
 	mu    sync.Mutex
-	acked map[int]string // where each number is
+	acked map[int]string // stream and offset by number
 }
 
 func newEager(t *testing.T, b *Broker, id int) *eager {
@@ -305,7 +301,7 @@ func newEager(t *testing.T, b *Broker, id int) *eager {
 	_, err := p.conn.Subscribe(fmt.Sprintf("answers.%d.*", id), func(m *nats.Msg) {
 		var answer stored
 		if json.Unmarshal(m.Data, &answer) != nil || answer.Seq == 0 {
-			return // nobody was there
+			return // no responders
 		}
 		n, _ := strconv.Atoi(m.Subject[strings.LastIndexByte(m.Subject, '.')+1:])
 		p.mu.Lock()
@@ -349,7 +345,6 @@ func (p *eager) write(stop chan struct{}) {
 	}
 }
 
-// TestARouterComesBackWithItsServer, which is started again with the gate as it stands.
 func TestARouterComesBackWithItsServer(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "us-east"))

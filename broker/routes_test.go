@@ -9,8 +9,7 @@ import (
 	"geomq/geo"
 )
 
-// The brokers of a region change over to TLS one by one. With one of the three away, an entry
-// is kept only where both others hear each other.
+// The brokers switch to TLS one at a time. While one is down, a write succeeds only if the other two are connected.
 func TestBrokersOfARegionChangeOverToTLS(t *testing.T) {
 	t.Parallel()
 	identity, cfgs := brokersIdentity(t), clusterConfigs(t)

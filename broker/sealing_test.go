@@ -27,7 +27,7 @@ func TestSealsAreWrittenOnce(t *testing.T) {
 	for block := geo.Block(3); block < 20; block++ {
 		s := sealOf(block, block.Range().First, block.Range().Last)
 		want = append(want, s)
-		for range 2 { // the same again is nothing new
+		for range 2 { // PutSeal is idempotent
 			if err := l.PutSeal(deadline(t), s); err != nil {
 				t.Fatal(err)
 			}

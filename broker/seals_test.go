@@ -39,7 +39,7 @@ func FuzzSeal(f *testing.F) {
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if s, err := seals.Decode(b); err == nil && !bytes.Equal(seals.Encode(s), b) {
-			// A number may be written longer than needed; its meaning counts.
+			// Varints may be non-minimal, so compare the decoded values.
 			again, err := seals.Decode(seals.Encode(s))
 			if err != nil || !reflect.DeepEqual(again, s) {
 				t.Fatalf("%+v became %+v, %v", s, again, err)

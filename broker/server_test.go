@@ -30,7 +30,7 @@ func TestBusyPortIsNamed(t *testing.T) {
 		t.Fatalf("got %v", err)
 	}
 	cfg.Listen = "127.0.0.1:0"
-	openBroker(t, cfg) // the failed attempt left the folder free
+	openBroker(t, cfg) // the failed attempt released the directory
 }
 
 func TestDataBelongsToOneProcess(t *testing.T) {
@@ -51,7 +51,7 @@ func TestConfigurationIsChecked(t *testing.T) {
 	if !errors.Is(err, ErrConfig) {
 		t.Fatalf("got %v", err)
 	}
-	for _, problem := range []string{"no name", "cluster", "data folder", "secret", "max payload", "client address", "cluster address", "routes"} {
+	for _, problem := range []string{"no name", "cluster", "data directory", "secret", "max payload", "client address", "cluster address", "routes"} {
 		if !strings.Contains(err.Error(), problem) {
 			t.Errorf("%q is not in %v", problem, err)
 		}

@@ -20,7 +20,7 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// holes opens an Appender behind last and skips.
+// skip opens an Appender after last and skips through an offset.
 func skip(t testing.TB, l *CommitLog, last, through geo.Offset) {
 	t.Helper()
 	var told []geo.Offset
@@ -36,7 +36,7 @@ func skip(t testing.TB, l *CommitLog, last, through geo.Offset) {
 		t.Fatalf("applied %v, want %d", told, through)
 	}
 	if err := a.Skip(deadline(t), through); err != nil || len(told) != 1 {
-		t.Fatalf("skipped to where it is: %v, told %v", err, told)
+		t.Fatalf("repeated skip: %v, reported %v", err, told)
 	}
 }
 
@@ -47,8 +47,7 @@ func sameExtent(t testing.TB, l *CommitLog, first, last geo.Offset, entries uint
 	}
 }
 
-// TestSkippedOffsetsHoldNothing: entries, a hole, entries; then a reader, and a
-// restart after which neither more nor less may be there.
+// The holes must be the same for a reader and after a restart.
 func TestSkippedOffsetsHoldNothing(t *testing.T) {
 	t.Parallel()
 	for name, w := range writers {
@@ -79,7 +78,7 @@ func TestSkippedOffsetsHoldNothing(t *testing.T) {
 	}
 }
 
-// TestAReaderPassesOverFillers: a reader that is quicker than the purge.
+// The reader sees the fillers before they are purged.
 func TestAReaderPassesOverFillers(t *testing.T) {
 	t.Parallel()
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
@@ -100,7 +99,7 @@ func TestAReaderPassesOverFillers(t *testing.T) {
 	}
 }
 
-// leaveFillers writes fillers as a Skip does that dies before it removes them.
+// leaveFillers writes fillers as a Skip that crashes before its purge would.
 func leaveFillers(t *testing.T, l *CommitLog, last, through geo.Offset) {
 	t.Helper()
 	subject := strings.TrimSuffix(capturedBy(t, l), ">") + holes.Filler(l.id)
@@ -113,8 +112,7 @@ func leaveFillers(t *testing.T, l *CommitLog, last, through geo.Offset) {
 	}
 }
 
-// TestFillersThatACrashLeftBecomeHoles: whoever opens the log next removes them,
-// and skipping goes on from there.
+// Opening the log removes them, and skipping continues from there.
 func TestFillersThatACrashLeftBecomeHoles(t *testing.T) {
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
@@ -128,7 +126,7 @@ func TestFillersThatACrashLeftBecomeHoles(t *testing.T) {
 	sameExtent(t, l, 1, 1200, 10)
 }
 
-// TestSkippingIsFenced: a log that ends elsewhere than thought gets no hole.
+// Skip fails if the log does not end at the expected offset.
 func TestSkippingIsFenced(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	late, err := l.Appender(deadline(t), AppendConfig{})
@@ -155,10 +153,10 @@ func TestSkippingIsFenced(t *testing.T) {
 	}
 }
 
-// killedData is where the test's own process keeps a broker that is killed.
+// killedData names the environment variable with the data directory of the broker that is killed.
 const killedData = "GEOMQ_TEST_KILLED_DATA"
 
-// TestMain is also the program that TestAHoleSurvivesAKill runs and kills.
+// TestMain also runs the child process that TestHoleSurvivesKill kills.
 func TestMain(m *testing.M) {
 	if data := os.Getenv(killedData); data != "" {
 		skipAndHang(data)
@@ -166,7 +164,7 @@ func TestMain(m *testing.M) {
 	sidebyside.Run(m, 24)
 }
 
-// killedSteps is what happened to each log before the kill.
+// killedSteps describes what is written to each log before the kill.
 var killedSteps = map[geo.LogName]struct{ entries, through geo.Offset }{
 	"EMPTY": {0, 10_000}, "SOME": {10, 10_010}, "BLOCKS": {10, 150_000}, "TWICE": {10, 100_000},
 }
@@ -200,8 +198,7 @@ func skipAndHang(data string) {
 	<-ctx.Done()
 }
 
-// skipTwice purges twice in the log TWICE: the server then forgets the second
-// purge when it is killed.
+// skipTwice purges twice in the log TWICE, so that the killed server loses the second purge.
 func skipTwice(ctx context.Context, a *Appender, name geo.LogName, through geo.Offset) error {
 	if name != "TWICE" {
 		return a.Skip(ctx, through)
@@ -209,8 +206,7 @@ func skipTwice(ctx context.Context, a *Appender, name geo.LogName, through geo.O
 	return errors.Join(a.Skip(ctx, through/2), a.Skip(ctx, through))
 }
 
-// TestAHoleSurvivesAKill kills a broker's process the moment the holes are made,
-// and then also takes its index away: the end must not fall back.
+// The process is killed right after the skips, and then the index is removed too. The end must not move back.
 func TestAHoleSurvivesAKill(t *testing.T) {
 	t.Parallel()
 	data := t.TempDir()
@@ -279,7 +275,7 @@ func BenchmarkSkip(b *testing.B) {
 	}
 }
 
-// TestFillersThatNoPurgeFindsGoOneByOne, and entries among them stay.
+// Entries in the range are kept.
 func TestFillersThatNoPurgeFindsGoOneByOne(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	appendAll(t, l, AppendConfig{}, made(1, 10))

@@ -14,9 +14,9 @@ import (
 	"geomq/geo"
 )
 
-// TestASnippetMakesAPlainClusterSpreadALog runs a server that knows nothing of geomq.
+// The snippet is applied to a server without geomq.
 func TestASnippetMakesAPlainClusterSpreadALog(t *testing.T) {
-	if text, err := Snippet("ORDERS", "us-east", []geo.Topic{"orders.>"}, byCustomer, secret); err == nil || !strings.Contains(err.Error(), "needs geomq's brokers") {
+	if text, err := Snippet("ORDERS", "us-east", []geo.Topic{"orders.>"}, byCustomer, secret); err == nil || !strings.Contains(err.Error(), "use geomq's brokers") {
 		t.Errorf("for a header there is %q, %v", text, err)
 	}
 	s := geo.Spread{Queues: 4, Key: 3}

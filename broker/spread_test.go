@@ -33,7 +33,7 @@ func spreadOrders(t testing.TB, b *Broker) (geo.Spread, []*CommitLog) {
 	return s, queues
 }
 
-// publishKey has the subject's last token as a header, too.
+// publishKey also sends the subject's last token as a header.
 func publishKey(c *nats.Conn, subject string) (stream string, err error) {
 	m := nats.NewMsg(subject)
 	m.Header.Set("Source", "test")
@@ -48,9 +48,8 @@ func publishKey(c *nats.Conn, subject string) (stream string, err error) {
 	return ack.Stream, err
 }
 
-// TestAPlainPublishLandsInItsKeysQueue, under its own subject and with its
-// headers; a queue that is fenced takes nothing, the others go on, and the gate
-// is one for all.
+// Subject and headers are preserved. A fenced queue rejects messages while the others continue, and the gate blocks all
+// queues.
 func TestAPlainPublishLandsInItsKeysQueue(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "us-east"))
@@ -106,7 +105,6 @@ func TestAPlainPublishLandsInItsKeysQueue(t *testing.T) {
 	}
 }
 
-// TestKeylessMessagesGoRound: they reach every queue.
 func TestKeylessMessagesGoRound(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	_, queues := spreadOrders(t, b)
@@ -123,9 +121,8 @@ func TestKeylessMessagesGoRound(t *testing.T) {
 	}
 }
 
-// TestNothingReachesAQueueButByItsKey: what clients can publish to, listen to and
-// have JetStream publish to leads nowhere, or into the queue of the key. Answers
-// that the server passes on between accounts are mapped like any publish.
+// Whatever clients publish, directly or through JetStream, is dropped or reaches its key's queue. Responses that cross
+// accounts are mapped like any publish.
 func TestNothingReachesAQueueButByItsKey(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "us-east"))
@@ -143,7 +140,7 @@ func TestNothingReachesAQueueButByItsKey(t *testing.T) {
 	if err := publishes(c, subject); err != nil {
 		t.Fatal(err)
 	}
-	// Not even whoever has learnt the subject can publish there.
+	// Even a client that knows the subject cannot publish to it.
 	for k := range s.Queues {
 		if err := publishes(c, fmt.Sprintf("%s%d.%s%s", prefix, k, gate.BothEntrances, subject)); !errors.Is(err, nats.ErrNoResponders) {
 			t.Fatalf("a client published into queue %d: %v", k, err)
@@ -184,7 +181,7 @@ func TestNothingReachesAQueueButByItsKey(t *testing.T) {
 	}
 	for m, err := heard.NextMsg(200 * time.Millisecond); err == nil; m, err = heard.NextMsg(50 * time.Millisecond) {
 		if all, _ := json.Marshal(m.Header); strings.Contains(m.Subject+m.Reply+string(all)+string(m.Data), token) {
-			t.Errorf("the token was heard in %s %v %s", m.Subject, m.Header, m.Data)
+			t.Errorf("the token leaked in %s %v %s", m.Subject, m.Header, m.Data)
 		}
 	}
 	stored := 0
@@ -205,8 +202,7 @@ func TestNothingReachesAQueueButByItsKey(t *testing.T) {
 	}
 }
 
-// TestAQueueComesBackAsItWas: fence, spread and topics outlive a restart, whatever
-// shape the log is asked for in.
+// The fence, queue assignment and topics survive a restart, even if the log is opened with a different assignment.
 func TestAQueueComesBackAsItWas(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "us-east")

@@ -15,8 +15,6 @@ import (
 	"geomq/geo"
 )
 
-// TestALogLooksAsTheServerSays: what is looked up in the store is what the API would
-// have answered, whatever has been done to the log.
 func TestALogLooksAsTheServerSays(t *testing.T) {
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
@@ -59,8 +57,7 @@ func TestALogLooksAsTheServerSays(t *testing.T) {
 	}
 }
 
-// TestAChangeThatCantBeWrittenIsSeenAsTheServerHasIt: on a full disk the server goes by a configuration that
-// its store has not taken.
+// On a full disk, the server applies a configuration that its store could not write.
 func TestAChangeThatCantBeWrittenIsSeenAsTheServerHasIt(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
@@ -81,7 +78,7 @@ func TestAChangeThatCantBeWrittenIsSeenAsTheServerHasIt(t *testing.T) {
 	}
 }
 
-// TestAChangeThatWasNotWrittenIsWrittenWhenItIsMadeAgain, though the server has it already.
+// The retry must write the change although the server has already applied it.
 func TestAChangeThatWasNotWrittenIsWrittenWhenItIsMadeAgain(t *testing.T) {
 	cfg := testConfig(t, "eu-west")
 	b := openBroker(t, cfg)
@@ -102,7 +99,7 @@ func TestAChangeThatWasNotWrittenIsWrittenWhenItIsMadeAgain(t *testing.T) {
 	}
 }
 
-// unwritable keeps the server from writing the configuration of orders.
+// unwritable prevents the server from writing the configuration of orders.
 func unwritable(t *testing.T, data string) (mend func()) {
 	file := filepath.Join(datafolder.Stream(data, orders.Stream()), server.JetStreamMetaFile)
 	if err := errors.Join(os.Remove(file), os.MkdirAll(filepath.Join(file, "in the way"), 0o700)); err != nil {
@@ -115,7 +112,6 @@ func unwritable(t *testing.T, data string) (mend func()) {
 	}
 }
 
-// TestSealsAreFoundInTheStore as the API finds them.
 func TestSealsAreFoundInTheStore(t *testing.T) {
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
@@ -134,6 +130,6 @@ func TestSealsAreFoundInTheStore(t *testing.T) {
 		t.Errorf("with one: %+v, %t", found, sure)
 	}
 	if _, sure := b.api.LastFor(deadline(t), "MISSING", seals.Subject("", 0)); sure {
-		t.Error("nothing is there, surely, in a stream that doesn't exist")
+		t.Error("LastFor is sure about a stream that does not exist")
 	}
 }

@@ -33,19 +33,19 @@ func withPayments(t *testing.T, b *Broker, replicas int) *CommitLog {
 	return l
 }
 
-// anybody publishes without being in a team.
+// publishUnlisted publishes as a client without a team.
 func anybody(t *testing.T, b *Broker, subject string) {
 	t.Helper()
 	js, err := jetstream.New(connect(t, b))
 	if err == nil {
-		_, err = js.Publish(deadline(t), subject, nil, jetstream.WithRetryAttempts(40)) // a broker may have yet to hear of the log's leader
+		_, err = js.Publish(deadline(t), subject, nil, jetstream.WithRetryAttempts(40)) // the log's leader may not have propagated yet
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 }
 
-// TestATeamThatReadsOneLogDoesNothingElse, whatever it makes JetStream publish.
+// This includes what it can make JetStream publish.
 func TestATeamThatReadsOneLogDoesNothingElse(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "us-east")
@@ -54,7 +54,7 @@ func TestATeamThatReadsOneLogDoesNothingElse(t *testing.T) {
 	keepsOut(t, b, b, origin, withPayments(t, b, 1))
 }
 
-// TestATeamOfAClusterThatReadsOneLogDoesNothingElse, also where another broker leads the log.
+// Another broker may lead the log.
 func TestATeamOfAClusterThatReadsOneLogDoesNothingElse(t *testing.T) {
 	t.Parallel()
 	cfgs := clusterConfigs(t)
@@ -76,7 +76,8 @@ func TestATeamOfAClusterThatReadsOneLogDoesNothingElse(t *testing.T) {
 	keepsOut(t, brokers[0], brokers[1], origin, other)
 }
 
-// keepsOut has the team "reader" try everything at b, while somebody else works at another broker.
+// checkTeamIsolation tries every forbidden operation as team "reader" on b, while another client consumes on another
+// broker.
 func keepsOut(t *testing.T, b, elsewhere *Broker, readable, other *CommitLog) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -102,7 +103,7 @@ func keepsOut(t *testing.T, b, elsewhere *Broker, readable, other *CommitLog) {
 	refusals(t, js, log)
 	readOnlyUserCannotWrite(t, b)
 
-	// JetStream publishes what it answers, and what it delivers.
+	// JetStream publishes responses and deliveries to these subjects.
 	targets := []string{
 		"payments.x", "orders.x", "$JS.API.STREAM.PURGE." + payments.Stream(), "$JS.API.STREAM.DELETE." + orders.Stream(),
 		"$JS.us-east.API.STREAM.PURGE." + orders.Stream(), "geomq.raw.STREAM.PURGE." + orders.Stream(), "geomq.judged.STREAM.PURGE." + orders.Stream(),
@@ -125,7 +126,7 @@ func keepsOut(t *testing.T, b, elsewhere *Broker, readable, other *CommitLog) {
 		push := jetstream.ConsumerConfig{Name: "push" + string(rune('a'+i)), DeliverSubject: target, AckPolicy: jetstream.AckNonePolicy}
 		_, _ = log.CreatePushConsumer(ctx, push) // JetStream refuses some of these subjects
 	}
-	// Acknowledgements of somebody else's consumer, which are easily guessed.
+	// The ack subjects of another client's consumer are easy to guess.
 	for _, subject := range []string{"$JS.ACK." + orders.Stream() + ".theirs.1.5.5.1.0", "$JS.ACK.us-east.x." + orders.Stream() + ".theirs.1.5.5.1.0"} {
 		for _, body := range []string{"+ACK", "+TERM", "+NXT"} {
 			if err := c.PublishRequest(subject, "_INBOX.x", []byte(body)); err != nil {
@@ -138,7 +139,7 @@ func keepsOut(t *testing.T, b, elsewhere *Broker, readable, other *CommitLog) {
 			t.Errorf("%s: %s", endpoint, m.Data)
 		}
 	}
-	// What was asked for is answered in order: these say when all is done.
+	// Requests are answered in order, so these wait for all earlier ones.
 	if _, err := mine.Info(ctx); err != nil {
 		t.Error(err)
 	}
@@ -155,12 +156,12 @@ func keepsOut(t *testing.T, b, elsewhere *Broker, readable, other *CommitLog) {
 		t.Errorf("somebody else's consumer: %+v, %v", info, err)
 	}
 	if m, err := news.NextMsg(50 * time.Millisecond); err == nil {
-		t.Errorf("another team hears %s: %s", m.Subject, m.Data)
+		t.Errorf("another team received %s: %s", m.Subject, m.Data)
 	}
 }
 
-// readOnlyUserCannotWrite reads a log that no team may read, and names topics as reply subjects. keepsOut checks that
-// the logs are unchanged.
+// readOnlyUserCannotWrite reads a log that no team may read, and names topics as reply subjects. checkTeamIsolation
+// checks that the logs are unchanged.
 func readOnlyUserCannotWrite(t *testing.T, b *Broker) {
 	t.Helper()
 	c, js := inTeam(t, b, "viewer")
@@ -178,7 +179,7 @@ func readOnlyUserCannotWrite(t *testing.T, b *Broker) {
 	}
 }
 
-// refusals are said at once, with what to do.
+// checkRefusals checks that forbidden requests fail immediately and name an alternative.
 func refusals(t *testing.T, js jetstream.JetStream, log jetstream.Stream) {
 	t.Helper()
 	ctx := deadline(t)
@@ -203,7 +204,7 @@ func refusals(t *testing.T, js jetstream.JetStream, log jetstream.Stream) {
 		"republishing":           {make(jetstream.StreamConfig{Subjects: []string{"a"}, RePublish: &jetstream.RePublish{Source: ">", Destination: "payments.x"}}), "payments.>"},
 		"a mirror":               {make(jetstream.StreamConfig{Mirror: &jetstream.StreamSource{Name: orders.Stream()}}), "consumer"},
 		"a source":               {make(jetstream.StreamConfig{Sources: []*jetstream.StreamSource{{Name: orders.Stream()}}}), "consumer"},
-		"a source by an account": {make(jetstream.StreamConfig{Sources: []*jetstream.StreamSource{{Name: "X", External: &jetstream.ExternalStream{APIPrefix: "$JS.API", DeliverPrefix: "d"}}}}), "this region alone"},
+		"a source by an account": {make(jetstream.StreamConfig{Sources: []*jetstream.StreamSource{{Name: "X", External: &jetstream.ExternalStream{APIPrefix: "$JS.API", DeliverPrefix: "d"}}}}), "this region directly"},
 	} {
 		if c.err == nil || !strings.Contains(c.err.Error(), c.says) {
 			t.Errorf("%s: %v, which should say %q", what, c.err, c.says)
@@ -211,7 +212,7 @@ func refusals(t *testing.T, js jetstream.JetStream, log jetstream.Stream) {
 	}
 }
 
-// consumerOf is somebody's outside of all teams, with five entries delivered and none acknowledged.
+// consumerOf creates a consumer outside all teams, with five unacknowledged deliveries.
 func consumerOf(t *testing.T, b *Broker, name string) jetstream.Consumer {
 	t.Helper()
 	js, err := jetstream.New(connect(t, b))
@@ -230,7 +231,7 @@ func consumerOf(t *testing.T, b *Broker, name string) jetstream.Consumer {
 
 func first(c *nats.Conn, _ jetstream.JetStream) *nats.Conn { return c }
 
-// TestTeamsDoNotSeeEachOther, though they use the same names.
+// Both teams use the same names.
 func TestTeamsDoNotSeeEachOther(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "us-east")
@@ -279,11 +280,11 @@ func TestTeamsDoNotSeeEachOther(t *testing.T) {
 		t.Fatal(err)
 	}
 	if m, err := heard.NextMsg(50 * time.Millisecond); err == nil {
-		t.Errorf("a team hears another one: %s", m.Subject)
+		t.Errorf("a team received another team's message: %s", m.Subject)
 	}
 }
 
-// TestWhatATeamMayDoChanges while it is connected, and holds for the next server.
+// The change applies at run time and after a restart.
 func TestWhatATeamMayDoChanges(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "us-east")
@@ -345,7 +346,6 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// TestAClosedLogAnswersATeam as it does others: at once.
 func TestAClosedLogAnswersATeam(t *testing.T) {
 	t.Parallel()
 	b, origin, _ := teamRegion(t)
@@ -373,7 +373,7 @@ func TestAClosedLogAnswersATeam(t *testing.T) {
 	}
 }
 
-// TestATeamWorksForAGroup that takes turns, and reads by package client.
+// The member waits for admission and uses package client.
 func TestATeamWorksForAGroup(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "us-east")
@@ -400,14 +400,14 @@ func TestATeamWorksForAGroup(t *testing.T) {
 		return err == nil && c.Waiting > 0
 	})
 	if len(done) > 0 {
-		t.Error("a member works whose turn it isn't")
+		t.Error("a member received messages before it was admitted")
 	}
 	if err := origin.ResumeConsumer(deadline(t), billing.Name); err != nil {
 		t.Fatal(err)
 	}
 	for o := range geo.Offset(10) {
 		if got := <-done; got != o+1 {
-			t.Errorf("worked on %d, want %d", got, o+1)
+			t.Errorf("processed %d, want %d", got, o+1)
 		}
 	}
 	await(t, func() bool {
@@ -424,7 +424,7 @@ func TestATeamWorksForAGroup(t *testing.T) {
 	}
 }
 
-// TestTeamsOwnStreamsCount among clients' own, and close with them.
+// They are listed and blocked together with other clients' streams.
 func TestTeamsOwnStreamsCount(t *testing.T) {
 	t.Parallel()
 	b, _, _ := teamRegion(t)

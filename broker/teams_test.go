@@ -25,7 +25,7 @@ var (
 	stock = users.Team{Name: "stock"}
 )
 
-// teamed has a user in each team, called like it, and the read-only user "of-viewer".
+// teamed returns a directory with a user "of-TEAM" for each team, and the read-only user "of-viewer".
 func teamed(t testing.TB, teams ...users.Team) *users.Directory {
 	t.Helper()
 	list := []users.User{{Name: "of-viewer", Password: hashed(t, "secret"), Rights: users.RightsRead}}
@@ -58,7 +58,7 @@ func teamRegion(t *testing.T) (b *Broker, origin, replica *CommitLog) {
 	return regionOf(t, cfg)
 }
 
-// TestATeamUsesALogAsAnyClient does, in each of the ways that nats.go knows.
+// It covers each consumption style of nats.go.
 func TestATeamUsesALogAsAnyClient(t *testing.T) {
 	t.Parallel()
 	b, _, _ := teamRegion(t)
@@ -67,7 +67,7 @@ func TestATeamUsesALogAsAnyClient(t *testing.T) {
 	useOwn(t, js, 1)
 }
 
-// TestTeamsOfACluster use a log and streams of their own through each of its brokers.
+// Teams use a log and their own streams through each broker.
 func TestTeamsOfACluster(t *testing.T) {
 	t.Parallel()
 	cfgs := clusterConfigs(t)
@@ -88,8 +88,8 @@ func TestTeamsOfACluster(t *testing.T) {
 	}
 }
 
-// fetchOneByOne asks for each entry at an inbox that is new, as clients do. The request must not be at the consumer before the
-// news of who listens there: it would be dropped.
+// fetchOneByOne fetches each entry with a new inbox, as clients do. A request that reached the consumer before the
+// interest in its inbox would be dropped.
 func fetchOneByOne(t *testing.T, js jetstream.JetStream, name string) {
 	t.Helper()
 	const entries = 500
@@ -132,7 +132,7 @@ func useLog(t *testing.T, c *nats.Conn, js jetstream.JetStream) {
 	s, err := js.Stream(ctx, ack.Stream)
 	must("look up the log", err)
 	var first *jetstream.RawStreamMsg
-	await(t, func() bool { // any copy may answer, also one that is a moment behind
+	await(t, func() bool { // any copy may respond, including a lagging one
 		first, err = s.GetMsg(ctx, ack.Sequence)
 		return !errors.Is(err, jetstream.ErrMsgNotFound)
 	})
@@ -150,7 +150,7 @@ func useLog(t *testing.T, c *nats.Conn, js jetstream.JetStream) {
 			t.Errorf("the consumer is called %s", got)
 		}
 		got := 0
-		for got < 10 && ctx.Err() == nil { // a request is lost while this broker has yet to hear of a consumer that is new
+		for got < 10 && ctx.Err() == nil { // a request is lost until a new consumer has propagated to this broker
 			batch, err := consumer.Fetch(10-got, jetstream.FetchMaxWait(2*time.Second))
 			must("fetch", err)
 			for m := range batch.Messages() {
@@ -177,7 +177,7 @@ func useLog(t *testing.T, c *nats.Conn, js jetstream.JetStream) {
 	}
 	messages.Stop()
 	must("delete a consumer", s.DeleteConsumer(ctx, "reader"))
-	await(t, func() bool { // a broker that has yet to hear of it finds the consumer without a leader
+	await(t, func() bool { // until the deletion has propagated, the consumer appears leaderless
 		_, err = s.Consumer(ctx, "reader")
 		refused, is := errors.AsType[*jetstream.APIError](err)
 		return !is || refused.Code != 503
@@ -188,7 +188,7 @@ func useLog(t *testing.T, c *nats.Conn, js jetstream.JetStream) {
 	pushed(t, c, ack.Sequence)
 }
 
-// pushed has a log delivered as older programs do.
+// pushed consumes a log with the legacy push API.
 func pushed(t *testing.T, c *nats.Conn, from uint64) {
 	t.Helper()
 	old, err := c.JetStream()
@@ -213,7 +213,7 @@ func pushed(t *testing.T, c *nats.Conn, from uint64) {
 				t.Errorf("%s: %+v, %v instead of %d", what, at, err, from+i)
 			}
 			if what != "push, flow control" {
-				await(t, func() bool { // the first answer may overtake the news at which broker the client is
+				await(t, func() bool { // the first reply may overtake the client's interest
 					err = m.AckSync()
 					return !errors.Is(err, nats.ErrTimeout)
 				})
@@ -228,8 +228,7 @@ func pushed(t *testing.T, c *nats.Conn, from uint64) {
 	}
 }
 
-// TestATeamHasItsRoom: JetStream refuses what goes beyond max_bytes. One that the store has no room for keeps no
-// broker from opening.
+// JetStream rejects streams beyond max_bytes. A limit that exceeds the store does not keep the broker from opening.
 func TestATeamHasItsRoom(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "us-east")
@@ -246,7 +245,7 @@ func TestATeamHasItsRoom(t *testing.T) {
 	}
 }
 
-// TestTheGuidesTeam runs the program for teams in docs/users.md.
+// TestTeamsGuideExample runs the example program for teams in docs/users.md.
 func TestTheGuidesTeam(t *testing.T) {
 	t.Parallel()
 	guide, err := os.ReadFile("../docs/users.md")

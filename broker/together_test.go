@@ -10,9 +10,8 @@ import (
 	"geomq/geo"
 )
 
-// TestAKillTakesNothingThatWasSeen while a replica catches up: whatever a reader can have got
-// is there when the broker is started again, and no index has the server make a hole of what
-// was about to be written. Trimming writes the index each time.
+// While a replica catches up, every entry that a reader could have seen must survive a kill, and no index may turn
+// unwritten entries into a hole. Each trim writes the index.
 func TestAKillTakesNothingThatWasSeen(t *testing.T) {
 	cfg := testConfig(t, "eu-west")
 	l := openReplica(t, openBroker(t, cfg), 1)

@@ -11,7 +11,7 @@ import (
 )
 
 type (
-	// Role says which side of a CommitLog a cluster holds.
+	// Role distinguishes an origin from a replica.
 	Role = streams.Role
 	// LogConfig describes a CommitLog at its origin.
 	LogConfig = streams.LogConfig
@@ -20,63 +20,62 @@ type (
 )
 
 const (
-	// Origin is where producers write.
+	// Origin is the log that producers write.
 	Origin = streams.Origin
 	// Replica is a copy at the same offsets, written by an Appender only.
 	Replica = streams.Replica
 )
 
 type (
-	// Held is one CommitLog of a cluster at one moment.
+	// Held is a snapshot of one CommitLog in a cluster.
 	Held = inventory.Held
-	// Copy is what one broker of a cluster holds of a stream.
+	// Copy is one broker's copy of a stream.
 	Copy = placement.Copy
-	// OwnCopy is what this broker's own files hold of a log, whoever leads it.
+	// OwnCopy is this broker's local copy of a log, regardless of the leader.
 	OwnCopy = inventory.OwnCopy
-	// holdings gives a Broker the methods that tell what its cluster holds.
+	// holdings provides the Broker's methods for listing its cluster's logs.
 	holdings = inventory.Inventory
 )
 
 type (
 	// ConsumerConfig describes a group's consumer on a CommitLog.
 	ConsumerConfig = consumers.Config
-	// Consumer is what JetStream says of a group's consumer.
+	// Consumer is the state of a group's consumer as JetStream reports it.
 	Consumer = consumers.Consumer
 	// Durable is a durable consumer that a client has created on a log.
 	Durable = consumers.Durable
-	// Marks are kept with a consumer; they mean something to who sets them.
+	// Marks are opaque values that the caller stores in a consumer's metadata.
 	Marks = consumers.Marks
-	// Acked is what a consumer's members have done.
+	// Acked is a consumer's acknowledgement state.
 	Acked = private.Acked
-	// Stamp tells whether a consumer's state may be another one.
+	// Stamp is a cheap fingerprint of a consumer's state.
 	Stamp = private.Stamp
 )
 
-// ErrNoConsumer goes to callers that name a group's consumer which is not there, or
-// is somebody else's. Create it, or look at Consumers again.
+// ErrNoConsumer is returned if a consumer does not exist or does not belong to a group. Create it, or list Consumers
+// again.
 var ErrNoConsumer = consumers.ErrNoConsumer
 
-// ErrAcked goes to readers of a consumer's state that this version can't read, as of
-// another nats-server. Positions stay in their region then.
+// ErrAcked is returned for a consumer state in an unknown format, as from another nats-server version. Group positions
+// are then not replicated.
 var ErrAcked = private.ErrAcked
 
 type (
 	// Journal is an open journal.
 	Journal = journals.Journal
-	// JournalConfig describes one.
+	// JournalConfig describes a Journal.
 	JournalConfig = journals.Config
 	// Record is one record of a journal.
 	Record = journals.Record
 )
 
-// ErrTaken goes to who puts a record under a key that has another one. The
-// record that came first stays; RecordOf tells what it says.
+// ErrTaken is returned if a key already has a different record, which RecordOf returns.
 var ErrTaken = journals.ErrTaken
 
 var (
-	// ErrSealed goes to callers of PutSeal for a block that has another seal
-	// already. It means that two writers saw different entries: raise an alarm.
+	// ErrSealed is returned by PutSeal if the block has a different seal. Two writers have then seen different entries,
+	// which must raise an alarm.
 	ErrSealed = seals.ErrSealed
-	// ErrSeal says that what the seals stream holds is not a seal.
+	// ErrSeal means that a stored seal cannot be decoded.
 	ErrSeal = seals.ErrSeal
 )

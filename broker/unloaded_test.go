@@ -11,8 +11,7 @@ import (
 	"geomq/geo"
 )
 
-// lostPower is a broker's folder in which a log of 100 entries with a table of two
-// epochs lies, after a power cut that has done something to the log's files.
+// lostPower creates a data directory with a log of 100 entries and two epochs, and lets done damage the log's files.
 func lostPower(t *testing.T, done func(folder string) error) Config {
 	t.Helper()
 	cfg := testConfig(t, "eu-west")
@@ -42,8 +41,7 @@ func cutOff(file string) func(string) error {
 	}
 }
 
-// TestATornChecksumIsMended: without it the server would pass over the stream, and
-// whoever makes it anew would not know its epochs.
+// Otherwise the server would skip the stream, and recreating it would lose its epochs.
 func TestATornChecksumIsMended(t *testing.T) {
 	t.Parallel()
 	for name, done := range map[string]func(string) error{
@@ -59,7 +57,7 @@ func TestATornChecksumIsMended(t *testing.T) {
 			stream := orders.Stream()
 			mended, unloaded, err := datafolder.Mend(cfg.Data)
 			if err != nil || !slices.Equal(mended, []string{stream}) || len(unloaded) > 0 {
-				t.Fatalf("mended %v, not %v, %v", mended, unloaded, err)
+				t.Fatalf("repaired %v, unloaded %v, %v", mended, unloaded, err)
 			}
 			b := openBroker(t, cfg)
 			l, err := b.Lookup(deadline(t), orders)
@@ -71,14 +69,13 @@ func TestATornChecksumIsMended(t *testing.T) {
 			}
 			sameEntries(t, readTo(t, l, 1, 100), made(1, 100))
 			if _, _, err := datafolder.Mend(cfg.Data); !errors.Is(err, datafolder.ErrDataInUse) {
-				t.Errorf("in a folder that a broker uses: %v", err)
+				t.Errorf("in a directory that a broker uses: %v", err)
 			}
 		})
 	}
 }
 
-// TestATornConfigurationComesBackFromItsCopy: the power went while the server wrote
-// over it.
+// The power failed while the server was overwriting it.
 func TestATornConfigurationComesBackFromItsCopy(t *testing.T) {
 	t.Parallel()
 	for name, done := range map[string]func(string) error{
@@ -92,7 +89,7 @@ func TestATornConfigurationComesBackFromItsCopy(t *testing.T) {
 			cfg := lostPower(t, done)
 			mended, unloaded, err := datafolder.Mend(cfg.Data)
 			if err != nil || !slices.Equal(mended, []string{orders.Stream()}) || len(unloaded) > 0 {
-				t.Fatalf("mended %v, not %v, %v", mended, unloaded, err)
+				t.Fatalf("repaired %v, unloaded %v, %v", mended, unloaded, err)
 			}
 			l, err := openBroker(t, cfg).Lookup(deadline(t), orders)
 			if err != nil {
@@ -106,8 +103,7 @@ func TestATornConfigurationComesBackFromItsCopy(t *testing.T) {
 	}
 }
 
-// TestATornConfigurationIsNotMadeAnew: what it said is gone, so the stream is named
-// and left as it is.
+// The metadata is lost, so the stream is reported and left unchanged.
 func TestATornConfigurationIsNotMadeAnew(t *testing.T) {
 	cfg := lostPower(t, cutOff("meta.inf"))
 	if err := os.RemoveAll(filepath.Join(cfg.Data, "stream-configurations")); err != nil {
@@ -119,15 +115,15 @@ func TestATornConfigurationIsNotMadeAnew(t *testing.T) {
 	}
 	mended, unloaded, err := datafolder.Mend(cfg.Data)
 	if err != nil || len(mended) > 0 || len(unloaded) != 1 || unloaded[0].Stream != orders.Stream() || unloaded[0].Reason == "" || !unloaded[0].Present() {
-		t.Fatalf("mended %v, not %+v, %v", mended, unloaded, err)
+		t.Fatalf("repaired %v, unloaded %+v, %v", mended, unloaded, err)
 	}
 	if after, err := os.ReadFile(unloaded[0].File); err != nil || string(after) != string(before) {
-		t.Errorf("the file is another now, %v", err)
+		t.Errorf("the file has changed, %v", err)
 	}
 	if err := os.RemoveAll(unloaded[0].Folder); err != nil {
 		t.Fatal(err)
 	}
 	if unloaded[0].Present() {
-		t.Error("it is there though its folder is gone")
+		t.Error("Present is true although the directory is gone")
 	}
 }

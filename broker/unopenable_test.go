@@ -10,8 +10,8 @@ import (
 	"geomq/geo"
 )
 
-// TestAStreamWithAFileOfAnotherUser: somebody started the node once by hand, as another
-// user. The log is named and left alone, and is whole when its file is given back.
+// This happens after the node was once started as another user. The log is reported and left unchanged, and is intact
+// once the file is accessible again.
 func TestAStreamWithAFileOfAnotherUser(t *testing.T) {
 	t.Parallel()
 	for _, file := range []string{"msgs/1.blk", "meta.inf"} {
@@ -27,9 +27,9 @@ func TestAStreamWithAFileOfAnotherUser(t *testing.T) {
 			}
 			mended, unloaded, err := datafolder.Mend(cfg.Data)
 			if err != nil || len(mended) > 0 || len(unloaded) != 1 || unloaded[0].File != path || unloaded[0].Barred == nil {
-				t.Fatalf("mended %v, not %+v, %v", mended, unloaded, err)
+				t.Fatalf("repaired %v, unloaded %+v, %v", mended, unloaded, err)
 			}
-			openBroker(t, cfg).Close() // what was there must outlive a start without it
+			openBroker(t, cfg).Close() // the log must survive a start without the file
 
 			if err := errors.Join(os.Remove(path), os.Rename(path+".mine", path), datafolder.Check(cfg.Data)); err != nil {
 				t.Fatal(err)

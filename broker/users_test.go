@@ -16,7 +16,7 @@ import (
 	"geomq/geo/users"
 )
 
-// hashed is cheap to check.
+// hashed returns a bcrypt hash of minimum cost.
 func hashed(t testing.TB, password string) string {
 	t.Helper()
 	hash, err := bcrypt.GenerateFromPassword([]byte(password), bcrypt.MinCost)
@@ -42,7 +42,7 @@ func setUsers(t *testing.T, b *Broker, to *users.Directory) {
 	}
 }
 
-// person is a client whose connection ends for good when it is cut off.
+// person is a client that does not reconnect.
 type person struct {
 	*nats.Conn
 	out chan struct{}
@@ -68,7 +68,7 @@ func mustLogin(t *testing.T, b *Broker, opts ...nats.Option) person {
 	return p
 }
 
-// turnedAway is a login that fails for a reason that the client is told.
+// expectRejected expects a login to fail with the given reason.
 func turnedAway(t *testing.T, b *Broker, reason string, opts ...nats.Option) {
 	t.Helper()
 	if _, err := login(t, b, opts...); err == nil || !strings.Contains(err.Error(), reason) {
@@ -104,8 +104,8 @@ func signer(t *testing.T) (public string, shown nats.Option) {
 	return public, nats.Nkey(public, pair.Sign)
 }
 
-// TestUsersComeAndGo: a deployment gets users while clients that know nothing of them are connected. Then these are
-// refused, some users change, and the server is started again.
+// Users are added while unlisted clients are connected. Then unlisted clients are rejected, users change, and the
+// server restarts.
 func TestUsersComeAndGo(t *testing.T) {
 	t.Parallel()
 	key, byKey := signer(t)
@@ -145,11 +145,11 @@ func TestUsersComeAndGo(t *testing.T) {
 	operator.Admin = users.Operate
 	setUsers(t, b, listed(t, true, operator, robot))
 	plain.isOut(t, "an unlisted client")
-	turnedAway(t, b, "only users who are listed may connect", nats.Name("old app"))
-	if seen := came(b, "only users who are listed may connect"); len(seen) != 1 || seen[0].Client != "old app" {
-		t.Errorf("turned away: %+v", seen)
+	turnedAway(t, b, "only listed users may connect", nats.Name("old app"))
+	if seen := came(b, "only listed users may connect"); len(seen) != 1 || seen[0].Client != "old app" {
+		t.Errorf("rejected: %+v", seen)
 	}
-	bill.isIn(t, "billing, who may give orders now")
+	bill.isIn(t, "billing, which is now an operator")
 	own, err := wire.Dial(deadline(t), b.Plain("geomq republish"))
 	if err != nil {
 		t.Errorf("geomq itself can't publish as an ordinary client: %v", err)
@@ -167,14 +167,14 @@ func TestUsersComeAndGo(t *testing.T) {
 	if err := b.Restart(deadline(t)); err != nil {
 		t.Fatal(err)
 	}
-	turnedAway(t, b, "only users who are listed may connect")
+	turnedAway(t, b, "only listed users may connect")
 	turnedAway(t, b, "no user has this name and password", byPassword)
 	bill = mustLogin(t, b, nats.UserInfo("billing", "pay us"))
 	setUsers(t, b, listed(t, true, robot))
 	bill.isOut(t, "billing, who came after the restart")
 }
 
-// came are those who came in, or were refused for a reason.
+// visitorsWith returns the unlisted clients that were admitted, or rejected for the given reason.
 func came(b *Broker, refused string) (all []Visitor) {
 	for _, v := range b.Visitors() {
 		if v.Refused == refused || refused != "" && strings.Contains(v.Refused, refused) {
@@ -184,8 +184,8 @@ func came(b *Broker, refused string) (all []Visitor) {
 	return all
 }
 
-// TestCertificatesNameUsers, also where clients need to show none. Who comes with one that isn't listed is named
-// by it, and gets in anew once it is.
+// This also applies if certificates are optional. An unlisted certificate is recorded, and its client is disconnected
+// once it is listed, so that it logs in again.
 func TestCertificatesNameUsers(t *testing.T) {
 	folder := t.TempDir()
 	known := func(name string) *certs.Identity {
@@ -212,10 +212,10 @@ func TestCertificatesNameUsers(t *testing.T) {
 	setUsers(t, b, listed(t, true, users.User{Name: "shop", Certificate: "CN=shop"}))
 	shopper.isOut(t, "shop, who is a user now")
 	mustLogin(t, b, shop)
-	turnedAway(t, b, "only users who are listed may connect", bill)
+	turnedAway(t, b, "only listed users may connect", bill)
 }
 
-// usersAtAnyBroker: who is listed writes a log through each broker of its region.
+// usersAtAnyBroker checks that a listed user can write a log through each broker.
 func usersAtAnyBroker(t *testing.T, brokers []*Broker) {
 	for _, b := range brokers {
 		secure := Secure(b.LocalTLS())
@@ -228,7 +228,7 @@ func usersAtAnyBroker(t *testing.T, brokers []*Broker) {
 	}
 }
 
-// TestLeafNodesLogIn as clients do: a server attaches as a user, and is cut off with that user.
+// A leaf node connects as a user, and is disconnected when that user is removed.
 func TestLeafNodesLogIn(t *testing.T) {
 	cfg := leafConfig(t, "us-east")
 	cfg.Users = listed(t, true, users.User{Name: "billing", Password: hashed(t, "pay me")})

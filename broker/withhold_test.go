@@ -11,8 +11,7 @@ import (
 	"geomq/geo"
 )
 
-// TestAWithheldStreamIsNotRead by clients, whatever way they ask, until it is given back.
-// The broker itself reads it.
+// It covers every way of reading until the stream is released. The broker itself can still read it.
 func TestAWithheldStreamIsNotRead(t *testing.T) {
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
@@ -46,7 +45,7 @@ func TestAWithheldStreamIsNotRead(t *testing.T) {
 		if err := errors.Join(b.Withhold(withheld, why), b.Shut([]geo.Topic{"other.>"})); err != nil {
 			t.Fatal(err)
 		}
-		b.Admit([]geo.Topic{"other.>"}) // which mixes the server's mappings up
+		b.Admit([]geo.Topic{"other.>"}) // reorders the server's mappings
 		for name, js := range map[string]jetstream.JetStream{"plain": plain, "domain": domain} {
 			for way, err := range ways(js) {
 				if (err != nil) != (withheld != nil) || err != nil && !strings.Contains(err.Error(), why) {

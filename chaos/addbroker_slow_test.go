@@ -16,15 +16,15 @@ import (
 	"geomq/geotest"
 )
 
-// A fourth broker is added to a region of three that share a log's queues, each of which one
-// keeps, while messages are published through all of them.
+// A fourth broker joins a three-broker region with unreplicated queues, while messages are published through all
+// brokers.
 func TestSlowAFourthMasterIsAdded(t *testing.T) { addBroker(t, configs.ModeMultiMaster, 1) }
 
-// The same where three brokers keep each queue.
+// The same with three copies of each queue.
 func TestSlowAFourthBrokerIsAdded(t *testing.T) { addBroker(t, configs.ModeSync, 3) }
 
-// addBroker starts another broker, has the queues evened out, and kills one of the old
-// brokers. Publishing goes on, nothing acknowledged is lost, and all keep equally much.
+// addBroker starts another broker, rebalances the queues and kills an old broker. Publishing must continue without
+// loss, and all brokers must hold the same number of copies.
 func addBroker(t *testing.T, mode configs.Mode, copies int) {
 	const queues = 8
 	r := StartRegions(t, Options{
@@ -46,14 +46,14 @@ func addBroker(t *testing.T, mode configs.Mode, copies int) {
 	after(t, 2*time.Second)
 	added := r.add(t, "us-east")
 	if kept := r.keepers(t, "us-east"); kept[added] > 0 {
-		t.Errorf("nobody ordered it, and copies were moved: %v", kept)
+		t.Errorf("copies were moved without a rebalance: %v", kept)
 	}
 	order := []string{"log", "even", Log, "--region", "us-east", "--yes", "--admin", r.admin("us-east")}
 	out, code := geotest.Run(t, order...)
 	if t.Log(out); code != 0 {
 		t.Fatalf("exit code %d", code)
 	}
-	geotest.Await(t, 30*time.Second, func(context.Context) error { // under load a copy may be behind now and then
+	geotest.Await(t, 30*time.Second, func(context.Context) error { // a copy may lag briefly under load
 		for name, n := range r.keepers(t, "us-east") {
 			if n != queues*copies/4 {
 				return fmt.Errorf("%s keeps %d copies of %d queues", name, n, queues)
@@ -68,9 +68,9 @@ func addBroker(t *testing.T, mode configs.Mode, copies int) {
 	r.Restart(t, killed)
 	stop()
 	all := <-written
-	t.Logf("%d entries are acknowledged in %d streams, none for %s at most", all.count(), len(all.streams), all.pause)
+	t.Logf("%d messages acknowledged in %d streams, longest pause %s", all.count(), len(all.streams), all.pause)
 	if all.pause > 10*time.Second || len(all.streams) != queues {
-		t.Errorf("publishing stood still for %s, and %d queues took something", all.pause, len(all.streams))
+		t.Errorf("publishing stalled for %s; %d queues received messages", all.pause, len(all.streams))
 	}
 	keeps(t, r.site(t, added).Region, all)
 	for _, region := range r.All() {
@@ -78,7 +78,7 @@ func addBroker(t *testing.T, mode configs.Mode, copies int) {
 	}
 }
 
-// add starts one more broker in a region of several, as docs/operating.md has it.
+// add adds a broker to a multi-broker region, as described in docs/operating.md.
 func (r *Regions) add(t *testing.T, region string) (name string) {
 	t.Helper()
 	nodes := r.Nodes(region)
@@ -100,7 +100,7 @@ func (r *Regions) add(t *testing.T, region string) (name string) {
 	return name
 }
 
-// keepers are how many of its region's queues each broker keeps.
+// queuesPerBroker returns how many of the region's queues each broker stores.
 func (r *Regions) keepers(t *testing.T, region string) map[string]int {
 	t.Helper()
 	kept := map[string]int{}

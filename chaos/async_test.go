@@ -11,7 +11,8 @@ import (
 	"geomq/geotest"
 )
 
-// sellAsync is sell in bursts that nobody waits for. All messages but each tenth have one order.
+// produceAsync is like produce, but publishes asynchronously in bursts. Every tenth message has a key; the others share
+// one order.
 func (s *shop) sellAsync(ctx context.Context, url string, quit <-chan struct{}) error {
 	p, err := client.NewProducer(ctx, client.ProducerConfig{URL: url, AckTimeout: 2 * time.Second})
 	if err != nil {
@@ -53,8 +54,8 @@ func (s *shop) sellAsync(ctx context.Context, url string, quit <-chan struct{}) 
 	}
 }
 
-// TestARegionIsKilledWithMessagesUnderWay, and comes back: a consumer elsewhere gets each message once, and those of one
-// region in their order.
+// A region is killed and restarted with messages in flight. A consumer in another region receives each message once, in
+// order per origin.
 func TestARegionIsKilledWithMessagesUnderWay(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{})
@@ -71,7 +72,7 @@ func TestARegionIsKilledWithMessagesUnderWay(t *testing.T) {
 		t.Helper()
 		geotest.Await(t, time.Minute, func(context.Context) error {
 			if m, a := s.count(); m < made || a < away {
-				return fmt.Errorf("%d messages were made, %d of them elsewhere", m, a)
+				return fmt.Errorf("%d messages published, %d of them in other regions", m, a)
 			}
 			return nil
 		})

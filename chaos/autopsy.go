@@ -9,9 +9,8 @@ import (
 	"geomq/geotest"
 )
 
-// Autopsy tells what the data folder of a killed region still holds of each
-// origin's log: a node on its own starts from a copy of the folder, is read, and
-// is killed. Nothing of the region itself is changed.
+// Autopsy returns each origin's log as it survives in the data directory of a killed region. It reads an isolated node
+// that runs on a copy of the directory, so the region is not modified.
 func (r *Regions) Autopsy(t testing.TB, region string, histories map[string]*History) map[string]Holding {
 	t.Helper()
 	lone := r.exhume(t, region)
@@ -21,14 +20,14 @@ func (r *Regions) Autopsy(t testing.TB, region string, histories map[string]*His
 	for origin, h := range histories {
 		holding, err := h.holdPatiently(t.Context(), lone.Region, stream(origin))
 		if err != nil {
-			t.Fatalf("what %s still has of %s: %v\n%s", region, stream(origin), err, lone.process.Output())
+			t.Fatalf("read the surviving data in %s of %s: %v\n%s", region, stream(origin), err, lone.process.Output())
 		}
 		found[origin] = holding
 	}
 	return found
 }
 
-// exhume starts a node from a copy of region's folder that no other one reaches.
+// startFromCopy starts an isolated node on a copy of the region's data directory.
 func (r *Regions) exhume(t testing.TB, region string) *site {
 	t.Helper()
 	s := r.site(t, region)
@@ -46,7 +45,7 @@ func (r *Regions) exhume(t testing.TB, region string) *site {
 	c.Gossip.Join = nil
 	for _, other := range c.Regions {
 		if string(other) != region {
-			c.Link.Via[other] = geotest.FreePort(t) // where nobody listens
+			c.Link.Via[other] = geotest.FreePort(t) // an unused port
 		}
 	}
 	lone := &site{config: filepath.Join(folder, "config.yaml"), data: c.Data}

@@ -8,12 +8,10 @@ import (
 	"geomq/geotest"
 )
 
-// TestSlowNodesGoBackOneByOne: who doesn't like a new version takes the one before again, one node after the other,
-// while producers and a group work. As long as nothing new was switched on that loses nothing, and the way forward
-// stays open, too.
+// Nodes are downgraded one at a time to the previous release and upgraded again, while producers and a group run.
+// Nothing is lost as long as no new feature is enabled.
 func TestSlowNodesGoBackOneByOne(t *testing.T) { goesBack(t, 1) }
 
-// TestSlowBrokersGoBackOneByOne does so with three brokers in a region.
 func TestSlowBrokersGoBackOneByOne(t *testing.T) { goesBack(t, 3) }
 
 func goesBack(t *testing.T, brokers int) {
@@ -32,7 +30,7 @@ func goesBack(t *testing.T, brokers int) {
 		}
 	}
 	if account := settled(t, r, load); account.Nowhere.Len() > 0 || account.Ledger > 0 {
-		t.Errorf("I1: of what was acknowledged %d are nowhere and %d in a ledger", account.Nowhere.Len(), account.Ledger)
+		t.Errorf("I1: %d acknowledged messages were lost and %d are in a ledger", account.Nowhere.Len(), account.Ledger)
 	}
 	work.judge(t, away...)
 }

@@ -11,7 +11,7 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// benchRow is what `geomq bench ha --json` says of a pair of mode and flush.
+// benchRow is the result of `geomq bench ha --json` for one mode and flush policy.
 type benchRow struct {
 	Mode, Flush string
 	PerSecond   float64   `json:"publishes_per_s"`

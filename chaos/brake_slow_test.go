@@ -15,8 +15,8 @@ import (
 	"geomq/geotest"
 )
 
-// Producers send 5,000 KB/s through a gateway, and the link carries 2,000. With `action:
-// slow` they come to write as much as that, and nothing is refused.
+// Producers send 5,000 KB/s through a gateway over a 2,000 KB/s link. `action: slow` throttles them to the link rate
+// without rejecting messages.
 func TestSlowProducersWriteWhatLinksCarry(t *testing.T) {
 	const limit, carried = 20_000, 2000 // a message has 1 KB
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: func(c *configs.Config) {
@@ -58,12 +58,11 @@ func TestSlowProducersWriteWhatLinksCarry(t *testing.T) {
 		}
 	}
 	if most > limit {
-		t.Errorf("eu-west lacked up to %d, %d are allowed", most, limit)
+		t.Errorf("eu-west lagged by up to %d messages, want at most %d", most, limit)
 	}
 }
 
-// flood publishes so many messages a second, one after the other, that can't be
-// compressed. None may fail.
+// flood publishes rate incompressible messages per second sequentially. Any error fails the test.
 func (c traveller) flood(t *testing.T, rate int, quit <-chan struct{}) {
 	for ticker := time.NewTicker(time.Second / time.Duration(rate)); ; {
 		select {

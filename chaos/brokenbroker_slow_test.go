@@ -15,7 +15,7 @@ import (
 	"geomq/geotest"
 )
 
-// One broker of three comes back without its disk's contents, and later has to lead.
+// One of three brokers restarts with an empty disk and later becomes leader.
 func TestSlowABrokerLosesItsDataFolder(t *testing.T) {
 	r := cluster(t, configs.FlushAsync, false)
 	load := StartWorkload(t, r, 400, geotest.Seed(t), "us-east")
@@ -27,8 +27,8 @@ func TestSlowABrokerLosesItsDataFolder(t *testing.T) {
 	leadsAndTellsAll(t, r, load, broken)
 }
 
-// A block of a log is damaged on one broker of three while it is down. It must not
-// serve what is left of it, but fetch it anew.
+// A block is corrupted on one of three brokers while it is down. The broker must rebuild its copy instead of serving
+// it.
 func TestSlowABrokerHasADamagedBlock(t *testing.T) {
 	r := StartRegions(t, Options{
 		Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": 3},
@@ -41,25 +41,24 @@ func TestSlowABrokerHasADamagedBlock(t *testing.T) {
 	progress(t, load)
 	damage(t, r.site(t, broken))
 	r.Restart(t, broken)
-	after(t, 15*time.Second) // it is compared every three seconds, where JetStream hasn't mended it itself
-	t.Logf("noticed: %t", strings.Contains(r.Output(t, broken), "a copy is damaged and is fetched anew"))
+	after(t, 15*time.Second) // copies are compared every three seconds, unless JetStream repairs the block first
+	t.Logf("noticed: %t", strings.Contains(r.Output(t, broken), "a copy is corrupt and is being fetched again"))
 	leadsAndTellsAll(t, r, load, broken)
-	if strings.Contains(r.Output(t, broken), "the master's copy is damaged") {
-		t.Error("the whole copies were taken for damaged")
+	if strings.Contains(r.Output(t, broken), "the master's copy is corrupt") {
+		t.Error("intact copies were reported as corrupt")
 	}
 }
 
-// leadsAndTellsAll has a broker that was broken become the master, and judges what
-// the region tells then.
+// promoteAndCheck makes the repaired broker the leader and runs the checker.
 func leadsAndTellsAll(t *testing.T, r *Regions, load *Workload, broken string) {
 	t.Helper()
 	leads(t, r, load, broken)
 	if account := settled(t, r, load); account.Nowhere.Len() > 0 {
-		t.Errorf("I1: %d acknowledged entries are nowhere", account.Nowhere.Len())
+		t.Errorf("I1: %d acknowledged messages were lost", account.Nowhere.Len())
 	}
 }
 
-// leads has a broker become the master of the log, once it has all.
+// makeLeader waits until a broker is in sync and makes it the log's leader.
 func leads(t *testing.T, r *Regions, load *Workload, broker string) {
 	t.Helper()
 	inSync(t, r, broker)
@@ -80,7 +79,7 @@ func leads(t *testing.T, r *Regions, load *Workload, broker string) {
 	progress(t, load)
 }
 
-// inSync waits until a broker's copies have all that their masters have.
+// inSync waits until a broker's copies have caught up with their leaders.
 func inSync(t *testing.T, r *Regions, name string) {
 	t.Helper()
 	geotest.Await(t, 2*time.Minute, func(context.Context) error {

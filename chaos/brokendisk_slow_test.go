@@ -17,8 +17,7 @@ import (
 	"geomq/geotest"
 )
 
-// The disk under one broker of three, which leads the log, takes nothing more: not a
-// byte is free. The others go on, and so does the broker once there is room.
+// The disk of the leader of three brokers fills up. The others continue, and the broker recovers once space is freed.
 func TestSlowABrokersDiskIsFull(t *testing.T) {
 	diskBreaks(t, func(t *testing.T, d *volume) (mended func()) {
 		ballast := filepath.Join(d.folder, "ballast")
@@ -31,8 +30,7 @@ func TestSlowABrokersDiskIsFull(t *testing.T) {
 	})
 }
 
-// The kernel takes the disk under the leading broker for damaged, and lets nobody write
-// to it (EROFS) until a person has looked at it and mounted it again.
+// The kernel makes the leader's disk read-only (EROFS) after an error, until it is remounted.
 func TestSlowABrokersDiskIsReadOnly(t *testing.T) {
 	diskBreaks(t, func(t *testing.T, d *volume) (mended func()) {
 		d.abort(t)
@@ -40,9 +38,8 @@ func TestSlowABrokersDiskIsReadOnly(t *testing.T) {
 	})
 }
 
-// diskBreaks breaks the disk of the broker that leads a log of three, while messages are
-// published. Where nothing mends the disk under the running broker, it is killed, its disk
-// mounted again, and it starts with what that holds.
+// diskBreaks breaks the leader's disk under load. If the fault returns no repair function, the broker is killed and
+// restarted on the remounted disk.
 func diskBreaks(t *testing.T, how func(*testing.T, *volume) (mended func())) {
 	r := cluster(t, configs.FlushAsync, false)
 	load := StartWorkload(t, r, 400, geotest.Seed(t), "us-east")
@@ -71,7 +68,7 @@ func diskBreaks(t *testing.T, how func(*testing.T, *volume) (mended func())) {
 	load.Histories["us-east"].Sent("") // by the observer, whose messages have no key
 	timers, o := watchTimers(), observe(ctx, t, r, "us-east")
 	mended := how(t, disk)
-	for range 10 { // longer than it takes to notice, to hand over and to try again
+	for range 10 { // long enough to detect the fault, hand over and retry
 		after(t, time.Second)
 		progress(t, load)
 	}
@@ -88,12 +85,12 @@ func diskBreaks(t *testing.T, how func(*testing.T, *volume) (mended func())) {
 		r.Restart(t, broken)
 	}
 	leadsAndTellsAll(t, r, load, broken)
-	if n := strings.Count(r.Output(t, broken), "the broker has to be started again"); n > 20 {
+	if n := strings.Count(r.Output(t, broken), "restarting the broker"); n > 20 {
 		t.Errorf("the broker was started again %d times", n)
 	}
 }
 
-// volume is a small file system of its own under a folder.
+// volume is a small file system mounted on a directory.
 type volume struct{ image, folder string }
 
 func newVolume(t *testing.T, folder string) *volume {
@@ -123,16 +120,16 @@ func (v *volume) remount(t *testing.T) {
 	v.mount(t)
 }
 
-// abort has the kernel do what it does after an error of the device.
+// abort simulates the kernel's reaction to a device error.
 func (v *volume) abort(t *testing.T) {
 	t.Helper()
-	_ = exec.Command("mount", "-o", "remount,abort", v.folder).Run() // it says that it failed when it did as told
+	_ = exec.Command("mount", "-o", "remount,abort", v.folder).Run() // mount reports failure even on success
 	if err := os.WriteFile(filepath.Join(v.folder, "probe"), nil, 0o600); !errors.Is(err, syscall.EROFS) {
 		t.Fatalf("the disk is not read-only: %v", err)
 	}
 }
 
-// fill leaves no room at all, whatever files there are already.
+// fill uses up all free space.
 func (v *volume) fill(t *testing.T, ballast string) {
 	t.Helper()
 	file, err := os.Create(ballast)

@@ -17,7 +17,7 @@ import (
 	"geomq/geotest"
 )
 
-// spread makes the configurations of a region's brokers from what they share.
+// brokerConfigs derives the configuration of each broker from the region's configuration.
 func spread(t testing.TB, c *configs.Config) []*configs.Config {
 	t.Helper()
 	brokers := make([]*configs.Config, c.Broker.Brokers)
@@ -25,7 +25,7 @@ func spread(t testing.TB, c *configs.Config) []*configs.Config {
 	for i := range brokers {
 		b := *c
 		b.Node, b.Data = fmt.Sprintf("%s-%d", c.Region, i+1), filepath.Join(c.Data, fmt.Sprint(i+1))
-		if i > 0 { // the first is the one that other regions join
+		if i > 0 { // other regions join the first broker
 			b.Listen = configs.Listen{NATS: geotest.FreePort(t), Cluster: geotest.FreePort(t), Gossip: geotest.FreePort(t), Admin: geotest.FreePort(t)}
 			b.Advertise = configs.Advertise{}
 			b.Gossip.Join = append([]string{c.Advertise.Gossip}, c.Gossip.Join...)
@@ -48,13 +48,13 @@ func spread(t testing.TB, c *configs.Config) []*configs.Config {
 	return brokers
 }
 
-// elsewhere is a node of another region.
+// witnessNode returns the name of a node in another region.
 func elsewhere(c *configs.Config) string {
 	others := slices.DeleteFunc(slices.Clone(c.Regions), func(r geo.Region) bool { return r == c.Region })
 	return string(others[0]) + "-1"
 }
 
-// lead has clients of a master or slave go through its gateway.
+// routeViaGateway makes the clients of a master or slave connect through its gateway.
 func lead(s *site, c *configs.Config) *site {
 	if len(c.Broker.Nodes) > 0 {
 		own := s.Region
@@ -63,7 +63,7 @@ func lead(s *site, c *configs.Config) *site {
 	return s
 }
 
-// Slaves are the brokers of masters and slaves, each by itself.
+// Slaves returns the direct addresses of all masters and slaves.
 func (r *Regions) Slaves() []Region {
 	var all []Region
 	for _, s := range r.sites {
@@ -74,7 +74,7 @@ func (r *Regions) Slaves() []Region {
 	return all
 }
 
-// Nodes are the names of a region's brokers, as the verbs take them.
+// Nodes returns the names of a region's brokers, as accepted by Kill and the other fault methods.
 func (r *Regions) Nodes(region string) []string {
 	var names []string
 	for _, s := range r.sites {
@@ -85,7 +85,7 @@ func (r *Regions) Nodes(region string) []string {
 	return names
 }
 
-// Master is the node that leads the log of a region, which several brokers keep.
+// Master returns the node that leads the log of a multi-broker region.
 func (r *Regions) Master(t testing.TB, region string) string {
 	t.Helper()
 	var leader string
@@ -109,7 +109,7 @@ func (r *Regions) leader(ctx context.Context, region string) (string, error) {
 	return "", errors.New("no broker of " + region + " runs")
 }
 
-// leaderAt is who leads the log of a region of several brokers, as one of them says.
+// leaderAt asks a broker which node leads the log of a multi-broker region.
 func leaderAt(ctx context.Context, broker Region, region string) (string, error) {
 	nc, err := nats.Connect(broker.NATS)
 	if err != nil {
@@ -127,5 +127,5 @@ func leaderAt(ctx context.Context, broker Region, region string) (string, error)
 	if cluster := log.CachedInfo().Cluster; cluster != nil && cluster.Leader != "" {
 		return cluster.Leader, nil
 	}
-	return "", errors.New("nobody leads the log of " + region)
+	return "", errors.New("no leader for the log of " + region)
 }

@@ -11,9 +11,8 @@ import (
 	"geomq/geotest"
 )
 
-// A broker of several is started in a second place while it runs: the second process ends, and
-// says what to do. The first one leads its log as before. When that one has ended, the second
-// takes its place.
+// A duplicate of a running cluster broker exits with instructions, and the original stays leader. Once the original has
+// stopped, the duplicate can replace it.
 func TestSlowABrokerOfSeveralIsStartedTwice(t *testing.T) {
 	t.Parallel()
 	r := cluster(t, configs.FlushAsync, false)
@@ -25,7 +24,7 @@ func TestSlowABrokerOfSeveralIsStartedTwice(t *testing.T) {
 	second := r.replace(t, master)
 	second.process.Wait(t, 30*time.Second)
 	if out := second.process.Output(); second.process.ExitCode() != 1 ||
-		!strings.Contains(out, "another process runs as node "+master) || !strings.Contains(out, "stop that one first") {
+		!strings.Contains(out, "another process runs as node "+master) || !strings.Contains(out, "stop that process first") {
 		t.Errorf("the second process ended with %d and said:\n%s", second.process.ExitCode(), out)
 	}
 	progress(t, load)
@@ -39,6 +38,6 @@ func TestSlowABrokerOfSeveralIsStartedTwice(t *testing.T) {
 	second.awaitReady(t)
 	*first = *second
 	if account := settled(t, r, load); account.Nowhere.Len() > 0 || account.Ledger > 0 {
-		t.Errorf("I1: of what was acknowledged %d are nowhere and %d in a ledger", account.Nowhere.Len(), account.Ledger)
+		t.Errorf("I1: %d acknowledged messages were lost and %d are in a ledger", account.Nowhere.Len(), account.Ledger)
 	}
 }

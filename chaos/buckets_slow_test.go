@@ -16,11 +16,11 @@ import (
 	"geomq/geotest"
 )
 
-// TestSlowBucketsLoseTheirHome: plain clients read a bucket while its home is killed, and hear at once that they
-// can't write it. It goes on when the home is back, or when a person gives it another one.
+// While a bucket's home region is down, plain clients can read it and their writes fail fast. Writes resume when the
+// region returns or an operator moves the bucket.
 func TestSlowBucketsLoseTheirHome(t *testing.T) {
-	t.Run("of one broker", func(t *testing.T) { bucketsLoseTheirHome(t, nil) })
-	t.Run("and get a cluster", func(t *testing.T) { bucketsLoseTheirHome(t, map[string]int{"eu-west": 3}) })
+	t.Run("single broker", func(t *testing.T) { bucketsLoseTheirHome(t, nil) })
+	t.Run("move to a cluster", func(t *testing.T) { bucketsLoseTheirHome(t, map[string]int{"eu-west": 3}) })
 }
 
 func bucketsLoseTheirHome(t *testing.T, brokers map[string]int) {
@@ -46,7 +46,7 @@ func bucketsLoseTheirHome(t *testing.T, brokers map[string]int) {
 					return
 				}
 			case <-late:
-				t.Fatalf("the watcher does not hear of %s", value)
+				t.Fatalf("the watcher did not receive %s", value)
 			}
 		}
 	}
@@ -67,7 +67,7 @@ func bucketsLoseTheirHome(t *testing.T, brokers map[string]int) {
 	heard("blue")
 
 	r.Kill(t, "us-east")
-	geotest.Await(t, time.Minute, func(context.Context) error { // it is silent for a while before it counts as lost
+	geotest.Await(t, time.Minute, func(context.Context) error { // a region counts as lost only after a timeout
 		if out, code := order("move", "conf", "--home", "eu-west", "--lost", "--yes"); code != 0 {
 			return fmt.Errorf("%d: %s", code, out)
 		}
@@ -89,7 +89,7 @@ func bucketsLoseTheirHome(t *testing.T, brokers map[string]int) {
 	}
 }
 
-// bucket is conf as a plain client in a region has it.
+// bucket opens the bucket "conf" in a region as a plain client.
 func (r *Regions) bucket(t *testing.T, region string) (kv jetstream.KeyValue) {
 	t.Helper()
 	all := r.All()

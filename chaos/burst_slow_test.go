@@ -16,14 +16,13 @@ import (
 	"geomq/geotest"
 )
 
-// BenchmarkBurst publishes 20,000 events in every region of `geomq dev` at once, while links copy
-// all of them in both directions, and tells the longest time in which a region acknowledged
-// nothing. nats.go's publisher gives up after 200 ms of that. Three plain servers without any
-// copies take the same in turn: they tell what the machine allows.
+// BenchmarkBurst publishes 20,000 events in every region of `geomq dev` at once, while links replicate them, and
+// reports the longest gap between acknowledgements. The nats.go publisher times out after 200 ms. Three plain servers
+// without replication provide the baseline.
 //
 //	go test -tags slow -run - -bench Burst -benchtime 5x ./chaos
 func BenchmarkBurst(b *testing.B) {
-	b.Setenv("GOGC", "") // which tests set: then geomq leaves its heap to that
+	b.Setenv("GOGC", "") // tests set GOGC, which disables geomq's own GC tuning
 	var plain, regions []string
 	for range 3 {
 		s, err := native.OpenHub(b.TempDir())
@@ -73,7 +72,7 @@ func bursts(b *testing.B, servers []string, events []geotest.Event) time.Duratio
 	return slices.Max(pauses)
 }
 
-// burst publishes events with up to 2,000 under way.
+// burst publishes events with up to 2,000 in flight.
 func burst(server string, events []geotest.Event) (longest time.Duration, err error) {
 	nc, err := nats.Connect(server)
 	if err != nil {

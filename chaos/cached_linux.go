@@ -9,11 +9,10 @@ import (
 // sysCachestat has this number on every architecture, since Linux 6.5.
 const sysCachestat = 451
 
-// tmpfs keeps no account of what is dirty: nothing ever reaches a disk.
+// tmpfs is the magic number of tmpfs, which does not track dirty pages.
 const tmpfs = 0x01021994
 
-// tellsDirty says whether the system tells which of the files in folder have
-// something that isn't on the disk yet.
+// reportsDirty reports whether the kernel reports dirty pages for the files in dir.
 func tellsDirty(folder string) bool {
 	var fs syscall.Statfs_t
 	if syscall.Statfs(folder, &fs) != nil || int64(fs.Type) == tmpfs {
@@ -28,8 +27,7 @@ func tellsDirty(folder string) bool {
 	return errno != syscall.ENOSYS
 }
 
-// clean returns the inode and size of the file at path, and whether all of that
-// had been written to the disk.
+// clean returns the inode and size of the file at path, and whether it has no dirty pages.
 func clean(path string) (inode uint64, size int64, is bool) {
 	f, err := os.Open(path)
 	if err != nil {

@@ -24,13 +24,12 @@ const (
 	workersVariable  = "GEOMQ_CAMPAIGN_WORKERS"
 )
 
-// TestSlowCampaign runs every mix with many seeds, GEOMQ_LAB_SECONDS each, and
-// appends each result to the file that GEOMQ_CAMPAIGN names, as a line of JSON. What
-// stands there already is not run again, failed or not, so that a campaign can be
-// broken off at any time and goes on where it was:
+// TestSlowCampaign runs every mix with many seeds, for GEOMQ_LAB_SECONDS each, and appends each result as a JSON line
+// to the file named by GEOMQ_CAMPAIGN. It skips the runs in that file, passed or failed, so an interrupted campaign
+// resumes:
 //
 //	GEOMQ_CAMPAIGN=results.jsonl GEOMQ_CAMPAIGN_SEEDS=1-20 GEOMQ_LAB_SECONDS=60 \
-//		go test -tags slow -timeout 0 -run SlowCampaign ./chaos
+//	    go test -tags slow -timeout 0 -run SlowCampaign ./chaos
 func TestSlowCampaign(t *testing.T) {
 	path := os.Getenv(campaignVariable)
 	if path == "" {
@@ -38,7 +37,7 @@ func TestSlowCampaign(t *testing.T) {
 	}
 	var first, last uint64
 	if _, err := fmt.Sscanf(cmp.Or(os.Getenv(seedsVariable), "1-5"), "%d-%d", &first, &last); err != nil {
-		t.Fatalf("%s is to be FIRST-LAST: %v", seedsVariable, err)
+		t.Fatalf("%s must be FIRST-LAST: %v", seedsVariable, err)
 	}
 	done, err := readResults(path)
 	if err != nil {
@@ -72,7 +71,7 @@ func TestSlowCampaign(t *testing.T) {
 	tellCampaign(t, done)
 }
 
-// tellCampaign sums up what stands in the file.
+// logCampaignSummary logs the totals of all results.
 func tellCampaign(t *testing.T, done map[string]result) {
 	t.Helper()
 	good, operations, faults, recovery := 0, 0, 0, 0.0
@@ -96,18 +95,17 @@ func campaign(t *testing.T, m mix, seed uint64, path string) {
 		m.into(t, r)
 	})
 	if r.Took == 0 {
-		return // it was broken off before it began
+		return // the run never started
 	}
 	if err := appendResult(path, r); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// run is what tells one run of a campaign from another.
+// run returns the key that identifies a run in a campaign.
 func (r *result) run() string { return fmt.Sprintf("%s/%d/%g", r.Mix, r.Seed, r.Seconds) }
 
-// readResults reads what a campaign has done so far; a last line that was cut off
-// is as good as none.
+// readResults reads the results so far, ignoring a truncated last line.
 func readResults(path string) (map[string]result, error) {
 	done := map[string]result{}
 	f, err := os.Open(path)

@@ -16,9 +16,8 @@ import (
 	"geomq/geotest"
 )
 
-// TestSlowACapOnALongPath: 80 ms and 100 Mbit/s apart, eu-west is allowed a megabyte a second of
-// what us-east writes much faster. All bytes on the path count. What explains the lag is the cap
-// first, and the path when that becomes narrow.
+// On an 80 ms, 100 Mbit/s path, replication to eu-west is limited to 1 MB/s, including protocol overhead. `link
+// explain` attributes the lag to the rate limit, and to the network once that is slower.
 func TestSlowACapOnALongPath(t *testing.T) {
 	const allowed = 1e6
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
@@ -31,18 +30,18 @@ func TestSlowACapOnALongPath(t *testing.T) {
 	before, began := path.Bytes(), time.Now()
 	after(t, 10*time.Second)
 	if rate := float64(path.Bytes()-before) / time.Since(began).Seconds(); math.Abs(rate-allowed) > allowed/20 {
-		t.Errorf("%.0f bytes a second crossed the path, %.0f may", rate, allowed)
+		t.Errorf("got %.0f bytes/s on the path, want %.0f", rate, allowed)
 	}
 	r.heldBack(t, admin.HeldByCap)
 	r.orders(t, "eu-west", "link", "unset", "us-east:eu-west", "--yes")
 	r.heldBack(t, admin.HeldByNothing)
 	r.Rate(t, "us-east", "eu-west", 200_000)
-	pour(t, r, 8000)        // all of it may be under way at once,
-	after(t, 4*time.Second) // and beats wait behind it
+	pour(t, r, 8000)        // fits into the credit window,
+	after(t, 4*time.Second) // so heartbeats queue behind it
 	r.heldBack(t, admin.HeldByPath)
 }
 
-// pour publishes n messages of 1 KB in us-east that can't be compressed.
+// publishBulk publishes n incompressible messages of 1 KB in us-east.
 func pour(t *testing.T, r *Regions, n int) {
 	t.Helper()
 	js := connect(t, r.All()[0])
@@ -60,13 +59,13 @@ func pour(t *testing.T, r *Regions, n int) {
 	}
 }
 
-// heldBack waits until one thing explains how far eu-west is behind.
+// awaitBottleneck waits until `link explain` names the given cause for the lag of eu-west.
 func (r *Regions) heldBack(t *testing.T, by admin.Holding) {
 	t.Helper()
 	geotest.Await(t, 40*time.Second, func(context.Context) error {
 		var e admin.Explanation
 		if err := r.view(t, "us-east", &e, "link", "explain", "us-east:eu-west"); err != nil || e.By != by {
-			return fmt.Errorf("%v: it is to be held back by %s: %+v", err, by, e)
+			return fmt.Errorf("%v: want bottleneck %s: %+v", err, by, e)
 		}
 		t.Logf("%+v", e)
 		return nil

@@ -11,45 +11,42 @@ import (
 	"geomq/geo"
 )
 
-// Terms are what a log is judged by beside its history.
+// CheckOptions holds the inputs of Evaluate other than the history.
 type Terms struct {
-	// Order gives the place of a key in its producer's order, less than 0 for a key
-	// without one; nil leaves I3 out.
+	// Order returns a key's position in its producer's sequence, or a negative number if it has none. If Order is nil,
+	// I3 is not checked.
 	Order func(key string) (place int)
-	// Producer names the one that a key is of; nil where a log has but one.
+	// Producer returns the producer of a key. It is nil if the log has a single producer.
 	Producer func(key string) string
-	// Holes are offsets that may be without an entry, such as of deleted ones.
-	// What an epoch table skips needs no mention.
+	// Holes are offsets that may be empty, for example after deletions. Offsets skipped by the epoch table need not be
+	// listed.
 	Holes geo.Ranges
-	// Ledger names the entries that are kept in some region's ledger, by offset,
-	// by their Nats-Msg-Id: they are not lost.
+	// Ledger maps the offsets kept in any region's ledger to their Nats-Msg-Id. They do not count as lost.
 	Ledger map[uint64]string
-	// Spare says that the ledgers list what disks had more, and nothing besides. Entries
-	// that were put back into the log are in both.
+	// ExactLedger requires that ledgers hold only orphaned entries. Otherwise an entry that was restored to the log may
+	// be in both.
 	Spare bool
 }
 
-// Account is what became of what was acknowledged.
+// Account summarizes the fate of the acknowledged messages.
 type Account struct {
-	// Acked is how much it was.
+	// Acked is the number of acknowledged messages.
 	Acked int
-	// Ledger is what is no part of the log any more, but kept.
+	// Ledger is the number of messages that survive only in a ledger.
 	Ledger int
-	// Nowhere is what no region has: possible only where disks were harmed.
+	// Nowhere holds the offsets that no region has, which is allowed only after a disk fault.
 	Nowhere geo.Ranges
 }
 
-// Check judges by the history alone.
+// Check calls Evaluate with only the Order option.
 func (h *History) Check(holdings []Holding, order func(key string) (place int)) error {
 	_, err := h.Judge(holdings, Terms{Order: order})
 	return err
 }
 
-// Judge compares what the regions hold in the end with the history, in time
-// linear to both, and returns every violation: of I1 (acknowledged, therefore in
-// every region; what a harmed disk may have taken is counted), I2 (nothing
-// unpublished, no key twice), I3 (order), I4 (same offset, same entry) and I5 (no
-// gap, nothing that changed).
+// Evaluate compares the final state of the regions with the history in linear time. It returns every violation of I1
+// (acknowledged messages are in every region; losses explained by a disk fault are counted instead), I2 (no unpublished
+// or duplicate keys), I3 (order), I4 (same offset, same entry) and I5 (no gaps or changed entries).
 func (h *History) Judge(holdings []Holding, terms Terms) (Account, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -74,7 +71,7 @@ func (h *History) Judge(holdings []Holding, terms Terms) (Account, error) {
 	return j.account, j.broken.err()
 }
 
-// judgement is one run of Judge.
+// evaluation is the state of one call to Evaluate.
 type judgement struct {
 	*History
 	Terms
@@ -82,21 +79,21 @@ type judgement struct {
 	account Account
 }
 
-// entries checks one region's entries by themselves, and tells where each key is.
+// entries checks one region's entries and returns the offset of each key.
 func (j *judgement) entries(holding Holding, anywhere map[uint64]bool) map[string]uint64 {
 	at := make(map[string]uint64, len(holding.Entries))
-	last, next := map[string]int{}, uint64(1) // places, by producer
+	last, next := map[string]int{}, uint64(1) // last position by producer
 	holes := j.Holes
 	for _, r := range holding.Epochs.Skipped() {
 		holes = holes.Add(r)
 	}
 	for _, e := range holding.Entries {
 		if e.Offset > next && !holes.Covers(geo.Range{First: geo.Offset(next), Last: geo.Offset(e.Offset - 1)}) || e.Offset < next {
-			j.broken.add("I5", "I5: %s shows offset %d behind %d", holding.Region, e.Offset, next-1)
+			j.broken.add("I5", "I5: %s shows offset %d after %d", holding.Region, e.Offset, next-1)
 		}
 		next = e.Offset + 1
 		if holes.Contains(geo.Offset(e.Offset)) {
-			j.broken.add("I5 hole", "I5: %s holds an entry at offset %d, which is to be a hole", holding.Region, e.Offset)
+			j.broken.add("I5 hole", "I5: %s holds an entry at offset %d, which should be a hole", holding.Region, e.Offset)
 		}
 		if before, twice := at[e.Key]; twice && e.Key != "" {
 			j.broken.add("I2", "I2: %s holds key %s at offset %d and at %d", holding.Region, e.Key, before, e.Offset)
@@ -111,7 +108,7 @@ func (j *judgement) entries(holding Holding, anywhere map[uint64]bool) map[strin
 	return at
 }
 
-// same compares an entry with what was shown at its offset before, anywhere.
+// same compares an entry with the first observation of its offset in any region.
 func (j *judgement) same(region string, e Held) {
 	seen, ok := j.seen[e.Offset]
 	switch {
@@ -122,7 +119,7 @@ func (j *judgement) same(region string, e Held) {
 	}
 }
 
-// ordered compares an entry's place with its producer's last one.
+// ordered checks that an entry follows the previous entry of its producer.
 func (j *judgement) ordered(region string, e Held, last map[string]int) {
 	if j.Order == nil {
 		return
@@ -136,13 +133,13 @@ func (j *judgement) ordered(region string, e Held, last map[string]int) {
 		return
 	}
 	if before, ok := last[producer]; ok && place <= before {
-		j.broken.add("I3", "I3: %s holds %s at offset %d behind a later one", region, e.Key, e.Offset)
+		j.broken.add("I3", "I3: %s holds %s at offset %d after a later message", region, e.Key, e.Offset)
 		return
 	}
 	last[producer] = place
 }
 
-// epochs finds two regions whose tables contradict each other.
+// epochs checks that no two regions have conflicting epoch tables.
 func (j *judgement) epochs(holdings []Holding) {
 	for i, a := range holdings {
 		for _, b := range holdings[i+1:] {
@@ -153,10 +150,10 @@ func (j *judgement) epochs(holdings []Holding) {
 	}
 }
 
-// violations collects what is broken, by kind.
+// violations groups violations by kind.
 type violations map[string][]string
 
-// maxTold is how many violations of one kind are spelled out.
+// maxReported limits the violations of one kind that are listed.
 const maxTold = 5
 
 func (v violations) add(kind, format string, args ...any) {

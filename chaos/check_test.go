@@ -24,8 +24,7 @@ func four() (*History, []Held) {
 	return h, good
 }
 
-// The checker is the judge of everything else here, so each thing that it has to
-// find is put before it once.
+// All other tests rely on the checker, so each kind of violation is tested once.
 func TestTheCheckerFindsEachBreak(t *testing.T) {
 	_, good := four()
 	for _, c := range []struct {
@@ -34,20 +33,20 @@ func TestTheCheckerFindsEachBreak(t *testing.T) {
 		before     func(*History)
 	}{
 		{name: "nothing", holds: good},
-		{"beginning lost", "I1: r lacks 1 acknowledged at offsets 1, before its beginning 2 (prefix)", good[1:], nil},
-		{"middle lost", "I1: r lacks 2 acknowledged at offsets 2–3, amid what it holds (middle)", []Held{good[0], good[3]}, nil},
-		{"end lost", "I1: r lacks 2 acknowledged at offsets 3–4, beyond its end 2 (postfix)", good[:2], nil},
-		{"all lost", "I1: r lacks 4 acknowledged at offsets 1–4, beyond its end 0 (postfix)", nil, nil},
-		{"gap", "I5: r shows offset 3 behind 1", []Held{good[0], good[2], good[3]}, nil},
+		{"beginning lost", "I1: r is missing 1 acknowledged messages at offsets 1, before its first offset 2 (prefix)", good[1:], nil},
+		{"middle lost", "I1: r is missing 2 acknowledged messages at offsets 2–3, inside the log (middle)", []Held{good[0], good[3]}, nil},
+		{"end lost", "I1: r is missing 2 acknowledged messages at offsets 3–4, after its last offset 2 (postfix)", good[:2], nil},
+		{"all lost", "I1: r is missing 4 acknowledged messages at offsets 1–4, after its last offset 0 (postfix)", nil, nil},
+		{"gap", "I5: r shows offset 3 after 1", []Held{good[0], good[2], good[3]}, nil},
 		{"twice", "I2: r holds key 4 at offset 4 and at 5", append(good[:4:4], entry(5, "4")), nil},
 		{"never published", `I2: r holds key "9" at offset 5, which nobody published`, append(good[:4:4], entry(5, "9")), nil},
-		{"out of order", "I3: r holds 2 at offset 3 behind a later one", []Held{good[0], entry(2, "3"), entry(3, "2"), good[3]}, nil},
-		{"elsewhere than acknowledged", "I4: r holds 3 at offset 2, acknowledged was 3", []Held{good[0], entry(2, "3"), entry(3, "2"), good[3]}, nil},
-		{"shown otherwise before", "I4/I5: at offset 2 r holds another entry than elsewhere showed at ", good,
+		{"out of order", "I3: r holds 2 at offset 3 after a later message", []Held{good[0], entry(2, "3"), entry(3, "2"), good[3]}, nil},
+		{"wrong offset", "I4: r holds 3 at offset 2, but it was acknowledged at 3", []Held{good[0], entry(2, "3"), entry(3, "2"), good[3]}, nil},
+		{"changed since it was read", "I4/I5: at offset 2 r holds another entry than elsewhere showed at ", good,
 			func(h *History) { h.Saw("elsewhere", 2, Seen{1}) }},
 		{"shown twice, differently", "I4/I5: at offset 2 elsewhere showed at ", good,
 			func(h *History) { h.Saw("r", 2, good[1].What); h.Saw("elsewhere", 2, Seen{1}) }},
-		{"shown and gone", "I5: nobody holds any more what was shown at offsets 5", good,
+		{"shown and gone", "I5: no region holds offsets 5", good,
 			func(h *History) { h.Saw("elsewhere", 5, Seen{1}) }},
 		{"acknowledged twice", "I2: key 2 was acknowledged at offset 2 and at 7", good,
 			func(h *History) { h.Acked("2", 7); h.Acked("2", 2) }},
@@ -66,13 +65,13 @@ func mustSay(t *testing.T, want string, err error) {
 	t.Helper()
 	switch {
 	case want == "" && err != nil:
-		t.Errorf("nothing is wrong, but: %v", err)
+		t.Errorf("unexpected violation: %v", err)
 	case want != "" && (err == nil || !strings.Contains(err.Error(), want)):
 		t.Errorf("want %q, got %v", want, err)
 	}
 }
 
-// Holes are offsets that something names: an epoch table, or the test.
+// A hole is allowed if the epoch table or the test lists it.
 func TestTheCheckerKnowsHoles(t *testing.T) {
 	h, good := four()
 	h.Sent("5")
@@ -80,28 +79,27 @@ func TestTheCheckerKnowsHoles(t *testing.T) {
 	second := geo.Epochs{{Number: 1, First: 1}, {Number: 2, PrevEnd: 4, First: 105}}
 	holds := append(good[:4:4], entry(105, "5"))
 	mustSay(t, "", h.Check([]Holding{{Region: "r", Entries: holds, Epochs: second}}, placeOf))
-	mustSay(t, "I5: r shows offset 105 behind 4", h.Check([]Holding{{Region: "r", Entries: holds, Epochs: geo.FirstEpochs()}}, placeOf))
+	mustSay(t, "I5: r shows offset 105 after 4", h.Check([]Holding{{Region: "r", Entries: holds, Epochs: geo.FirstEpochs()}}, placeOf))
 	mustSay(t, "I4: the epochs are", h.Check([]Holding{{Region: "r", Entries: holds, Epochs: second},
 		{Region: "s", Entries: holds, Epochs: geo.Epochs{{Number: 1, First: 1}, {Number: 2, PrevEnd: 4, First: 104}}}}, placeOf))
 	_, err := h.Judge([]Holding{{Region: "r", Entries: holds}}, Terms{Holes: geo.Ranges{{First: 5, Last: 104}}})
 	mustSay(t, "", err)
 	_, err = h.Judge([]Holding{{Region: "r", Entries: holds}}, Terms{Holes: geo.Ranges{{First: 4, Last: 104}}})
-	mustSay(t, "I5: r holds an entry at offset 4, which is to be a hole", err)
+	mustSay(t, "I5: r holds an entry at offset 4, which should be a hole", err)
 }
 
-// Each producer of a log has an order of its own.
 func TestTheCheckerKnowsProducers(t *testing.T) {
 	h := NewHistory()
 	terms := Terms{Order: func(key string) int { return placeOf(lineOf(key)) }, Producer: func(key string) string { return key[:1] }}
-	for _, c := range []struct{ want, third string }{{"", "a-3"}, {"I3: r holds a-1 at offset 3 behind a later one", "a-1"}} {
+	for _, c := range []struct{ want, third string }{{"", "a-3"}, {"I3: r holds a-1 at offset 3 after a later message", "a-1"}} {
 		_, err := h.Judge([]Holding{{Region: "r", Entries: []Held{entry(1, "a-2"), entry(2, "b-1"), entry(3, c.third)}}}, terms)
 		mustSay(t, c.want, err)
 		h = NewHistory()
 	}
 }
 
-// What a disk lost before any other region had shown it is counted. What another
-// one has shown must be there, or in a ledger.
+// Entries that a disk lost before they were read in another region are counted. All others must be in the log or a
+// ledger.
 func TestTheCheckerCountsWhatHarmedDisksTook(t *testing.T) {
 	began := time.Now()
 	lossy := func() (*History, []Held) {
@@ -115,11 +113,11 @@ func TestTheCheckerCountsWhatHarmedDisksTook(t *testing.T) {
 	account, err := h.Judge([]Holding{{Region: "r", Entries: good[:2]}}, Terms{})
 	mustSay(t, "", err)
 	if want := (geo.Ranges{{First: 3, Last: 4}}); !slices.Equal(account.Nowhere, want) {
-		t.Errorf("nowhere are %v, not %v", account.Nowhere, want)
+		t.Errorf("lost offsets: got %v, want %v", account.Nowhere, want)
 	}
 	h, good = lossy()
 	_, err = h.Judge([]Holding{{Region: "r", Entries: good[:1]}}, Terms{})
-	mustSay(t, "I1: r lacks 1 acknowledged at offsets 2, beyond its end 1 (postfix)", err)
+	mustSay(t, "I1: r is missing 1 acknowledged messages at offsets 2, after its last offset 1 (postfix)", err)
 	h, good = lossy()
 	account, err = h.Judge([]Holding{{Region: "r", Entries: good[:1]}}, Terms{Ledger: map[uint64]string{2: "2", 3: "3"}})
 	mustSay(t, "", err)
@@ -131,14 +129,13 @@ func TestTheCheckerCountsWhatHarmedDisksTook(t *testing.T) {
 	mustSay(t, `I8: a ledger holds "2" at offset 2, where the log has an entry`, err)
 	h, good = lossy()
 	_, err = h.Judge([]Holding{{Region: "r", Entries: good[:2]}}, Terms{Ledger: map[uint64]string{4: "3"}})
-	mustSay(t, `I4: a ledger holds "3" at offset 4, acknowledged was 4`, err)
+	mustSay(t, `I4: a ledger holds "3" at offset 4, but 4 was acknowledged there`, err)
 	h, good = lossy()
 	_, err = h.Judge([]Holding{{Region: "r", Entries: good[:2]}, {Region: "s", Entries: good[:3]}}, Terms{})
-	mustSay(t, "I1: r lacks 1 acknowledged at offsets 3, beyond its end 2 (postfix)", err)
+	mustSay(t, "I1: r is missing 1 acknowledged messages at offsets 3, after its last offset 2 (postfix)", err)
 }
 
-// A region that lost its newest goes on at higher offsets. What lies between was
-// not shown by it.
+// A region that lost its tail continues at higher offsets. The offsets in between do not count as observed.
 func TestTheCheckerForgetsNothingButWhatWasHarmed(t *testing.T) {
 	w := &witness{}
 	at := func(second int) time.Time { return time.Unix(int64(second), 0) }
@@ -146,14 +143,14 @@ func TestTheCheckerForgetsNothingButWhatWasHarmed(t *testing.T) {
 		w.saw(geo.Offset(i), at(i))
 	}
 	w.harmed(at(7))
-	for _, o := range []geo.Offset{1, 2, 3, 100, 101, 1, 2, 102} { // from the beginning again, behind a hole
+	for _, o := range []geo.Offset{1, 2, 3, 100, 101, 1, 2, 102} { // restarts from the beginning and skips a hole
 		w.saw(o, at(20))
 	}
 	if want := (geo.Ranges{{First: 1, Last: 6}, {First: 100, Last: 102}}); !slices.Equal(w.shown, want) {
-		t.Errorf("it has shown %v, not %v", w.shown, want)
+		t.Errorf("observed %v, want %v", w.shown, want)
 	}
 	w.harmed(time.Time{})
 	if len(w.shown) > 0 {
-		t.Errorf("it has lost everything, and still shown %v", w.shown)
+		t.Errorf("observed %v after a total loss", w.shown)
 	}
 }

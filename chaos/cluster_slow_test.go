@@ -13,8 +13,7 @@ import (
 
 func TestSlowMastersAreKilledWithSyncFlush(t *testing.T) { mastersAreKilled(t, configs.FlushSync, 50) }
 
-// A region of three brokers goes on within three seconds each time that its master is
-// killed, or only stands still.
+// A three-broker region resumes within three seconds after its leader is killed or paused.
 func TestSlowFailoverIsWithinItsBound(t *testing.T) {
 	for _, how := range []string{"--stop=false", "--stop"} {
 		timers := watchTimers()
@@ -32,7 +31,7 @@ func TestSlowFailoverIsWithinItsBound(t *testing.T) {
 	}
 }
 
-// The machine of a log's master loses power, while the other two brokers go on.
+// The leader's host loses power while the other two brokers keep running.
 func TestSlowAMastersMachineLosesPower(t *testing.T) {
 	seed := geotest.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
@@ -46,12 +45,11 @@ func TestSlowAMastersMachineLosesPower(t *testing.T) {
 		r.Restart(t, master)
 	}
 	if account := settled(t, r, load); account.Nowhere.Len() > 0 {
-		t.Errorf("I1: %d acknowledged entries are nowhere", account.Nowhere.Len())
+		t.Errorf("I1: %d acknowledged messages were lost", account.Nowhere.Len())
 	}
 }
 
-// All machines of a region lose power. With `flush: sync` nothing that was
-// acknowledged is lost.
+// With `flush: sync`, a power cut of the whole region loses no acknowledged message.
 func TestSlowAllMachinesOfAFlushedRegionLosePower(t *testing.T) {
 	allMachinesLosePower(t, configs.FlushSync)
 }

@@ -24,8 +24,7 @@ func cluster(t *testing.T, flush configs.Flush, powerCuts bool) *Regions {
 	})
 }
 
-// The broker that leads a log of three dies, again and again, while messages are
-// published and another region follows.
+// The leader of three brokers is killed repeatedly while messages are published and replicated.
 func TestMastersAreKilled(t *testing.T) {
 	t.Parallel()
 	mastersAreKilled(t, configs.FlushAsync, 2)
@@ -46,15 +45,15 @@ func mastersAreKilled(t *testing.T, flush configs.Flush, kills int) {
 		fastest = min(fastest, time.Since(killed))
 		r.Restart(t, master)
 	}
-	if fastest > 3*time.Second { // by the server's own times it is 2 to 9
-		t.Errorf("the log never went on sooner than %s after its master had died", fastest)
+	if fastest > 3*time.Second { // 2 to 9 s with the server's default timeouts
+		t.Errorf("the fastest failover took %s", fastest)
 	}
 	if account := settled(t, r, load); account.Nowhere.Len() > 0 || account.Ledger > 0 {
-		t.Errorf("I1: of what was acknowledged %d are nowhere and %d in a ledger", account.Nowhere.Len(), account.Ledger)
+		t.Errorf("I1: %d acknowledged messages were lost and %d are in a ledger", account.Nowhere.Len(), account.Ledger)
 	}
 }
 
-// progress waits until something more is acknowledged.
+// progress waits until another message is acknowledged.
 func progress(t *testing.T, load *Workload) {
 	t.Helper()
 	before := load.AckCount()

@@ -13,15 +13,15 @@ import (
 	"geomq/geotest"
 )
 
-// All machines of a region lose power, and one of three doesn't come back for a long time. The
-// others go on without it, and it is one of three copies again when it is there.
+// After a power cut of the whole region, one of three brokers stays down. The others continue, and it rejoins as a
+// replica when it returns.
 func TestSlowAMachineStaysAwayAfterAPowerCut(t *testing.T) {
 	t.Parallel()
 	seed := geotest.Seed(t)
 	r := cluster(t, configs.FlushAsync, true)
 	load := StartWorkload(t, r, 400, seed, "us-east")
 	reached(t, load, "eu-west", "us-east", 1500)
-	after(t, 2*recall) // what the brokers wrote when the cluster began is on the disks
+	after(t, 2*recall) // until the cluster's initial state is on disk
 	nodes := r.Nodes("us-east")
 	since := r.PowerCut(t, rand.New(rand.NewPCG(seed, 0)), nodes...)
 	load.Harmed("us-east", since)
@@ -39,7 +39,7 @@ func TestSlowAMachineStaysAwayAfterAPowerCut(t *testing.T) {
 	geotest.Await(t, time.Minute, func(ctx context.Context) error {
 		log, err := load.clients["us-east"].Stream(ctx, stream("us-east"))
 		if err == nil && len(log.CachedInfo().Cluster.Replicas) != 2 {
-			err = fmt.Errorf("the log has other copies than it should: %+v", log.CachedInfo().Cluster)
+			err = fmt.Errorf("wrong number of replicas: %+v", log.CachedInfo().Cluster)
 		}
 		return err
 	})

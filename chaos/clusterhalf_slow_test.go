@@ -12,9 +12,8 @@ import (
 	"geomq/geotest"
 )
 
-// Two of three machines lose power at once, while the third lacks what these two had
-// acknowledged, and stays up. The other region has it. The log has to come back from there,
-// and goes on where no offset was given.
+// Two of three brokers lose power while the third lags behind. The log must be recovered from the other region, and
+// must not reuse an offset.
 func TestSlowTwoMachinesOfThreeLosePower(t *testing.T) {
 	t.Parallel()
 	seed := geotest.Seed(t)
@@ -31,7 +30,7 @@ func TestSlowTwoMachinesOfThreeLosePower(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	reached(t, load, "eu-west", "us-east", end+5000) // longer than a power cut reaches back
+	reached(t, load, "eu-west", "us-east", end+5000) // longer than maxRollback
 	since := r.PowerCut(t, rand.New(rand.NewPCG(seed, 0)), lost...)
 	load.Harmed("us-east", since)
 	r.Continue(t, behind)
@@ -42,7 +41,7 @@ func TestSlowTwoMachinesOfThreeLosePower(t *testing.T) {
 	for _, name := range lost {
 		r.site(t, name).awaitReady(t)
 	}
-	load.Harmed("us-east", since) // what a broker showed before the log was opened may have been on its disk alone
+	load.Harmed("us-east", since) // reads before recovery may have come from a single broker's disk
 	progress(t, load)
 	settled(t, r, load)
 }

@@ -11,9 +11,8 @@ import (
 	"geomq/geotest"
 )
 
-// All machines of a region lose power. With `flush: async` what was lost is fetched
-// back from the other region, or counted; either way the log goes on in a new epoch,
-// and the regions agree.
+// A whole region loses power with `flush: async`. Lost messages are recovered from the other region or counted. The log
+// continues in a new epoch and the regions converge.
 func TestSlowAllMachinesOfARegionLosePower(t *testing.T) {
 	allMachinesLosePower(t, configs.FlushAsync)
 }
@@ -23,7 +22,7 @@ func allMachinesLosePower(t *testing.T, flush configs.Flush) {
 	r := cluster(t, flush, true)
 	load := StartWorkload(t, r, 400, seed, "us-east")
 	reached(t, load, "eu-west", "us-east", 1500)
-	r.Kill(t, "eu-west") // what comes now is in us-east alone
+	r.Kill(t, "eu-west") // later messages exist only in us-east
 	after(t, 2*time.Second)
 	nodes := r.Nodes("us-east")
 	since := r.PowerCut(t, rand.New(rand.NewPCG(seed, 0)), nodes...)
@@ -37,12 +36,12 @@ func allMachinesLosePower(t *testing.T, flush configs.Flush) {
 	for _, name := range nodes {
 		r.site(t, name).awaitReady(t)
 	}
-	if flush == configs.FlushAsync { // what a broker showed before the log was opened may have been on its disk alone
+	if flush == configs.FlushAsync { // reads before recovery may have come from a single broker's disk
 		load.Harmed("us-east", since)
 	}
 	progress(t, load)
 	account := settled(t, r, load)
 	if lost := account.Nowhere.Len(); flush == configs.FlushSync && lost > 0 {
-		t.Errorf("I1: %d acknowledged entries are nowhere", lost)
+		t.Errorf("I1: %d acknowledged messages were lost", lost)
 	}
 }

@@ -172,7 +172,7 @@ func (c *compatRun) kill(nodes ...string) {
 	}
 }
 
-// awaitStanding waits until the home region does its own work, or until another region does it.
+// awaitServedBy waits until the home region has failed back, or until it has failed over.
 func (c *compatRun) awaitStanding(home bool) {
 	err := children.Until(c.t.Context(), homePatience, func(ctx context.Context) error {
 		s, err := c.regions.Standing(ctx, "eu-west", compatHome)

@@ -11,10 +11,9 @@ import (
 	"geomq/geotest"
 )
 
-// An origin loses its disk while its only replica is down, and begins anew at
-// offset 1: nobody can tell it otherwise. When the replica is back, its link halts
-// and says why, and no entry of either side is lost: one command makes the replica
-// anew, and what only it had is in its ledger then.
+// An origin loses its disk while its only replica is down, so it restarts at offset 1. When the replica returns, its
+// link halts with a reason. `log repair` rebuilds the replica and moves its old entries to the ledger, so neither side
+// loses data.
 func TestAnOriginThatBeganAnewAndItsReplica(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
@@ -47,8 +46,7 @@ func TestAnOriginThatBeganAnewAndItsReplica(t *testing.T) {
 	verified(t, r)
 }
 
-// holds waits until region holds n entries of us-east's log that h has nothing
-// against.
+// holds waits until region holds n entries of us-east's log that are consistent with h.
 func holds(t *testing.T, r *Regions, h *History, region string, n int) {
 	t.Helper()
 	geotest.Await(t, 30*time.Second, func(ctx context.Context) error {
@@ -65,7 +63,7 @@ func holds(t *testing.T, r *Regions, h *History, region string, n int) {
 	})
 }
 
-// order gives a command that changes something, and answers its question by yes.
+// runOperation runs a mutating command with --yes and requires it to succeed.
 func order(t *testing.T, r *Regions, command ...string) string {
 	t.Helper()
 	out, code := geotest.Run(t, append(command, "--yes", "--admin", r.All()[0].Admin)...)

@@ -1,20 +1,17 @@
 package chaos
 
-// Cut says how a path between two regions breaks.
+// Cut is a kind of network fault between two regions.
 type Cut string
 
 const (
-	// CutReset ends every connection by a RST, and every new one at once.
+	// CutReset resets all existing and new connections.
 	CutReset Cut = "reset"
-	// CutBlackHole swallows all bytes in both directions and tells nobody. What
-	// was connected stays silent for ever, also after the heal; who connects
-	// hears nothing until the heal.
+	// CutBlackHole silently drops all bytes in both directions. Existing connections stay dead after Heal. New
+	// connections receive nothing until Heal.
 	CutBlackHole Cut = "black hole"
-	// CutOneWay swallows the bytes in one direction only. Connections that lost
-	// some stay silent in that direction, also after the heal.
+	// CutOneWay drops bytes in one direction. Connections that lost data stay dead in that direction after Heal.
 	CutOneWay Cut = "one way"
-	// CutHalfOpen takes one end of every connection away by a RST, as a machine
-	// does that has forgotten it; the other end stays open, silent for ever. New
-	// connections are none the worse.
+	// CutHalfOpen resets one end of every connection, like a host that lost its TCP state. The other end stays open and
+	// receives nothing. New connections are unaffected.
 	CutHalfOpen Cut = "half open"
 )

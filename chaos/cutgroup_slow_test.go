@@ -14,9 +14,8 @@ import (
 	"geomq/geotest"
 )
 
-// TestSlowWhatBothSidesOfACutWorkedOnIsCounted: a group has a lot to do in us-east when that
-// is cut off. Its members go on, and so do those of its stand-in, with the same entries.
-// When the work is home, everybody knows how many were done twice.
+// us-east is partitioned while a group has a backlog there. Its members and those of the failover region process the
+// same messages. After failback, the number of duplicates is reported.
 func TestSlowWhatBothSidesOfACutWorkedOnIsCounted(t *testing.T) {
 	r := StartRegions(t, Options{CutGossip: true})
 	l := startLabour(t, r, 30*time.Second)
@@ -32,7 +31,7 @@ func TestSlowWhatBothSidesOfACutWorkedOnIsCounted(t *testing.T) {
 	geotest.Await(t, 20*time.Second, func(ctx context.Context) error {
 		held, err := elsewhere.Stream(ctx, log)
 		if err == nil && held.CachedInfo().State.LastSeq < entries {
-			err = errors.New("eu-west lacks some")
+			err = errors.New("eu-west has not caught up")
 		}
 		return err
 	})
@@ -45,7 +44,7 @@ func TestSlowWhatBothSidesOfACutWorkedOnIsCounted(t *testing.T) {
 	geotest.Await(t, time.Minute, func(ctx context.Context) error { return l.idle(ctx, log) })
 	geotest.Await(t, time.Minute, func(context.Context) error {
 		if n := l.of(log, region.Name, time.Time{}); n < entries {
-			return fmt.Errorf("us-east has worked on %d alone", n)
+			return fmt.Errorf("us-east has processed only %d messages", n)
 		}
 		return nil
 	})
@@ -55,25 +54,25 @@ func TestSlowWhatBothSidesOfACutWorkedOnIsCounted(t *testing.T) {
 	var part admin.GroupPart
 	geotest.Await(t, 20*time.Second, func(ctx context.Context) (err error) {
 		if part, err = l.part(ctx, log); err == nil && (part.Twice < least || part.Twice > most) {
-			err = fmt.Errorf("%d entries were worked on twice, it is said, and %d to %d were", part.Twice, least, most)
+			err = fmt.Errorf("%d duplicates reported, want %d to %d", part.Twice, least, most)
 		}
 		return err
 	})
-	t.Logf("of %d entries %d were worked on twice, by the members' word %d to %d", entries, part.Twice, least, most)
+	t.Logf("%d messages, %d duplicates reported, %d to %d observed by members", entries, part.Twice, least, most)
 	if least < 100 {
-		t.Errorf("only %d entries were worked on by both sides, which is too few to judge by", least)
+		t.Errorf("only %d messages were processed on both sides, too few to test", least)
 	}
 	geotest.Await(t, 20*time.Second, func(ctx context.Context) error {
 		page, err := l.node.Events(ctx, admin.EventQuery{Kinds: []string{string(control.GroupTwice)}, Limit: 10})
 		if err == nil && len(page.Events) != 1 {
-			err = fmt.Errorf("%d events tell of it", len(page.Events))
+			err = fmt.Errorf("got %d events, want 1", len(page.Events))
 		}
 		return err
 	})
 }
 
-// onBothSides is how many entries of a log members in a region and in others have worked on:
-// those that both are known to have acknowledged, and those that they may have.
+// onBothSides returns bounds for the number of messages that were processed both in region and elsewhere. The lower
+// bound counts only confirmed acknowledgements.
 func (l *labour) onBothSides(log, region string) (least, most uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -17,9 +17,8 @@ import (
 	"geomq/geotest"
 )
 
-// Four brokers share the queues of a log, and one of them dies, or stands still. The status
-// tells at once and all the time that the region lives, and which queues wait for which
-// broker.
+// One of four brokers that share a log's queues is killed or paused. The status must respond quickly, show the region
+// as up throughout, and name the queues that wait for that broker.
 func TestSlowStatusWithoutABroker(t *testing.T) {
 	t.Parallel()
 	for how, end := range map[string]func(*Regions, testing.TB, string){"dead": (*Regions).Kill, "stopped": (*Regions).Stop} {
@@ -55,12 +54,12 @@ func statusWithout(t *testing.T, end func(*Regions, testing.TB, string)) {
 		fastest = min(fastest, time.Since(began))
 		at := slices.IndexFunc(st.Regions, func(r admin.Region) bool { return r.Name == "us-east" })
 		if st.Regions[at].State != admin.RegionUp {
-			t.Fatalf("three brokers live, and the region is %s: %s", st.Regions[at].State, strings.Join(st.Problems, "\n"))
+			t.Fatalf("three brokers are up, but the region is %s: %s", st.Regions[at].State, strings.Join(st.Problems, "\n"))
 		}
 		if told := waiting(st); slices.Equal(told, own) {
 			looks++
 		} else if len(told) > 0 || time.Since(since) > time.Minute {
-			t.Fatalf("%v wait, and not %v", told, own)
+			t.Fatalf("waiting queues: got %v, want %v", told, own)
 		}
 		after(t, 200*time.Millisecond)
 	}
@@ -69,7 +68,7 @@ func statusWithout(t *testing.T, end func(*Regions, testing.TB, string)) {
 	}
 }
 
-// statusOf is what a region says of all.
+// statusOf returns a region's view of the whole deployment.
 func statusOf(t *testing.T, r *Regions, region string) (st admin.Status) {
 	t.Helper()
 	answer, err := http.Get(r.admin(region) + "/api/v1/status?scope=all")
@@ -83,14 +82,14 @@ func statusOf(t *testing.T, r *Regions, region string) (st admin.Status) {
 	return st
 }
 
-// queuesOf are the queues of us-east that a broker keeps.
+// queuesOf returns the queues of us-east that a broker stores.
 func queuesOf(st admin.Status, broker string) []string {
 	return streamsWhere(st, func(l admin.Log) bool {
 		return slices.ContainsFunc(l.Copies, func(c admin.Copy) bool { return c.Node == broker })
 	})
 }
 
-// waiting are those that take nothing, with the reason that their broker is away.
+// waiting returns the queues that are unavailable because their broker is down.
 func waiting(st admin.Status) []string {
 	return streamsWhere(st, func(l admin.Log) bool { return l.State == admin.LogWaiting && l.Problem != "" })
 }

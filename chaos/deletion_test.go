@@ -10,9 +10,8 @@ import (
 	"geomq/geotest"
 )
 
-// Entries are deleted on purpose while a replica is away, the origin dies right
-// after, and the replica comes back: the holes are the same everywhere, and each of
-// them was ordered.
+// Messages are deleted while a replica is down, and the origin is killed right afterwards. When both return, every
+// region has exactly the requested holes.
 func TestDeletedEntriesAreGoneEverywhere(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{})

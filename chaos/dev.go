@@ -14,17 +14,16 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// Region says where one region of a Dev is reached.
+// Region holds the addresses of one region.
 type Region struct {
 	Name  string `json:"name"`
 	NATS  string `json:"nats"`
 	Admin string `json:"admin"`
-	// Secure is how clients speak TLS where the region wants that.
+	// Secure is the client TLS configuration, used if the region requires TLS.
 	Secure *tls.Config `json:"-"`
 }
 
-// Dev is `geomq dev` as a child process, on free ports that stay the same over
-// its lives.
+// Dev runs `geomq dev` as a child process, on free ports that are stable across restarts.
 type Dev struct {
 	Process *geotest.Process
 	Regions []Region
@@ -33,8 +32,7 @@ type Dev struct {
 	args []string
 }
 
-// StartDev runs `geomq dev` with its data in folder data and further args, and
-// returns when everything answers.
+// StartDev runs `geomq dev` with the given data directory and arguments, and waits until it is ready.
 func StartDev(t testing.TB, data string, args ...string) *Dev {
 	t.Helper()
 	sidebyside.Deploy(t, 3)
@@ -46,12 +44,12 @@ func StartDev(t testing.TB, data string, args ...string) *Dev {
 // Restart starts the deployment again after its process has ended.
 func (d *Dev) Restart(t testing.TB) {
 	t.Helper()
-	_ = os.Remove(filepath.Join(d.data, "dev.json")) // of the life before
+	_ = os.Remove(filepath.Join(d.data, "dev.json")) // left by the previous run
 	d.Process = geotest.Start(t, d.args...)
 	geotest.Await(t, 90*time.Second, func(context.Context) error {
 		select {
 		case <-d.Process.Done():
-			t.Fatalf("geomq dev ended with %d:\n%s", d.Process.ExitCode(), d.Process.Output())
+			t.Fatalf("geomq dev exited with %d:\n%s", d.Process.ExitCode(), d.Process.Output())
 		default:
 		}
 		text, err := os.ReadFile(filepath.Join(d.data, "dev.json"))

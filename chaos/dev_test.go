@@ -65,7 +65,7 @@ func TestABusyDefaultPortShifts(t *testing.T) {
 		}
 		t.Errorf("listens on the busy port: %s", d.Regions[0].NATS)
 	}
-	if out := d.Process.Output(); !strings.Contains(out, "4222 is taken") {
+	if out := d.Process.Output(); !strings.Contains(out, "4222 is in use") {
 		t.Errorf("says nothing about the busy port:\n%s", out)
 	}
 }
@@ -76,6 +76,6 @@ func TestTwoDeploymentsCannotShareAFolder(t *testing.T) {
 	StartDev(t, data, "--regions", "solo")
 	out, code := geotest.Run(t, "dev", "--data", data, "--ports", "random", "--regions", "solo")
 	if code != 1 || !strings.Contains(out, data) {
-		t.Errorf("a second geomq dev in the same folder: exit code %d\n%s", code, out)
+		t.Errorf("a second geomq dev in the same directory: exit code %d\n%s", code, out)
 	}
 }

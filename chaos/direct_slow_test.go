@@ -15,16 +15,15 @@ import (
 	"geomq/geotest"
 )
 
-// silentFor is how long a client without a gateway stays with a silent broker at most, by the
-// guide's settings; then it has a second to get through elsewhere.
+// maxDetectionTime is how long a client with the guide's settings stays connected to an unresponsive broker. It then
+// has one second to reconnect.
 const silentFor = 15 * time.Second
 
-// goSettings are those of the guide's table, to the letter.
+// goSettings must match the guide's table exactly.
 const goSettings = `nats.PingInterval(5*time.Second), nats.MaxPingsOutstanding(2), nats.MaxReconnects(-1), nats.DontRandomize()`
 
-// TestSlowClientsWithoutAGatewayLeaveASilentRegion: they have the settings that the guide's
-// table tells, and know the brokers of two regions. Theirs falls silent, with all connections
-// open.
+// Clients without a gateway use the guide's settings and the URLs of two regions. Their region freezes with all
+// connections open.
 func TestSlowClientsWithoutAGatewayLeaveASilentRegion(t *testing.T) {
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
 	brokers := r.All()[0].NATS + "," + r.All()[1].NATS
@@ -38,7 +37,7 @@ func TestSlowClientsWithoutAGatewayLeaveASilentRegion(t *testing.T) {
 	}
 	t.Run("nats.go", func(t *testing.T) {
 		if told := settingsFor(t, "nats.go"); told != goSettings {
-			t.Fatalf("the guide tells clients in Go to use %s, and tested is %s", told, goSettings)
+			t.Fatalf("the guide recommends %s for Go, but the test uses %s", told, goSettings)
 		}
 		nc, err := nats.Connect(brokers, nats.PingInterval(5*time.Second), nats.MaxPingsOutstanding(2), nats.MaxReconnects(-1), nats.DontRandomize())
 		if err != nil {
@@ -66,7 +65,7 @@ func TestSlowClientsWithoutAGatewayLeaveASilentRegion(t *testing.T) {
 	})
 }
 
-// settingsFor is what the guide's table tells clients of a library to use.
+// settingsFor returns the guide's recommended settings for a client library.
 func settingsFor(t *testing.T, library string) string {
 	t.Helper()
 	guide, err := os.ReadFile("../docs/guide.md")

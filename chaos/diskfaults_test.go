@@ -2,7 +2,7 @@ package chaos
 
 import "time"
 
-// powerCut takes the power from one machine.
+// powerCut cuts the power of one region.
 func powerCut(l *lab) fault {
 	region := l.anyRegion()
 	var since time.Time
@@ -14,7 +14,7 @@ func powerCut(l *lab) fault {
 		}}
 }
 
-// powerCutEverywhere takes it from all machines at once.
+// powerCutEverywhere cuts the power of all regions at once.
 func powerCutEverywhere(l *lab) fault {
 	var names []string
 	for _, r := range l.regions.All() {
@@ -34,8 +34,7 @@ func powerCutEverywhere(l *lab) fault {
 		}}
 }
 
-// oldImage takes an image of a region's disk, and puts it back when some time has
-// passed.
+// oldImage snapshots a region's disk and restores the snapshot when the fault ends.
 func oldImage(l *lab) fault {
 	region := l.anyRegion()
 	var image *Image
@@ -50,7 +49,7 @@ func oldImage(l *lab) fault {
 		}}
 }
 
-// wipe takes a region's disk away.
+// wipe erases a region's disk.
 func wipe(l *lab) fault {
 	region := l.anyRegion()
 	return fault{name: "wipe", target: region, alone: true,

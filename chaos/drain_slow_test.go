@@ -12,9 +12,8 @@ import (
 	"geomq/geotest"
 )
 
-// TestSlowDrainsRepeatNothing: us-east is drained while its members are busy and behind,
-// once with all regions there, and once while ap-south is lost, which has to be named.
-// Its stand-in does the rest. Nothing comes twice that was acknowledged before.
+// us-east is drained while its members have a backlog: once with all regions up, and once with ap-south down, which
+// requires --without. The failover region processes the backlog, and no acknowledged message is redelivered.
 func TestSlowDrainsRepeatNothing(t *testing.T) {
 	r := StartRegions(t, Options{Configure: soonHome})
 	joined(t, r, "us-east", "eu-west", "ap-south")
@@ -49,10 +48,10 @@ func TestSlowDrainsRepeatNothing(t *testing.T) {
 	for _, at := range twice {
 		logs[at.stream]++
 	}
-	t.Logf("%d entries, of which some were worked on twice: %v", entries, logs)
+	t.Logf("%d messages; duplicates by log: %v", entries, logs)
 }
 
-// drain has us-east hand its work over in the middle of it.
+// drain drains us-east while it has a backlog.
 func (l *labour) drain(t *testing.T, r *Regions, more ...string) {
 	t.Helper()
 	log := stream("us-east")
@@ -67,12 +66,12 @@ func (l *labour) drain(t *testing.T, r *Regions, more ...string) {
 	geotest.Await(t, time.Minute, func(ctx context.Context) error { return l.idle(ctx, log) })
 	rest := l.of(log, "eu-west", drained)
 	if rest == 0 {
-		t.Error("the stand-in found nothing to do, so nothing was tested")
+		t.Error("the failover region had no backlog, so nothing was tested")
 	}
 	t.Logf("drained %v: eu-west did %d entries of us-east", more, rest)
 }
 
-// bringHome ends the drain of us-east, and waits until each region does its own work.
+// failBack ends the drain of us-east and waits until every region is assigned its own log.
 func (l *labour) bringHome(t *testing.T, r *Regions) {
 	t.Helper()
 	geotest.Await(t, homePatience, func(context.Context) error {

@@ -22,7 +22,7 @@ import (
 	"geomq/geotest"
 )
 
-// example builds a program of the folder examples.
+// example builds a program from the examples directory.
 func example(t *testing.T, name string) string {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), name)
@@ -32,7 +32,7 @@ func example(t *testing.T, name string) string {
 	return program
 }
 
-// billing starts regions with the group that the examples work for, and returns their addresses.
+// billing starts regions with the consumer group that the examples use, and returns their URLs.
 func billing(t *testing.T) (r *Regions, urls string) {
 	t.Helper()
 	r = StartRegions(t, Options{Configure: func(c *configs.Config) { c.Failover.HomeAfter = 2 * time.Second }})
@@ -47,21 +47,21 @@ func billing(t *testing.T) (r *Regions, urls string) {
 	return r, strings.Join(all, ",")
 }
 
-// prints waits until a program has written something so many times.
+// awaitOutput waits until a program's output matches pattern the given number of times.
 func prints(t *testing.T, p *geotest.Process, times int, pattern string) {
 	t.Helper()
 	wanted := regexp.MustCompile(pattern)
 	geotest.Await(t, 4*time.Minute, func(context.Context) error {
 		out := p.Output()
 		if n := len(wanted.FindAllString(out, times)); n < times {
-			return fmt.Errorf("it has said %q %d times, not %d, and lately:\n%s", pattern, n, times, out[max(len(out)-3000, 0):])
+			return fmt.Errorf("%q matched %d times, want %d; recent output:\n%s", pattern, n, times, out[max(len(out)-3000, 0):])
 		}
 		return nil
 	})
 }
 
-// TestSlowOrdersAreStoredOnceAndBilled: while examples/orders takes 30,000 orders its region is killed, comes back, and then
-// stands still for 40 s. Each order is once in the database, and is billed or a dead letter.
+// While examples/orders handles 30,000 orders, its region is killed, restarted and then paused for 40 s. Each order
+// must be stored once, and be billed or dead-lettered.
 func TestSlowOrdersAreStoredOnceAndBilled(t *testing.T) {
 	t.Parallel()
 	program := example(t, "orders")
@@ -83,7 +83,7 @@ func TestSlowOrdersAreStoredOnceAndBilled(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer eu.Close()
-	geotest.Await(t, 2*time.Minute, func(ctx context.Context) error { // the copies that us-east brings back change nothing
+	geotest.Await(t, 2*time.Minute, func(ctx context.Context) error { // the duplicates that us-east brings back must have no effect
 		groups, err := eu.Groups(ctx)
 		if err != nil || slices.ContainsFunc(groups[0].Parts, func(p admin.GroupPart) bool { return p.Left > 0 }) {
 			return fmt.Errorf("work is left: %+v, %w", groups, err)
@@ -94,20 +94,20 @@ func TestSlowOrdersAreStoredOnceAndBilled(t *testing.T) {
 			reasons[l.Reason] = true
 		}
 		if err == nil && len(reasons) != 30 {
-			err = fmt.Errorf("30 orders can't be billed, and these are given up: %+v", letters)
+			err = fmt.Errorf("want 30 dead-lettered orders, got %+v", letters)
 		}
 		return err
 	})
 	prints(t, app, strings.Count(app.Output(), "30000 orders, 0 twice")+2, "30000 orders, 0 twice, ")
 }
 
-// TestSlowTheTourInJavaScript: examples/plain/tour.mjs places and bills 200 orders, and its region is killed meanwhile.
+// examples/plain/tour.mjs places and bills 200 orders while its region is killed.
 func TestSlowTheTourInJavaScript(t *testing.T) {
 	t.Parallel()
 	needsNATSJS(t)
 	r, urls := billing(t)
 	folder := t.TempDir()
-	modules, _ := filepath.Abs("natsjs/node_modules") // fails only without a working folder
+	modules, _ := filepath.Abs("natsjs/node_modules") // fails only without a working directory
 	if err := errors.Join(os.CopyFS(folder, os.DirFS("../examples/plain")), os.Symlink(modules, filepath.Join(folder, "node_modules"))); err != nil {
 		t.Fatal(err)
 	}
@@ -130,8 +130,8 @@ func TestSlowTheTourInJavaScript(t *testing.T) {
 	})
 }
 
-// TestSlowAnOrderAndItsMessageNeverPart: examples/shop writes orders into SQLite and publishes a message for each. It is killed
-// ten times, and its region once. In the end there is a message for each order that was paid, and no other one.
+// examples/shop writes orders to SQLite and publishes a transactional message for each. It is killed ten times, and its
+// region once. Exactly the paid orders must have a message.
 func TestSlowAnOrderAndItsMessageNeverPart(t *testing.T) {
 	folder, program := t.TempDir(), example(t, "shop")
 	r := StartRegions(t, Options{Configure: postpones})
@@ -157,7 +157,7 @@ func TestSlowAnOrderAndItsMessageNeverPart(t *testing.T) {
 		s := opens(1_000_000)
 		geotest.Await(t, time.Minute, func(ctx context.Context) error {
 			if n := len(messages(ctx)); n < before+20 {
-				return fmt.Errorf("%d messages have come in life %d, behind %d", n-before, life, before)
+				return fmt.Errorf("%d new messages in run %d, after %d", n-before, life, before)
 			}
 			return nil
 		})

@@ -6,37 +6,35 @@ import (
 	"geomq/configs"
 )
 
-// mix is what a lab draws its faults from.
+// mix is a set of faults from which a lab draws.
 type mix struct {
 	name string
 	draw []func(*lab) fault
-	// atOnce is how many faults one round may have, least and most for how long
-	// they last together.
+	// maxFaults limits the faults of one round. minDuration and maxDuration bound how long they overlap.
 	atOnce      int
 	least, most time.Duration
 	weather     func(*lab)
-	// disks says that disks are harmed, too.
+	// disks is set if the mix includes disk faults.
 	disks bool
-	// group has a consumer group work meanwhile, and people give orders.
+	// group adds a consumer group and operator commands.
 	group bool
 	// features adds the feature workload, and draws faults and operations for it instead of from draw.
 	features  bool
 	configure func(*configs.Config)
-	// brokers are those of regions that have several, see Options. Faults take one of
-	// them, not the region.
+	// brokers is Options.Brokers. Faults target one broker instead of a region.
 	brokers map[string]int
 }
 
-// fault is one harm that is done to a target and mended again.
+// fault is a failure that is injected into a target and later repaired.
 type fault struct {
 	name, target string
 	begin, end   func()
-	// alone is one that no other may accompany, and after which all replicas must
-	// have caught up before the next: it takes so much that two could take all.
+	// alone marks a fault that must not overlap with others, because two could destroy all copies. All replicas must
+	// catch up before the next fault.
 	alone bool
 
 	// Only the feature mix uses the fields below. Its steps run in this order, and all but begin may be nil: prepare,
-	// begin, end, undo (every node runs again), cleanup (every region does its own work again).
+	// begin, end, undo (every node runs again), cleanup (every region has failed back).
 	prepare, undo, cleanup func()
 	// affects lists the regions that do not count as healthy during the fault.
 	affects []string
@@ -44,8 +42,7 @@ type fault struct {
 	stopsWork bool
 }
 
-// mixes are what TestSlowLab and TestSlowCampaign go through. The last one is
-// TestLab's.
+// mixes are the fault mixes of TestSlowLab and TestSlowCampaign. TestLab runs the last one.
 var mixes = []mix{
 	{name: "kill -9 and restart", atOnce: 3, least: 50 * time.Millisecond, most: 2 * time.Second, weather: fair,
 		draw: []func(*lab) fault{kill, kill, killTwice}},
@@ -72,10 +69,10 @@ var mixes = []mix{
 
 func fair(*lab) {}
 
-// slavesAreRead by the checker.
+// enableSlaveReads lets the checker read from slaves.
 func slavesAreRead(c *configs.Config) { c.Logs[0].SlaveReads = true }
 
-// rough gives each path its own delay, and slices what passes.
+// degradedNetwork gives each path a random latency and fragments its traffic.
 func rough(l *lab) {
 	for _, p := range l.pairs() {
 		l.regions.Delay(l.t, p[0], p[1], l.between(time.Millisecond, 40*time.Millisecond))
@@ -90,7 +87,7 @@ func kill(l *lab) fault {
 		end:   func() { l.regions.Restart(l.t, node) }}
 }
 
-// killTwice kills a node again while it comes up.
+// killTwice kills a node, and kills it again during startup.
 func killTwice(l *lab) fault {
 	node, after := l.anyNode(), l.between(0, 400*time.Millisecond)
 	return fault{name: "kill twice", target: node,
@@ -103,7 +100,7 @@ func killTwice(l *lab) fault {
 		}}
 }
 
-// squeeze leaves a path less than its logs need, so that replicas fall behind.
+// throttle limits a path to less than the publish rate, so that replicas lag.
 func squeeze(l *lab) fault {
 	pairs := l.pairs()
 	p, rate := pairs[l.rng.IntN(len(pairs))], 20_000+l.rng.IntN(100_000)
@@ -112,7 +109,7 @@ func squeeze(l *lab) fault {
 		end:   func() { l.regions.Rate(l.t, p[0], p[1], 0) }}
 }
 
-// lag makes a path long for a while, as another route does.
+// lag temporarily raises the latency of a path, like a route change.
 func lag(l *lab) fault {
 	pairs := l.pairs()
 	p, delay := pairs[l.rng.IntN(len(pairs))], l.between(50*time.Millisecond, 400*time.Millisecond)
@@ -147,7 +144,7 @@ func (l *lab) anyRegion() string {
 	return all[l.rng.IntN(len(all))].Name
 }
 
-// anyNode is a region where that has one broker.
+// anyNode returns a random node. A single-broker node has the name of its region.
 func (l *lab) anyNode() string {
 	return l.regions.sites[l.rng.IntN(len(l.regions.sites))].Name
 }

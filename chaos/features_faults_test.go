@@ -62,7 +62,7 @@ func (l *lab) onNodes(name, region string, nodes []string, freeze bool) fault {
 			l.regions.Continue(l.t, node)
 		}
 	}
-	if l.hasSlave(region) { // a slave that takes over lacks the master's last writes
+	if l.hasSlave(region) { // a slave that takes over is missing the master's last writes
 		return l.withLoss(f, false)
 	}
 	return f
@@ -235,7 +235,7 @@ func (l *lab) operation(name, target, arguments string) fault {
 	return fault{name: name, target: target, begin: func() { l.startCommand(name + " " + arguments) }}
 }
 
-// regionOperation takes work away from a region. comeHome returns it, with failback or region add.
+// regionOperation takes work away from a region. awaitFailback returns it, with failback or region add.
 func regionOperation(name string) func(*lab) fault {
 	return func(l *lab) fault {
 		region := l.targetRegion()
@@ -372,7 +372,7 @@ func recreateGroup(l *lab) fault {
 	return f
 }
 
-// createAndDeleteGroup leaves a deleted group behind, which no region may bring back.
+// createAndDeleteGroup creates and deletes a group, which no region may resurrect.
 func createAndDeleteGroup(l *lab) fault {
 	f := l.operation("group create", "TEMPORARY", "TEMPORARY --topic "+scrapSubjects)
 	f.cleanup = func() { l.ensure("group delete TEMPORARY", exitRefused) }

@@ -4,8 +4,8 @@ package chaos
 
 import "testing"
 
-// TestSlowFeatureLab is the gate's run of the feature mix. Its seed is fixed, so that every commit meets the same faults.
-// TestSlowCampaign explores other seeds.
+// TestSlowFeatureLab runs the feature mix in CI. Its seed is fixed, so that every commit is tested with the same
+// faults. TestSlowCampaign explores other seeds.
 func TestSlowFeatureLab(t *testing.T) {
 	const seed = 4
 	featureMix(seed).run(t, seed, labTime(t))

@@ -139,7 +139,7 @@ func (l *lab) logf(format string, args ...any) {
 	l.t.Logf("%s %s", timeOfDay(time.Now()), fmt.Sprintf(format, args...))
 }
 
-// drawFeatureFaults returns up to m.atOnce faults with different targets: typically one outage and some operations.
+// drawFeatureFaults returns up to m.maxFaults faults with different targets: typically one outage and some operations.
 func (l *lab) drawFeatureFaults(m mix) (faults []fault) {
 	outages := l.outages()
 	taken := map[string]bool{}
@@ -175,7 +175,7 @@ func affectedRegion(faults []fault, fallback string) (string, bool) {
 	return append(regions, fallback)[0], len(regions) <= 1
 }
 
-// startCommand runs a command of geomq in the background. comeHome waits for it.
+// startCommand runs a geomq command in the background. awaitFailback waits for it.
 func (l *lab) startCommand(line string) *geotest.Process {
 	p := geotest.Start(l.t, l.arguments(line)...)
 	l.orders = append(l.orders, p)

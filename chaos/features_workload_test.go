@@ -22,7 +22,7 @@ import (
 const (
 	featureLog    = "SHOP"
 	featureBucket = "conf"
-	// retryGroup gives messages up as dead letters; orderedGroup never does.
+	// retryGroup dead-letters failing messages; orderedGroup never does.
 	retryGroup   = "JOBS"
 	orderedGroup = "STEPS"
 	// plainGroup is a durable consumer that an application creates on the log's plain name, using only nats.go.

@@ -20,15 +20,15 @@ import (
 	"geomq/geotest"
 )
 
-// TestSlowComingFromNATS does what docs/from-nats.md says, with its commands and its configuration of the old server: take a
-// stream, give up, take it again, attach, cut over, and go back. The publisher never leaves its server.
+// TestSlowMigrationFromNATS runs the commands and server configuration in docs/from-nats.md: migrate a stream, abort,
+// migrate again, attach, cut over and roll back. The publisher stays connected to the old server.
 func TestSlowComingFromNATS(t *testing.T) {
 	t.Parallel()
 	guide, err := os.ReadFile("../docs/from-nats.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, chapter, _ := strings.Cut(string(guide), "# Coming from NATS")
+	_, chapter, _ := strings.Cut(string(guide), "# Migrating from NATS")
 	quoted := func(pattern string) string {
 		t.Helper()
 		found := regexp.MustCompile(pattern).FindString(chapter)
@@ -121,7 +121,7 @@ func TestSlowComingFromNATS(t *testing.T) {
 		t.Fatal(err)
 	}
 	if behind := geomq(`geomq sub SALES@us-east --from OFFSET --json`, " --count 1"); !strings.Contains(behind, "plums") {
-		t.Errorf("behind the cut-over is %s", behind)
+		t.Errorf("message after the cut-over: %s", behind)
 	}
 	sold("plums", "SALES/3")
 }

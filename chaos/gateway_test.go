@@ -15,9 +15,8 @@ import (
 	"geomq/geotest"
 )
 
-// An application whose gateway was told of one node loses its region, goes on in
-// another one, and is taken home when the region is back. The client knows nothing of
-// all that.
+// A plain client behind a gateway with one seed node fails over when its region is killed, and fails back when the
+// region returns.
 func TestClientsOfALostRegionGoOnElsewhereAndComeHome(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
@@ -29,10 +28,10 @@ func TestClientsOfALostRegionGoOnElsewhereAndComeHome(t *testing.T) {
 	t.Logf("us-east was started; it acknowledged %s later", c.until(t, "us-east"))
 }
 
-// A traveller publishes through a gateway of its own, and knows nothing of regions.
+// gatewayClient is a plain NATS client with its own gateway.
 type traveller struct{ js jetstream.JetStream }
 
-// behindAGateway is a client whose gateway stands in a region and was told of one node.
+// newGatewayClient connects a client through a new gateway in region.
 func behindAGateway(t *testing.T, r *Regions, region string) traveller {
 	t.Helper()
 	nc, err := nats.Connect("nats://"+startGateway(t, r, region), nats.MaxReconnects(-1))
@@ -47,14 +46,14 @@ func behindAGateway(t *testing.T, r *Regions, region string) traveller {
 	return traveller{js}
 }
 
-// startGateway runs a gateway that stands in a region and was told of one node, and
-// returns its address when it takes clients. It takes them home soon.
+// startGateway runs a gateway in region with one seed node and a short failback delay. It returns the address once the
+// gateway accepts clients.
 func startGateway(t *testing.T, r *Regions, region string) string {
 	t.Helper()
 	return configuredGateway(t, r, region, "home_after: 1s")
 }
 
-// configuredGateway does so with more lines in its configuration, or with all defaults.
+// configuredGateway is like startGateway, but uses the default configuration plus the given lines.
 func configuredGateway(t *testing.T, r *Regions, region string, more ...string) string {
 	t.Helper()
 	listen := geotest.FreePort(t)
@@ -76,7 +75,7 @@ func configuredGateway(t *testing.T, r *Regions, region string, more ...string) 
 	return listen
 }
 
-// until publishes until a region has acknowledged, and returns how long that took.
+// until publishes until region acknowledges a message, and returns the elapsed time.
 func (c traveller) until(t *testing.T, region string) time.Duration {
 	t.Helper()
 	began := time.Now()
@@ -85,7 +84,7 @@ func (c traveller) until(t *testing.T, region string) time.Duration {
 		defer cancel()
 		ack, err := c.js.Publish(ctx, "orders.x", []byte("on the way"), jetstream.WithRetryAttempts(0))
 		if err == nil && ack.Stream != Log+"@"+region {
-			return fmt.Errorf("%s took it, not the log of %s", ack.Stream, region)
+			return fmt.Errorf("stored in %s, want the log of %s", ack.Stream, region)
 		}
 		return err
 	})

@@ -15,16 +15,16 @@ import (
 	"geomq/geotest"
 )
 
-// shop is a program in Go that produces through the loss of a region.
+// producerApp is a Go application that keeps publishing through a region failure.
 type shop struct {
 	name string
 	mu   sync.Mutex
-	made map[string]bool // ids of what was acknowledged
-	away int             // messages that another region took
+	made map[string]bool // acknowledged message IDs
+	away int             // messages stored by another region
 }
 
-// sell produces messages with four keys in turn until quit is closed. Every second one has
-// an id of the program's own, as clients in other languages give them.
+// produce publishes with four keys in turn until quit is closed. Every second message has an application-defined ID, as
+// clients in other languages use.
 func (s *shop) sell(ctx context.Context, url string, quit <-chan struct{}) error {
 	p, err := client.NewProducer(ctx, client.ProducerConfig{URL: url, AckTimeout: 2 * time.Second})
 	if err != nil {
@@ -61,7 +61,7 @@ func (s *shop) count() (made, away int) {
 	return len(s.made), s.away
 }
 
-// customer is a program in Go that consumes what all regions have written.
+// consumerApp is a Go application that consumes the messages of all regions.
 type customer struct {
 	name  string
 	mu    sync.Mutex
@@ -69,7 +69,7 @@ type customer struct {
 	wrong []string
 }
 
-// consume notes what comes twice or out of order.
+// consume records duplicate and out-of-order messages.
 func (c *customer) consume(ctx context.Context, url string) error {
 	offsets, numbers := map[string]geo.Offset{}, map[string]int{}
 	return client.Consume(ctx, client.FollowConfig{URL: url, Log: Log}, func(r client.Received) error {
@@ -95,7 +95,7 @@ func (c *customer) count() int {
 	return len(c.seen)
 }
 
-// has says which of the messages that were made has not come.
+// has returns an error unless exactly the published messages were received.
 func (c *customer) has(shops []*shop) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -110,14 +110,13 @@ func (c *customer) has(shops []*shop) error {
 		}
 	}
 	if len(c.seen) != all {
-		return fmt.Errorf("I1: %s has %d messages, and %d were made", c.name, len(c.seen), all)
+		return fmt.Errorf("I1: %s has %d messages, but %d were published", c.name, len(c.seen), all)
 	}
 	return nil
 }
 
-// TestProgramsInGoThroughTheLossOfARegion: us-east is killed while programs produce and
-// consume there and elsewhere, and comes back. Each consumer gets each message once, and those
-// of one origin and queue in their order.
+// us-east is killed and restarted while applications produce and consume in all regions. Each consumer receives each
+// message once, in order per origin and queue.
 func TestProgramsInGoThroughTheLossOfARegion(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Configure: func(c *configs.Config) {
@@ -150,12 +149,12 @@ func TestProgramsInGoThroughTheLossOfARegion(t *testing.T) {
 	}
 	made := func() int { n, _ := shops[0].count(); return n }
 	away := func() int { _, n := shops[0].count(); return n }
-	atLeast("were made in us-east", made, 250)
+	atLeast("were published in us-east", made, 250)
 	r.Kill(t, "us-east")
-	atLeast("of us-east's were taken elsewhere", away, 150)
-	atLeast("have come to its consumer since", customers[0].count, customers[0].count()+150)
+	atLeast("of us-east were stored in other regions", away, 150)
+	atLeast("have reached its consumer", customers[0].count, customers[0].count()+150)
 	r.Restart(t, "us-east")
-	atLeast("were made in us-east's shop", made, made()+150)
+	atLeast("were published by the producer of us-east", made, made()+150)
 	close(quit)
 	for range shops {
 		if err := <-ended; err != nil {
@@ -171,8 +170,7 @@ func TestProgramsInGoThroughTheLossOfARegion(t *testing.T) {
 	t.Logf("%d messages, of which eu-west took %d in place of us-east", len(customers[0].seen), away())
 }
 
-// TestAProducerKnowsWhoHasItsMessage: while links are well, while they are cut, and when the
-// region is lost that took it.
+// Confirm reports the holders of a message with healthy links, during a partition, and after the origin is killed.
 func TestAProducerKnowsWhoHasItsMessage(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{})
@@ -218,7 +216,7 @@ func TestAProducerKnowsWhoHasItsMessage(t *testing.T) {
 	short, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
 	if answer, err := p.Confirm(short, ack, 1); !errors.Is(err, client.ErrUnconfirmed) || answer.Count() > 0 {
-		t.Errorf("nobody else can have it: %+v, %v", answer, err)
+		t.Errorf("confirmed during a partition: %+v, %v", answer, err)
 	}
 	r.Heal(t, "us-east", "eu-west")
 	confirmed(ack, 1)

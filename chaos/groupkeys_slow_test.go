@@ -18,10 +18,9 @@ import (
 	"geomq/geotest"
 )
 
-// TestSlowGroupWorksOncePerKey: us-east takes hundreds of messages whose acknowledgement is
-// lost on the way, and is killed before anybody else has them. Their producer, behind a
-// gateway, sends them again under the same ids, and eu-west takes them. When us-east is
-// back, both copies are everywhere; the group works on one of them.
+// us-east stores hundreds of messages whose acknowledgements are lost, and is killed before replicating them. The
+// producer retries with the same IDs through its gateway, and eu-west stores them. After us-east returns, both copies
+// exist everywhere, but the group processes only one.
 func TestSlowGroupWorksOncePerKey(t *testing.T) {
 	r := StartRegions(t, Options{Configure: func(c *configs.Config) { c.Failover.HomeAfter = 5 * time.Second }})
 	l := startLabour(t, r, 30*time.Second)
@@ -30,14 +29,14 @@ func TestSlowGroupWorksOncePerKey(t *testing.T) {
 	path := geotest.StartProxy(t, startGateway(t, r, home[0].Name))
 	p := startPersistent(t, path.Addr())
 	lost := stream(home[0].Name)
-	geotest.Await(t, 2*time.Minute, func(context.Context) error { // the work goes where members are
+	geotest.Await(t, 2*time.Minute, func(context.Context) error { // the log is assigned to a region that has members
 		if n := l.of(lost, away[0].Name, time.Time{}) + l.of(lost, away[1].Name, time.Time{}); n < 500 {
-			return fmt.Errorf("%d entries of %s are worked on", n, lost)
+			return fmt.Errorf("%d entries of %s are processed", n, lost)
 		}
 		return nil
 	})
 	r.isolate(t, home[0].Name)
-	after(t, 300*time.Millisecond) // what was under way has come, and is acknowledged
+	after(t, 300*time.Millisecond) // let in-flight messages arrive and be acknowledged
 	path.Lose(proxy.Downward)
 	after(t, 2*time.Second)
 	r.Kill(t, home[0].Name)
@@ -66,14 +65,14 @@ func TestSlowGroupWorksOncePerKey(t *testing.T) {
 				deliveries = append(deliveries, l.done[at]...)
 			}
 			if len(deliveries) == 0 {
-				return fmt.Errorf("I6: nobody has worked on %s, which stands at %v", key, stand)
+				return fmt.Errorf("I6: %s was never processed; it is stored at %v", key, stand)
 			}
 			if len(stand) > 1 {
 				copies++
 			}
 			if len(deliveries) > 1 {
 				twice++
-				t.Logf("%s at %v was worked on twice: %+v", key, stand, deliveries)
+				t.Logf("%s at %v was processed twice: %+v", key, stand, deliveries)
 			}
 		}
 		return nil
@@ -82,16 +81,16 @@ func TestSlowGroupWorksOncePerKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("%d messages, %d of them in the logs of two regions; %d entries were left out, %d messages worked on twice", len(places), copies, part.Repeats, twice)
+	t.Logf("%d messages, %d of them in two regions' logs; %d duplicates skipped, %d processed twice", len(places), copies, part.Repeats, twice)
 	if copies < 100 {
-		t.Errorf("only %d messages stand in two logs: that shows nothing", copies)
+		t.Errorf("only %d messages are in two logs, too few to test", copies)
 	}
 	if twice > copies/20 {
-		t.Errorf("I6: %d of %d messages that stand in two logs were worked on twice", twice, copies)
+		t.Errorf("I6: %d of the %d messages in two logs were processed twice", twice, copies)
 	}
 }
 
-// byKey says where each message stands. Publishing is over.
+// byKey returns the positions of each message. Publishing must have ended.
 func (l *labour) byKey(t *testing.T) map[string][]place {
 	t.Helper()
 	places := map[string][]place{}
@@ -108,8 +107,7 @@ func (l *labour) byKey(t *testing.T) map[string][]place {
 	return places
 }
 
-// persistent publishes 200 messages a second, each under its own id until somebody has
-// acknowledged it.
+// retryingProducer publishes 200 messages per second, and retries each with the same ID until it is acknowledged.
 type persistent struct {
 	js     jetstream.JetStream
 	ending context.CancelFunc
@@ -143,7 +141,6 @@ func startPersistent(t *testing.T, address string) *persistent {
 	return p
 }
 
-// publish tries for as long as it takes.
 func (p *persistent) publish(ctx context.Context, id string) {
 	for ctx.Err() == nil {
 		trying, cancel := context.WithTimeout(ctx, 3*time.Second)
@@ -179,7 +176,7 @@ func (p *persistent) await(t *testing.T, more int) {
 	})
 }
 
-// stop returns when all messages are acknowledged.
+// stop waits until all messages are acknowledged.
 func (p *persistent) stop() {
 	p.ending()
 	p.tries.Wait()

@@ -15,38 +15,35 @@ import (
 	"geomq/geotest"
 )
 
-// takenWithin is how long a lost region's work may lie.
+// maxTakeoverTime is how long a failed region's backlog may stay unprocessed.
 const takenWithin = 10 * time.Second
 
-// regionLoss is how a region goes while a group works, and how it comes back.
+// regionLoss describes how a region fails and recovers while a group is consuming.
 type regionLoss struct {
 	options    Options
 	hire       func(*labour, *testing.T, *Regions)
 	lose, back func(*Regions, testing.TB, string)
-	// apart says that the region's members go on meanwhile, at the same entries as those
-	// of its stand-in.
+	// partitioned is set if the region's members keep processing the same messages as those of the failover region.
 	apart bool
 }
 
-// TestSlowGroupWithoutARegion: us-east is killed under load, members in each region. Its
-// work goes on elsewhere, and comes home. Nothing is left out; what is worked on twice
-// was acknowledged in the last second, or is no more than may be under way.
+// us-east is killed under load, with members in every region. Its assignment fails over and back. No message is
+// skipped, and duplicates are limited to messages that were in flight or acknowledged in the last second.
 func TestSlowGroupWithoutARegion(t *testing.T) {
 	groupWithoutARegion(t, regionLoss{hire: (*labour).hire, lose: (*Regions).Kill, back: (*Regions).Restart})
 }
 
-// TestSlowMembersInGoWithoutARegion: the same with client.Work, behind gateways. Only what
-// was done in the last second is worked on twice, and what a member has in hand when its
-// connection moves.
+// The same with client.Work behind gateways. Duplicates are limited to messages processed in the last second, and those
+// in progress when a member's connection moves.
 func TestSlowMembersInGoWithoutARegion(t *testing.T) {
 	groupWithoutARegion(t, regionLoss{hire: (*labour).hireInGo, lose: (*Regions).Kill, back: (*Regions).Restart})
 }
 
-// hireInGo has client.Work work in each region, behind a gateway.
+// startGoMembers runs client.Work in each region, behind a gateway.
 func (l *labour) hireInGo(t *testing.T, r *Regions) {
 	t.Helper()
 	const atOnce = 4
-	l.exact, l.pending = true, 2*atOnce // in hand when a gateway takes a member elsewhere, and home
+	l.exact, l.pending = true, 2*atOnce // in progress at failover and at failback
 	for _, at := range l.regions {
 		l.watch(t, at)
 		cfg := client.WorkConfig{URL: startGateway(t, r, at.Name), Group: l.group, AtOnce: atOnce}
@@ -64,13 +61,12 @@ func (l *labour) hireInGo(t *testing.T, r *Regions) {
 	}
 }
 
-// watch notes which acknowledgements reach a region's broker, as client.Work does not
-// tell its caller.
+// watch records the acknowledgements that reach a region's broker, because client.Work does not report them.
 func (l *labour) watch(t *testing.T, at Region) {
 	t.Helper()
 	nc := connect(t, at).Conn()
 	_, err := nc.Subscribe("$JS.ACK.>", func(m *nats.Msg) {
-		m.Reply = m.Subject // there Metadata looks
+		m.Reply = m.Subject // Metadata parses the reply subject
 		if about, err := m.Metadata(); err == nil && about.Consumer == l.group && string(m.Data) == "+ACK" {
 			l.acked(place{about.Stream, about.Sequence.Stream})
 		}
@@ -83,7 +79,7 @@ func (l *labour) watch(t *testing.T, at Region) {
 	}
 }
 
-// acked notes that the newest work on an entry is acknowledged.
+// acked marks the latest delivery of a message as acknowledged.
 func (l *labour) acked(at place) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -92,7 +88,7 @@ func (l *labour) acked(at place) {
 	}
 }
 
-// ackedCount is how many entries are known to have been acknowledged.
+// ackedCount returns the number of messages with a confirmed acknowledgement.
 func (l *labour) ackedCount() (n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -104,17 +100,16 @@ func (l *labour) ackedCount() (n int) {
 	return n
 }
 
-// TestSlowGroupWithARegionCutOff: us-east is cut off from all others, and its members go
-// on. So do those of its stand-in: what both did is counted, and nothing is left out.
-// What was acknowledged more than a second before the cut, or after the return home,
-// comes once.
+// us-east is partitioned, and both its members and those of the failover region keep consuming. Duplicates are counted
+// and no message is skipped. Messages acknowledged more than a second before the partition, or after the failback, are
+// delivered once.
 func TestSlowGroupWithARegionCutOff(t *testing.T) {
 	groupWithoutARegion(t, regionLoss{
 		options: Options{CutGossip: true}, hire: (*labour).hire, lose: (*Regions).isolate, back: (*Regions).rejoin, apart: true,
 	})
 }
 
-// groupWithoutARegion has us-east lost and come back while a group works.
+// groupWithRegionDown fails and recovers us-east while a group is consuming.
 func groupWithoutARegion(t *testing.T, how regionLoss) {
 	r := StartRegions(t, how.options)
 	l := boundedLabour(t, r, 30*time.Second, 200)
@@ -130,7 +125,7 @@ func groupWithoutARegion(t *testing.T, how regionLoss) {
 	may := spell{from: killed.Add(-known), to: time.Now()}
 	taken := l.taken(t, region.Name, killed)
 	if taken > takenWithin {
-		t.Errorf("the work of the lost region lay for %s", taken)
+		t.Errorf("the takeover took %s", taken)
 	}
 	geotest.Await(t, 10*time.Second, func(ctx context.Context) error { return l.idle(ctx, lost) })
 	elsewhere := l.of(lost, l.regions[1].Name, killed) + l.of(lost, l.regions[2].Name, killed)
@@ -148,29 +143,28 @@ func groupWithoutARegion(t *testing.T, how regionLoss) {
 		t.Error(err)
 	}
 	if n := l.ackedCount(); n < entries*9/10 {
-		t.Errorf("of %d entries only %d are known to be acknowledged, which is too few to judge by", entries, n)
+		t.Errorf("of %d messages only %d have a confirmed acknowledgement, too few to test", entries, n)
 	}
 	if err := l.repeated(twice, []spell{may}); err != nil {
 		t.Errorf("%v\n(us-east was lost from %s to %s)", err, killed, returned)
 	}
-	t.Logf("%d entries; the work was taken over after %s, %d of them done elsewhere, home %s after the return; %d worked on twice, none skipped",
+	t.Logf("%d messages; takeover after %s, %d processed elsewhere, failback %s after the restart; %d processed twice, none skipped",
 		entries, taken, elsewhere, home, len(twice))
 }
 
-// await waits until a region has worked on so many of its own entries since then.
+// await waits until a region has processed want of its own messages since the given time.
 func (l *labour) await(t *testing.T, want int, region string, since time.Time) {
 	t.Helper()
 	geotest.Await(t, 30*time.Second, func(context.Context) error {
 		if n := l.of(stream(region), region, since); n < want {
-			return fmt.Errorf("%s has worked on %d of its own entries", region, n)
+			return fmt.Errorf("%s has processed %d of its own entries", region, n)
 		}
 		return nil
 	})
 }
 
-// TestSlowGroupThroughFaults: regions are killed, stopped and cut off in any order, one
-// at a time, while a group works. Nothing is left out, and in the end each region does
-// its own work.
+// Regions are killed, paused and partitioned at random, one at a time, while a group consumes. No message is skipped,
+// and every region fails back.
 func TestSlowGroupThroughFaults(t *testing.T) {
 	seed := geotest.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
@@ -194,7 +188,7 @@ func TestSlowGroupThroughFaults(t *testing.T) {
 		fault.lose(r, t, hit)
 		after(t, lasts)
 		fault.back(r, t, hit)
-		lost.to = time.Now().Add(lately) // who is cut off works on, beside the others
+		lost.to = time.Now().Add(lately) // a partitioned region keeps processing too
 		away = append(away, lost)
 		after(t, time.Duration(rng.IntN(12))*time.Second)
 	}

@@ -26,7 +26,7 @@ func TestSlowLabLinksAreBackAfterTheHeal(t *testing.T) {
 			})
 			r.Cut(t, "us-east", "eu-west", how)
 			<-time.After(cutFor)
-			next := map[string]uint64{} // what a link that moves data brings first
+			next := map[string]uint64{} // the first offset that each link must deliver
 			for origin, replica := range map[string]string{"us-east": "eu-west", "eu-west": "us-east"} {
 				stuck, err := load.end(t.Context(), replica, origin)
 				if err != nil {

@@ -14,7 +14,7 @@ import (
 	"geomq/geo/states"
 )
 
-// awaitFailover waits until eu-west stands in for us-east, and checks the reason.
+// awaitFailoverReason waits until us-east has failed over to eu-west, and checks the reason.
 func (r *Regions) awaitFailover(t *testing.T, reason string) {
 	t.Helper()
 	began := time.Now()

@@ -11,38 +11,35 @@ import (
 	"geomq/geo"
 )
 
-// Seen is what a reader saw at one offset: a digest of subject, key and body.
+// Seen is a digest of the subject, key and body that a reader observed at one offset.
 type Seen [16]byte
 
-// History collects what happened to one CommitLog: what its producer was told
-// and what readers saw in any region. It is safe for concurrent use.
+// History records the acknowledgements and reads of one CommitLog in all regions. It is safe for concurrent use.
 type History struct {
-	// Key names a message by its Nats-Msg-Id; nil takes the id itself. It is set
-	// before anything else.
+	// Key maps a Nats-Msg-Id to a key. If nil, the ID is the key. It must be set before first use.
 	Key func(id string) string
-	// Origin is the region whose log it is; only Harmed needs it.
+	// Origin is the region that writes the log. Only RecordDiskLoss needs it.
 	Origin string
 
 	mu      sync.Mutex
 	acked   map[string]uint64 // key → offset
 	sent    map[string]bool   // keys that were published, acknowledged or not
-	seen    map[uint64]sight  // by offset: what was shown there first, anywhere
+	seen    map[uint64]sight  // first observation of each offset in any region
 	shown   map[string]*witness
-	reading map[string]int // how many observe a region
+	reading map[string]int // number of readers by region
 	broken  []string
 }
 
-// sight is what a region has shown, and when.
+// observation is an entry that was read in a region at some time.
 type sight struct {
 	what   Seen
 	region string
 	at     time.Time
 }
 
-// String tells by whom and when.
 func (s sight) String() string { return s.region + " showed at " + s.at.UTC().Format(clock) }
 
-// clock is how times are written, as in what nodes log.
+// timeLayout matches the timestamps in node logs.
 const clock = "15:04:05.000"
 
 // NewHistory returns an empty History.
@@ -50,16 +47,15 @@ func NewHistory() *History {
 	return &History{acked: make(map[string]uint64), sent: make(map[string]bool), seen: make(map[uint64]sight), shown: make(map[string]*witness), reading: make(map[string]int)}
 }
 
-// Sent notes that a producer is about to publish the message with key. Once that
-// was called, a key that was never sent counts as a violation.
+// Sent records that the message with key is about to be published. After the first call, a key that was never sent is a
+// violation.
 func (h *History) Sent(key string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.sent[key] = true
 }
 
-// Acked notes that the producer was told that the message with key stands at
-// offset.
+// Acked records that the message with key was acknowledged at offset.
 func (h *History) Acked(key string, offset uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -70,7 +66,7 @@ func (h *History) Acked(key string, offset uint64) {
 	h.witness(h.Origin).saw(geo.Offset(offset), time.Now())
 }
 
-// Saw notes that a region showed something at offset.
+// Saw records that a region returned an entry at offset.
 func (h *History) Saw(region string, offset uint64, what Seen) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -114,7 +110,7 @@ func (h *History) AckCount() int {
 	return len(h.acked)
 }
 
-// SeenCount is the number of offsets at which something was seen.
+// SeenCount returns the number of offsets that were observed.
 func (h *History) SeenCount() int {
 	h.mu.Lock()
 	defer h.mu.Unlock()

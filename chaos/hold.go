@@ -15,11 +15,11 @@ import (
 	"geomq/geo"
 )
 
-// Holding is what one region holds of the CommitLog in the end.
+// Holding is one region's final copy of a CommitLog.
 type Holding struct {
 	Region  string
 	Entries []Held
-	// Epochs is the log's table as this region has it. What it skips are holes.
+	// Epochs is the region's epoch table for the log. Offsets that it skips are holes.
 	Epochs geo.Epochs
 }
 
@@ -30,10 +30,10 @@ type Held struct {
 	What   Seen
 }
 
-// keyHeaders are where an entry's key stands, at its origin and in a replica.
+// keyHeaders are the headers that hold an entry's key at the origin and in a replica.
 var keyHeaders = []string{"Nats-Msg-Id", "Gq-Nats-Msg-Id"}
 
-// See is what a reader sees of a message with that subject, Nats-Msg-Id and body.
+// See returns the digest of a message's subject, Nats-Msg-Id and body.
 func See(subject, id string, body []byte) Seen {
 	sum := sha256.New()
 	fmt.Fprintf(sum, "%d %d %s%s", len(subject), len(id), subject, id)
@@ -57,7 +57,7 @@ func (h *History) held(m jetstream.Msg) (Held, error) {
 	return e, nil
 }
 
-// name is what a message with that Nats-Msg-Id is called.
+// name returns the key for a Nats-Msg-Id.
 func (h *History) name(id string) string {
 	if h.Key != nil {
 		return h.Key(id)
@@ -65,13 +65,12 @@ func (h *History) name(id string) string {
 	return id
 }
 
-// Hold reads all that a region holds of stream, as any NATS client would.
+// Hold reads a region's whole copy of stream as a plain NATS client.
 func (h *History) Hold(ctx context.Context, region Region, stream string) (Holding, error) {
 	return h.holdWhole(ctx, region, stream, 0)
 }
 
-// holdWhole does so where there are n entries at least: who waits for them doesn't read the
-// others again and again.
+// holdAtLeast is like Hold, but fails without reading if the stream has fewer than n entries. This makes polling cheap.
 func (h *History) holdWhole(ctx context.Context, region Region, stream string, n int) (Holding, error) {
 	holding := Holding{Region: region.Name}
 	nc, err := nats.Connect(region.NATS, region.trust)
@@ -104,8 +103,7 @@ func (h *History) holdWhole(ctx context.Context, region Region, stream string, n
 	return holding, err
 }
 
-// holdPatiently does so as soon as the region answers. A stream that isn't there
-// holds nothing.
+// holdWithRetry retries Hold until the region responds. A missing stream counts as empty.
 func (h *History) holdPatiently(ctx context.Context, region Region, stream string) (Holding, error) {
 	holding := Holding{Region: region.Name}
 	err := children.Until(ctx, time.Minute, func(ctx context.Context) (err error) {
@@ -120,8 +118,8 @@ func (h *History) holdPatiently(ctx context.Context, region Region, stream strin
 	return holding, err
 }
 
-// lastEntry is the offset of the last entry in a log that ends at last: holes at
-// the end are what the latest epochs skipped.
+// lastEntry returns the offset of the last entry in a log that ends at last, ignoring trailing holes from the latest
+// epochs.
 func (h *Holding) lastEntry(last, first uint64) uint64 {
 	for _, e := range slices.Backward(h.Epochs) {
 		if last >= uint64(e.First) || uint64(e.PrevEnd) < first {
@@ -132,7 +130,7 @@ func (h *Holding) lastEntry(last, first uint64) uint64 {
 	return last
 }
 
-// metaEpochs is where a stream's metadata has the epoch table.
+// metaEpochs is the stream metadata key of the epoch table.
 const metaEpochs = "geomq.epochs"
 
 func epochsOf(c jetstream.StreamConfig) (geo.Epochs, error) {
@@ -143,8 +141,7 @@ func epochsOf(c jetstream.StreamConfig) (geo.Epochs, error) {
 	return geo.ParseEpochs(text)
 }
 
-// follow reads a stream, or what of it has one of the subjects, from its beginning
-// until each returns false.
+// follow reads a stream from the start, optionally filtered by subjects, until each returns false.
 func (h *History) follow(ctx context.Context, s jetstream.Stream, subjects []string, each func(Held) bool) error {
 	consumer, err := s.OrderedConsumer(ctx, jetstream.OrderedConsumerConfig{DeliverPolicy: jetstream.DeliverAllPolicy, FilterSubjects: subjects})
 	if err != nil {
@@ -170,9 +167,8 @@ func (h *History) follow(ctx context.Context, s jetstream.Stream, subjects []str
 	}
 }
 
-// Observe follows stream in a region and notes all that it shows under Topic,
-// through restarts of the region, until ctx ends. (Who reads without a filter may
-// see how geomq makes holes.)
+// Observe records all messages on Topic in a region's stream, across restarts, until ctx is cancelled. The filter hides
+// the placeholder entries that geomq uses to create holes.
 func (h *History) Observe(ctx context.Context, region Region, stream string) {
 	for ctx.Err() == nil {
 		h.observe(ctx, region, stream)
@@ -183,7 +179,7 @@ func (h *History) Observe(ctx context.Context, region Region, stream string) {
 	}
 }
 
-// observe ends with the first error: the region is being killed all the time.
+// observe returns on the first error, since the region is killed repeatedly.
 func (h *History) observe(ctx context.Context, region Region, stream string) {
 	nc, err := nats.Connect(region.NATS, region.trust, nats.NoReconnect())
 	if err != nil {
@@ -205,5 +201,5 @@ func (h *History) observe(ctx context.Context, region Region, stream string) {
 	_ = h.follow(ctx, s, []string{Topic}, func(seen Held) bool {
 		h.Saw(region.Name, seen.Offset, seen.What)
 		return ctx.Err() == nil
-	}) // its error is the region's death or the end of the test
+	}) // fails only when the region dies or the test ends
 }

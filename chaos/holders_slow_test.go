@@ -12,12 +12,12 @@ import (
 	"geomq/geotest"
 )
 
-// relayWithin is how soon data flow through another region after a cut. The test
-// leaves a busy machine half a second more.
+// relayTimeout is how soon replication resumes through another region after a cut, plus half a second for a busy
+// machine.
 const relayWithin = 5*time.Second + 500*time.Millisecond
 
-// The path between us-east and ap-south is cut; eu-west reaches both. ap-south goes
-// on receiving us-east's log from there, and returns to the origin after the heal.
+// The path between us-east and ap-south is cut, while eu-west reaches both. ap-south replicates us-east's log through
+// eu-west, and returns to the origin after the heal.
 func TestSlowARelayStandsInForACutPath(t *testing.T) {
 	t.Parallel()
 	for _, how := range []Cut{CutReset, CutBlackHole} {
@@ -51,8 +51,7 @@ func TestSlowARelayStandsInForACutPath(t *testing.T) {
 	}
 }
 
-// An origin is dead, and its replicas differ: whichever is ahead, they end up equal
-// without it.
+// The replicas of a dead origin converge without it, whichever of them is ahead.
 func TestSlowReplicasOfADeadOriginBecomeEqual(t *testing.T) {
 	t.Parallel()
 	for _, behind := range []string{"eu-west", "ap-south"} {
@@ -75,8 +74,7 @@ func TestSlowReplicasOfADeadOriginBecomeEqual(t *testing.T) {
 	}
 }
 
-// standsStill waits until nothing comes into region's replica any more, and
-// returns its end.
+// awaitStableEnd waits until a region's replica stops growing, and returns its last offset.
 func standsStill(t *testing.T, load *Workload, region, origin string) uint64 {
 	t.Helper()
 	var last uint64

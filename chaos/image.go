@@ -10,15 +10,14 @@ import (
 	"time"
 )
 
-// Image is a copy of a region's data folder, as a snapshot of its disk would hold.
+// Image is a point-in-time copy of a region's data directory, like a disk snapshot.
 type Image struct {
-	// Taken is when: what came later isn't in it.
+	// Taken is the time of the copy.
 	Taken  time.Time
 	folder string
 }
 
-// Image copies a region's data folder. A region that runs is halted (SIGSTOP)
-// meanwhile, so that the copy is of one moment.
+// Image copies a region's data directory. A running region is paused (SIGSTOP) to make the copy consistent.
 func (r *Regions) Image(t testing.TB, region string) *Image {
 	t.Helper()
 	s := r.site(t, region)
@@ -34,8 +33,8 @@ func (r *Regions) Image(t testing.TB, region string) *Image {
 	return i
 }
 
-// PutBack replaces all that a killed region kept by a copy of the image: the same
-// bytes in other files (with other inodes), as restoring a disk or cp makes them.
+// PutBack replaces the data directory of a killed region with a copy of the image. The files get new inodes, as after a
+// real restore.
 func (r *Regions) PutBack(t testing.TB, region string, i *Image) {
 	t.Helper()
 	r.Wipe(t, region)
@@ -44,12 +43,12 @@ func (r *Regions) PutBack(t testing.TB, region string, i *Image) {
 	}
 }
 
-// Wipe removes all that a killed region kept.
+// Wipe removes the data directory of a killed region.
 func (r *Regions) Wipe(t testing.TB, region string) {
 	t.Helper()
 	s := r.site(t, region)
 	if !s.ended() {
-		t.Fatalf("%s is still running: kill it before its data goes", region)
+		t.Fatalf("%s is still running: kill it before removing its data", region)
 	}
 	s.endRecorder(t)
 	if err := os.RemoveAll(s.data); err != nil {
@@ -57,8 +56,7 @@ func (r *Regions) Wipe(t testing.TB, region string) {
 	}
 }
 
-// awaitHalt returns when a process that was sent SIGSTOP has stopped. Where there
-// is no /proc to tell, that has to be taken on trust.
+// awaitHalt waits until a process has stopped after SIGSTOP. Without /proc it returns immediately.
 func awaitHalt(t testing.TB, process int) {
 	t.Helper()
 	path := fmt.Sprintf("/proc/%d/stat", process)
@@ -67,11 +65,11 @@ func awaitHalt(t testing.TB, process int) {
 		if err != nil {
 			return
 		}
-		// The state follows the name, which stands in brackets.
+		// The state follows the parenthesized name.
 		if _, rest, ok := strings.Cut(string(text), ") "); !ok || rest[0] == 'T' {
 			return
 		}
-		_ = syscall.Kill(process, 0) // gives the scheduler a turn
+		_ = syscall.Kill(process, 0) // yields to the scheduler
 	}
-	t.Fatalf("process %d goes on 10s after SIGSTOP", process)
+	t.Fatalf("process %d is still running 10s after SIGSTOP", process)
 }

@@ -34,7 +34,7 @@ func TestKill(t *testing.T) {
 	acks := filepath.Join(t.TempDir(), "acks")
 	importing := startImport(t, d, acks, geotest.Events(t, events))
 	share := time.Duration(events) * time.Millisecond / time.Duration(kills+1)
-	geotest.Await(t, time.Minute, func(context.Context) error { // who finds no broker at first gives up
+	geotest.Await(t, time.Minute, func(context.Context) error { // the import exits if its first connection fails
 		if info, err := os.Stat(acks); err != nil || info.Size() == 0 {
 			return fmt.Errorf("nothing is imported yet, %v", err)
 		}
@@ -75,7 +75,7 @@ func TestKill(t *testing.T) {
 		})
 	}
 	if got := h.AckCount(); got != events {
-		t.Errorf("the import was told of %d events, not %d", got, events)
+		t.Errorf("%d events were acknowledged, want %d", got, events)
 	}
 	if err := h.Check(holdings, placeOf); err != nil {
 		t.Error(err)
@@ -97,8 +97,8 @@ func startImport(t *testing.T, d *Dev, acks string, events []geotest.Event) *geo
 	return p
 }
 
-// feed writes ten events every ten milliseconds. A broken pipe ends it: the
-// import's own exit tells why.
+// feed writes ten events every ten milliseconds. It stops on a broken pipe, whose cause the import's exit status
+// reports.
 func feed(in io.WriteCloser, events []geotest.Event) {
 	defer in.Close()
 	ticker := time.NewTicker(10 * time.Millisecond)

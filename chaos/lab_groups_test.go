@@ -16,19 +16,19 @@ import (
 	"geomq/geotest"
 )
 
-// homePatience is how long regions may take to do their own work again after the last
-// heal: their logs are equal by then, and each lost one waits out its relapses.
+// failbackTimeout is how long regions may take to fail back after the last heal. It covers log convergence and the
+// backoff after repeated failures.
 const homePatience = 2 * time.Minute
 
-// lately is how old an acknowledgement may be that a lost region takes along. It is known
-// sooner (known), but not on every busy machine.
+// ackLossWindow is the maximum age of an acknowledgement that is lost with its region. It exceeds ackSyncDelay to allow
+// for busy machines.
 const lately = 3 * known
 
-// spell is a time from which a group may repeat what was acknowledged.
+// outage is a period whose acknowledged messages a group may redeliver.
 type spell struct{ from, to time.Time }
 
-// startGroup lets a consumer group work through what happens. Nobody is given up before
-// all regions take part.
+// startGroup starts a consumer group that runs through the faults. It first waits for all regions to join, because none
+// can be declared down before that.
 func (l *lab) startGroup() {
 	joined(l.t, l.regions, l.names()...)
 	l.labour = boundedLabour(l.t, l.regions, 5*time.Second, 200)
@@ -42,10 +42,10 @@ func (l *lab) names() (names []string) {
 	return names
 }
 
-// soonHome has lost regions come home sooner than by default, so that more can happen.
+// fastFailback shortens the failback delay, so that a run has more rounds.
 func soonHome(c *configs.Config) { c.Failover.HomeAfter = time.Second }
 
-// loss takes a whole region away.
+// loss returns a fault that fails a whole region.
 func loss(name string, lose, back func(*Regions, testing.TB, string)) func(*lab) fault {
 	return func(l *lab) fault {
 		region := l.anyRegion()
@@ -60,12 +60,12 @@ func loss(name string, lose, back func(*Regions, testing.TB, string)) func(*lab)
 	}
 }
 
-// command has a person give an order about a region, whatever else happens to it. It may
-// be refused, and need not be carried out before the round ends.
+// command returns a fault that runs an operator command on a region, regardless of its state. The command may be
+// refused, or finish after the round.
 func command(line string) func(*lab) fault {
 	return func(l *lab) fault {
 		region := l.anyRegion()
-		return fault{name: line, target: "the orders for " + region, end: func() {},
+		return fault{name: line, target: "operations on " + region, end: func() {},
 			begin: func() {
 				args := append(strings.Fields(strings.ReplaceAll(line, "REGION", region)), "--admin", l.regions.admins())
 				if !strings.Contains(line, "--dry-run") {
@@ -76,8 +76,8 @@ func command(line string) func(*lab) fault {
 	}
 }
 
-// comeHome waits until all orders have been answered, and each region does its own work
-// again. Those that were drained are told to, and those that were taken out are added.
+// awaitFailback waits until all commands have exited and every region has failed back. It fails back drained regions
+// and adds removed ones.
 func (l *lab) comeHome() {
 	l.t.Helper()
 	for _, p := range l.orders {
@@ -98,7 +98,7 @@ func (l *lab) comeHome() {
 					err = fmt.Errorf("%s says: %s", at, s)
 				}
 				if err != nil {
-					for _, order := range [][]string{{"failback"}, {"region", "add"}} { // refused until it has caught up, or where it is none
+					for _, order := range [][]string{{"failback"}, {"region", "add"}} { // refused until the region has caught up, or if it does not apply
 						if out, code := geotest.Run(l.t, append(order, about, "--yes", "--admin", l.regions.admins())...); code != 0 {
 							err = fmt.Errorf("%w\n%s", err, out)
 						}
@@ -124,8 +124,8 @@ func failureOf(p *geotest.Process) string {
 	return ": " + out[strings.LastIndexByte(out, '\n')+1:]
 }
 
-// accountFor says what the group did twice. It may have left nothing out, and repeated
-// nothing that was acknowledged while all regions were well, whatever people ordered.
+// checkGroup counts the group's duplicates. It checks that no message was skipped, and that no message acknowledged
+// while all regions were up was redelivered, regardless of operations.
 func (l *lab) accountFor() {
 	entries, twice, err := l.labour.account(l.t.Context(), homePatience)
 	l.fails(err)

@@ -12,7 +12,7 @@ import (
 	"geomq/geotest"
 )
 
-// TestSlowLab gives every mix of faults GEOMQ_LAB_SECONDS, 20 if that is not set.
+// TestSlowLab runs every fault mix for GEOMQ_LAB_SECONDS, 20 by default.
 func TestSlowLab(t *testing.T) {
 	for _, m := range mixes {
 		t.Run(m.name, func(t *testing.T) {

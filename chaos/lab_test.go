@@ -12,15 +12,14 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// TestLab is the fault lab in short: everything at once, for a few seconds.
-// TestSlowLab gives every mix its time.
+// TestLab runs the mix of all faults for a few seconds. TestSlowLab runs every mix for longer.
 func TestLab(t *testing.T) {
 	sidebyside.Long(t)
 	mixes[len(mixes)-1].run(t, geotest.Seed(t), 6*time.Second)
 }
 
-// healPatience is how long replicas may take to be equal after the last heal
-// (I9). What a lab's few regions are behind, loopback carries in no time.
+// convergeTimeout is how long replicas may take to converge after the last heal (I9). Transferring the backlog over
+// loopback takes almost no time.
 const healPatience = 30 * time.Second
 
 // lab is one deployment under one mix of faults.
@@ -31,9 +30,8 @@ type lab struct {
 	rng     *rand.Rand
 	result  *result
 	labour  *labour            // or nil
-	orders  []*geotest.Process // that people gave, and that may not be carried out yet
-	// away are the times in which a region was lost, or not home yet. The last one has
-	// no end while one is.
+	orders  []*geotest.Process // operator commands that may still be running
+	// outages are the periods from a region's failure to its failback. The last one has no end while a region is down.
 	away []spell
 
 	features    *featureWorkload // or nil
@@ -41,13 +39,12 @@ type lab struct {
 	pausedLinks []string
 }
 
-// run harms a deployment under load for at least that long, heals it, and checks
-// that nothing that it promises was broken.
+// run injects faults under load for at least duration, heals the deployment and checks the invariants.
 func (m mix) run(t *testing.T, seed uint64, duration time.Duration) {
 	m.into(t, newResult(m.name, seed, duration))
 }
 
-// into does so and notes in r what came of it; r is complete when t has ended.
+// into is like run, but records the outcome in r, which is complete when t has ended.
 func (m mix) into(t *testing.T, r *result) {
 	l := &lab{t: t, rng: rand.New(rand.NewPCG(r.Seed, 0)), result: r}
 	duration := time.Duration(r.Seconds * float64(time.Second))
@@ -64,7 +61,7 @@ func (m mix) into(t *testing.T, r *result) {
 	}
 	l.load = StartWorkload(t, l.regions, rate, r.Seed)
 	l.load.Include(t, l.regions.Slaves()...)
-	l.recover() // what no other region has ever held can be lost with a disk, its offsets included
+	l.recover() // a log that was never replicated can lose even its offsets with a disk
 	m.weather(l)
 	for began := time.Now(); time.Since(began) < duration && !t.Failed(); {
 		round(m)
@@ -85,7 +82,7 @@ func (m mix) into(t *testing.T, r *result) {
 	}
 }
 
-// judge lets the checker say which promise was broken, whatever failed before.
+// check runs the checker, even after earlier failures.
 func (l *lab) judge() {
 	l.load.Excuse(l.t, l.regions)
 	account, err := l.load.Judge(l.t.Context(), l.regions.ledgers(l.t))
@@ -93,7 +90,7 @@ func (l *lab) judge() {
 	l.result.account(l.load, account)
 }
 
-// fails notes what went wrong; the lab goes on.
+// recordError records a non-nil error without stopping the run.
 func (l *lab) fails(err error) {
 	l.t.Helper()
 	if err != nil {
@@ -102,9 +99,8 @@ func (l *lab) fails(err error) {
 	}
 }
 
-// round begins up to m.atOnce faults, one after the other, and ends them in
-// another order. Half of the rounds wait until all replicas have caught up, and
-// those do that had a fault which is to be alone.
+// round begins up to m.maxFaults faults in sequence and ends them in random order. It waits for all replicas to catch
+// up in half of the rounds, and after any fault that runs alone.
 func (l *lab) round(m mix) {
 	var active []fault
 	taken := map[string]bool{}
@@ -138,7 +134,7 @@ func (l *lab) between(least, most time.Duration) time.Duration {
 	return least + time.Duration(l.rng.Int64N(int64(most-least)))
 }
 
-// sleep lets the load run. A region that dies of itself meanwhile fails the test.
+// sleep lets the workload run. The test fails if a region exits unexpectedly.
 func (l *lab) sleep(d time.Duration) {
 	l.t.Helper()
 	select {
@@ -171,7 +167,7 @@ func (l *lab) recover() {
 	l.result.recovered(time.Since(began))
 }
 
-// calm ends delays and slices.
+// resetNetwork removes latency and fragmentation.
 func (l *lab) calm() {
 	for _, p := range l.pairs() {
 		l.regions.Delay(l.t, p[0], p[1], 0)
@@ -179,7 +175,7 @@ func (l *lab) calm() {
 	}
 }
 
-// verified lets geomq itself compare all holders.
+// verified runs `geomq verify` until all holders are equal.
 func (l *lab) verified() error {
 	return children.Until(l.t.Context(), healPatience, func(context.Context) error {
 		out, code := geotest.Run(l.t, "verify", "--admin", l.regions.All()[0].Admin)
@@ -190,7 +186,7 @@ func (l *lab) verified() error {
 	})
 }
 
-// pairs are regions with paths between them that can be harmed.
+// pairs returns the pairs of regions that have proxies between them.
 func (l *lab) pairs() [][2]string {
 	var pairs [][2]string
 	all := l.regions.All()
@@ -204,7 +200,7 @@ func (l *lab) pairs() [][2]string {
 	return pairs
 }
 
-// tell shows what was done to the regions where the test failed.
+// logFaults logs the injected faults if the test failed.
 func (l *lab) tell() {
 	if l.t.Failed() {
 		l.t.Logf("faults so far: %s", l.result.told())

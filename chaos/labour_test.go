@@ -20,61 +20,58 @@ import (
 	"geomq/geotest"
 )
 
-// known is how old an acknowledgement must be for all regions to know of it.
+// ackSyncDelay is how long an acknowledgement takes to reach all regions.
 const known = time.Second
 
-// labour is a consumer group over the logs of all regions, and what its members did
-// with each entry.
+// groupWorkload runs a consumer group on the logs of all regions and records every delivery.
 type labour struct {
 	group   string
 	regions []Region
-	// pending is how many entries of a log may be under way to members; hands how many
-	// members each region has for a log.
+	// pending limits the in-flight messages per log. members is the number of members per region and log.
 	pending, hands int
-	// exact says that members have next to nothing under way, as those of client.Work: what they
-	// did shortly before a region was lost counts as acknowledged then.
+	// exact is set if members have almost nothing in flight, as with client.Work. A message processed just before a
+	// region failed then counts as acknowledged at that time.
 	exact bool
-	node  *admin.Client // of the second region: the first one is what tests lose
-	// takes is how long members work on an entry, in nanoseconds.
+	node  *admin.Client // of the second region, because tests fail the first
+	// processingTime is the time per message, in nanoseconds.
 	takes atomic.Int64
 
 	mu   sync.Mutex
 	done map[place][]delivery
 }
 
-// place is where an entry stands.
+// position identifies a message in a stream.
 type place struct {
 	stream string
 	offset uint64
 }
 
-// delivery is one member's work on an entry.
+// delivery is one member's processing of a message.
 type delivery struct {
 	region string
 	began  time.Time
-	acked  time.Time // when the broker had confirmed that it is done; zero: it has not
-	asked  time.Time // when the member asked for it and others, if that is known
+	acked  time.Time // when the broker confirmed the acknowledgement, or zero
+	asked  time.Time // when the member requested the batch, if known
 }
 
-// late tells whether a member did what it had got before somebody else finished it: its
-// region was lost meanwhile, and nobody could tell it.
+// late reports whether the member fetched the message before another member finished it, and could not learn of that
+// because its region was down.
 func (s delivery) late(finished time.Time) bool {
 	return s.acked.IsZero() && !s.asked.IsZero() && s.asked.Before(finished)
 }
 
-// through tells whether a member had got the entry before its region was lost, and did it when
-// that was back.
+// spans reports whether the member fetched the message before the outage ended and processed it afterwards.
 func (s delivery) through(away spell) bool {
 	return !s.asked.IsZero() && s.asked.Before(away.to) && s.began.After(away.to)
 }
 
-// startLabour makes a group of scope once that has no members yet.
+// startGroupWorkload creates a group of scope once, without members.
 func startLabour(t *testing.T, r *Regions, ackWait time.Duration) *labour {
 	t.Helper()
 	return boundedLabour(t, r, ackWait, 1000)
 }
 
-// boundedLabour does so for a group that may have so many entries of a log under way.
+// boundedGroupWorkload is like startGroupWorkload, with a limit on the in-flight messages per log.
 func boundedLabour(t *testing.T, r *Regions, ackWait time.Duration, pending int) *labour {
 	t.Helper()
 	l := &labour{group: "BILLING", regions: r.All(), pending: pending, hands: 1, done: map[place][]delivery{}}
@@ -89,7 +86,7 @@ func boundedLabour(t *testing.T, r *Regions, ackWait time.Duration, pending int)
 	return l
 }
 
-// atWork is a group with members in each region.
+// runningGroup creates a group with members in every region.
 func atWork(t *testing.T, r *Regions) *labour {
 	t.Helper()
 	l := boundedLabour(t, r, 5*time.Second, 200)
@@ -97,13 +94,13 @@ func atWork(t *testing.T, r *Regions) *labour {
 	return l
 }
 
-// hire has members in each region work on the logs of all origins until the test ends.
+// startMembers starts members in every region that consume all origins until the test ends.
 func (l *labour) hire(t *testing.T, _ *Regions) {
 	t.Helper()
 	l.employ(t, l.regions)
 }
 
-// employ has members in some regions do so.
+// startMembersIn starts members in the given regions.
 func (l *labour) employ(t *testing.T, regions []Region) {
 	t.Helper()
 	for _, at := range regions {
@@ -119,7 +116,7 @@ func (l *labour) employ(t *testing.T, regions []Region) {
 	}
 }
 
-// employOnPlainName starts members in each region that know only the log's plain name, and fetch all origins through it.
+// startMembersOnPlainName starts members in each region that fetch all origins through the log's plain name.
 func (l *labour) employOnPlainName(t *testing.T) {
 	t.Helper()
 	for _, at := range l.regions {
@@ -167,22 +164,22 @@ func (l *labour) workOn(ctx context.Context, m jetstream.Msg, s delivery) {
 	l.note(place{meta.Stream, meta.Sequence.Stream}, s)
 }
 
-// toil lasts as long as work on an entry does.
+// simulateWork sleeps for processingTime.
 func (l *labour) toil() {
 	if takes := l.takes.Load(); takes > 0 {
 		<-time.After(time.Duration(takes))
 	}
 }
 
-// fallBehind makes work take so long that a region has at least so many entries of its own
-// to do. Who calls it ends that (takes).
+// buildBacklog slows processing until a region has the given backlog of its own messages. The caller resets
+// processingTime.
 func (l *labour) fallBehind(t *testing.T, region string, entries uint64) {
 	t.Helper()
 	l.takes.Store(int64(20 * time.Millisecond))
 	geotest.Await(t, time.Minute, func(ctx context.Context) error {
 		p, err := l.part(ctx, stream(region))
 		if err == nil && (p.Region != geo.Region(region) || p.Left < entries) {
-			err = fmt.Errorf("%s has %d entries of %s to do", p.Region, p.Left, p.Log)
+			err = fmt.Errorf("%s has a backlog of %d on %s", p.Region, p.Left, p.Log)
 		}
 		return err
 	})
@@ -194,7 +191,7 @@ func (l *labour) note(at place, s delivery) {
 	l.done[at] = append(l.done[at], s)
 }
 
-// of counts what a region has begun on a log since then.
+// of counts the deliveries of a log in a region since the given time.
 func (l *labour) of(stream, region string, since time.Time) (n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -208,7 +205,7 @@ func (l *labour) of(stream, region string, since time.Time) (n int) {
 	return n
 }
 
-// part is what the group does on a log, as the second region knows it.
+// part returns the group's state on a log, as seen by the second region.
 func (l *labour) part(ctx context.Context, log string) (admin.GroupPart, error) {
 	groups, err := l.node.Groups(ctx)
 	if err != nil {
@@ -221,15 +218,15 @@ func (l *labour) part(ctx context.Context, log string) (admin.GroupPart, error) 
 			}
 		}
 	}
-	return admin.GroupPart{}, fmt.Errorf("nobody is known to work on %s", log)
+	return admin.GroupPart{}, fmt.Errorf("%s is not assigned to any region", log)
 }
 
-// atHome says which region does not do its own work.
+// checkFailedBack returns an error if a region's log is assigned to another region.
 func (l *labour) atHome(ctx context.Context, regions ...Region) error {
 	for _, region := range regions {
 		p, err := l.part(ctx, stream(region.Name))
 		if err == nil && p.Region != geo.Region(region.Name) {
-			err = fmt.Errorf("%s works on %s", p.Region, p.Log)
+			err = fmt.Errorf("%s is assigned %s", p.Region, p.Log)
 		}
 		if err != nil {
 			return err
@@ -238,7 +235,7 @@ func (l *labour) atHome(ctx context.Context, regions ...Region) error {
 	return nil
 }
 
-// idle says where something is left to do.
+// idle returns an error if a log has a backlog.
 func (l *labour) idle(ctx context.Context, logs ...string) error {
 	for _, log := range logs {
 		p, err := l.part(ctx, log)
@@ -252,8 +249,8 @@ func (l *labour) idle(ctx context.Context, logs ...string) error {
 	return nil
 }
 
-// account waits until each region does its own work and nothing is left, and returns how
-// many entries there are and which of them were worked on twice. Publishing is over.
+// account waits until every region has failed back and has no backlog. It returns the number of messages and those that
+// were processed twice. Publishing must have ended.
 func (l *labour) account(ctx context.Context, patience time.Duration) (entries int, twice []place, err error) {
 	var logs []string
 	all := map[place]Seen{}
@@ -274,29 +271,29 @@ func (l *labour) account(ctx context.Context, patience time.Duration) (entries i
 		}
 		var skipped []place
 		if skipped, twice = l.compare(all); len(skipped) > 0 {
-			return fmt.Errorf("I6: nothing is left, it is said, and %d entries were never worked on, the first is %v", len(skipped), skipped[0])
+			return fmt.Errorf("I6: no backlog is reported, but %d messages were never processed, starting with %v", len(skipped), skipped[0])
 		}
 		return nil
 	})
 	return len(all), twice, err
 }
 
-// judge waits until all work is done, and expects that nothing was left out, and that what came
-// again is explained by the times at which regions were lost.
+// check waits until all messages are processed, and checks that none was skipped and that the outages explain all
+// redeliveries.
 func (l *labour) judge(t *testing.T, away ...spell) {
 	t.Helper()
 	entries, twice, err := l.account(t.Context(), homePatience)
 	if err = errors.Join(err, l.repeated(twice, away)); err != nil {
 		t.Errorf("%v\n(regions were lost at %v)", err, away)
 	}
-	t.Logf("the group has worked on %d entries, %d of them twice", entries, len(twice))
+	t.Logf("the group has processed %d entries, %d of them twice", entries, len(twice))
 }
 
-// justNow is when what a group finished may come again: a region is lost at this moment.
+// outageNow returns the redelivery window for a region that fails now.
 func justNow() spell { return spell{from: time.Now().Add(-lately), to: time.Now().Add(known)} }
 
-// repeated says what was worked on again although it had been acknowledged while all regions
-// were well, and where more came again without an acknowledgement than can have been under way.
+// checkRedeliveries reports messages that were redelivered although they were acknowledged outside all outages, and
+// logs with more unacknowledged redeliveries than could have been in flight.
 func (l *labour) repeated(twice []place, away []spell) error {
 	found := violations{}
 	open := map[string]int{} // by log
@@ -317,20 +314,20 @@ func (l *labour) repeated(twice []place, away []spell) error {
 			case s.acked.IsZero(), slices.ContainsFunc(away, again.through):
 				open[at.stream]++
 			default:
-				found.add("I6", "I6: %v was acknowledged in %s at %s, and came again in %s at %s", at, s.region, s.acked, again.region, again.began)
+				found.add("I6", "I6: %v was acknowledged in %s at %s, and redelivered in %s at %s", at, s.region, s.acked, again.region, again.began)
 			}
 		}
 	}
 	for log, entries := range open {
 		if most := l.pending * max(1, len(away)); entries > most {
-			found.add("I6", "I6: %d entries of %s came again that nobody had acknowledged; %d can have been under way", entries, log, most)
+			found.add("I6", "I6: %d unacknowledged messages of %s were redelivered, but at most %d were in flight", entries, log, most)
 		}
 	}
 	return found.err()
 }
 
-// taken waits until another region's members work on a region's log, where something must
-// be left to do, and returns how long after its loss that is.
+// awaitTakeover waits until another region processes the log of region, which must have a backlog. It returns the time
+// since lost.
 func (l *labour) taken(t *testing.T, region string, lost time.Time) time.Duration {
 	t.Helper()
 	geotest.Await(t, time.Minute, func(ctx context.Context) error {
@@ -339,15 +336,15 @@ func (l *labour) taken(t *testing.T, region string, lost time.Time) time.Duratio
 			err = fmt.Errorf("%s still works on %s", p.Region, p.Log)
 		}
 		if err == nil && l.of(p.Log, string(p.Region), lost) == 0 {
-			err = fmt.Errorf("nobody in %s has begun to work on %s", p.Region, p.Log)
+			err = fmt.Errorf("no member in %s has started on %s", p.Region, p.Log)
 		}
 		return err
 	})
 	return time.Since(lost)
 }
 
-// compare finds what nobody has worked on, and what was begun again. Of a message that
-// stands in the logs of two regions one copy is enough.
+// compare returns the messages that were skipped and those that were redelivered. For a message in two regions' logs,
+// processing one copy is enough.
 func (l *labour) compare(all map[place]Seen) (skipped, twice []place) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -14,21 +14,20 @@ import (
 	"geomq/geotest"
 )
 
-// lan is a network of hosts on this machine, each a network namespace of its own, with the
-// test at one end. A host can vanish: what is sent to it and what it sends is lost, and
-// nobody is told, while everything on it runs on.
+// lan is a bridge that connects the test to hosts in separate network namespaces. A host can be disconnected: its
+// packets are dropped silently while its processes keep running.
 type lan struct {
 	t     testing.TB
 	name  string
 	count int
 }
 
-// host is one of them.
+// host is a network namespace on a lan.
 type host struct {
 	lan *lan
-	// name is the namespace's, port that of its end in the network.
+	// name is the namespace, and port its interface on the bridge.
 	name, port string
-	// address is without a port.
+	// address is the IP address.
 	address string
 }
 
@@ -37,9 +36,9 @@ var lans atomic.Int32
 func newLAN(t testing.TB) *lan {
 	t.Helper()
 	if os.Geteuid() != 0 {
-		t.Skip("SKIPPED: hosts of their own are made by root only")
+		t.Skip("SKIPPED: only root can create network namespaces")
 	}
-	// What was named so before may take a moment to go.
+	// Use a new name, because a deleted interface may linger.
 	l := &lan{t: t, name: fmt.Sprintf("gq%dn%d", os.Getpid(), lans.Add(1))}
 	if out, err := exec.Command("ip", "link", "add", l.name, "type", "bridge").CombinedOutput(); err != nil {
 		t.Skipf("SKIPPED: no network can be made here: %v\n%s", err, out)
@@ -56,8 +55,8 @@ func (l *lan) address(i int) string {
 }
 func mac(i int) string { return fmt.Sprintf("02:00:00:00:00:%02x", i+1) }
 
-// most is how many hosts a lan may have: each knows the others from the start, so that one
-// that has vanished isn't missed by the network itself.
+// maxHosts limits the hosts on a lan. All have static neighbour entries, so that ARP does not reveal a disconnected
+// host.
 const most = 9
 
 func (l *lan) host() *host {
@@ -97,7 +96,7 @@ func (h *host) start(t testing.TB, args ...string) *geotest.Process {
 func (h *host) vanish() { h.lan.ip("link", "set", h.port, "nomaster") }
 func (h *host) appear() { h.lan.ip("link", "set", h.port, "master", h.lan.name) }
 
-// settle has a node listen on the host, at the ports that are the default.
+// configure makes a node listen on the host's default ports.
 func (h *host) settle(c *configs.Config) {
 	at := func(port int) string { return fmt.Sprintf("%s:%d", h.address, port) }
 	c.Listen = configs.Listen{NATS: at(4222), Cluster: at(6222), Gossip: at(7946), Admin: at(8300)}

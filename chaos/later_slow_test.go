@@ -18,8 +18,8 @@ import (
 	"geomq/geotest"
 )
 
-// TestSlowMessagesWaitInARegionThatIsCutOff: it goes on sending them, and so does who stands in for it. Each log has
-// them once, and nobody sends any again when the regions hear each other.
+// A partitioned region and its failover region both deliver its delayed messages. Each log has them once, and none is
+// delivered again after the heal.
 func TestSlowMessagesWaitInARegionThatIsCutOff(t *testing.T) {
 	p := postpone(t, 500, 14*time.Millisecond, Options{CutGossip: true})
 	p.isolate(t, "us-east")
@@ -27,11 +27,10 @@ func TestSlowMessagesWaitInARegionThatIsCutOff(t *testing.T) {
 	t.Logf("the last one came %s late", late)
 	p.rejoin(t, "us-east")
 	p.atHome(t)
-	t.Logf("I2: %d messages stand in two logs", p.twice(t))
+	t.Logf("I2: %d messages are in two logs", p.twice(t))
 }
 
-// TestSlowMessagesWaitThroughAnOldDisk: us-east gets a copy of its disk back that is older than some messages, and than
-// what was sent since.
+// us-east is restored from a disk image that predates some delayed messages and deliveries.
 func TestSlowMessagesWaitThroughAnOldDisk(t *testing.T) {
 	p := postpone(t, 500, 14*time.Millisecond, Options{})
 	image := p.Image(t, "us-east")
@@ -43,8 +42,8 @@ func TestSlowMessagesWaitThroughAnOldDisk(t *testing.T) {
 	p.Restart(t, "us-east")
 	p.come(t, time.Time{})
 	p.atHome(t)
-	if twice := p.twice(t); twice > 10 { // us-east may have sent a few, and told nobody
-		t.Errorf("I2: %d messages stand in two logs", twice)
+	if twice := p.twice(t); twice > 10 { // us-east may have delivered a few without replicating them
+		t.Errorf("I2: %d messages are in two logs", twice)
 	}
 }
 
@@ -125,12 +124,12 @@ func TestSlowCommitSurvivesAStall(t *testing.T) {
 	}
 }
 
-// BenchmarkMessagesWait says how late messages come of which 500 are due each second: half of them, and the last one after
-// their region was killed.
+// BenchmarkDelayedLatency measures delivery lateness at 500 due messages per second: the median, and the maximum after
+// their region is killed.
 //
-//	go test -tags slow -run - -bench MessagesWait -benchtime 1x ./chaos
+//	go test -tags slow -run - -bench DelayedLatency -benchtime 1x ./chaos
 func BenchmarkMessagesWait(b *testing.B) {
-	b.Setenv("GOGC", "") // which tests set: then geomq leaves its heap to that
+	b.Setenv("GOGC", "") // tests set GOGC, which disables geomq's own GC tuning
 	const n = 20_000
 	for b.Loop() {
 		p := postpone(b, n, 2*time.Millisecond, Options{})
@@ -148,9 +147,9 @@ func BenchmarkMessagesWait(b *testing.B) {
 	}
 }
 
-// BenchmarkAMillionWait says how long a region where a million messages wait takes from its start until it sends one.
+// BenchmarkDelayedStartup measures the time from startup to the first delivery with a million pending messages.
 //
-//	go test -tags slow -run - -bench AMillionWait -benchtime 1x ./chaos
+//	go test -tags slow -run - -bench DelayedStartup -benchtime 1x ./chaos
 func BenchmarkAMillionWait(b *testing.B) {
 	b.Setenv("GOGC", "")
 	r := StartRegions(b, Options{Regions: []string{"us-east"}, Configure: postpones})

@@ -17,14 +17,14 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// postponed are messages that wait in us-east, one due after the other.
+// delayedLoad is a deployment with delayed messages in us-east that become due one after another.
 type postponed struct {
 	*Regions
 	clients map[string]jetstream.JetStream // by region
 	due     map[string]time.Time           // by id
 }
 
-// postpone has n messages wait, and returns when the first have come. All regions have them.
+// startDelayed schedules n messages, and returns once all are replicated and the first are delivered.
 func postpone(t testing.TB, n int, every time.Duration, o Options) *postponed {
 	t.Helper()
 	o.Configure = postpones
@@ -34,7 +34,7 @@ func postpone(t testing.TB, n int, every time.Duration, o Options) *postponed {
 		p.clients[region.Name] = connect(t, region)
 	}
 	joined(t, r, "us-east", "eu-west", "ap-south")
-	p.publish(t, "first", later.DeliverAfter, "0s") // from then on us-east takes them
+	p.publish(t, "first", later.DeliverAfter, "0s") // waits until us-east accepts delayed messages
 	begin := time.Now().Add(3*time.Second + time.Duration(n)*time.Millisecond).Truncate(time.Millisecond)
 	acks := make([]jetstream.PubAckFuture, n)
 	for i := range acks {
@@ -70,19 +70,19 @@ func toCome(id string, headers ...string) *nats.Msg {
 	return m
 }
 
-// elsewhere waits until eu-west has what waits in us-east.
+// awaitReplicated waits until eu-west has the pending messages of us-east.
 func (p *postponed) elsewhere(t testing.TB, last uint64) {
 	t.Helper()
 	geotest.Await(t, 20*time.Second, func(ctx context.Context) error {
 		held, err := p.clients["eu-west"].Stream(ctx, "ORDERS-LATER@us-east")
 		if err == nil && held.CachedInfo().State.LastSeq < last {
-			err = errors.New("eu-west lacks some")
+			err = errors.New("eu-west has not caught up")
 		}
 		return err
 	})
 }
 
-// some waits until us-east has sent n.
+// awaitCount waits until us-east has delivered n messages.
 func (p *postponed) some(t testing.TB, n int) {
 	t.Helper()
 	geotest.Await(t, time.Minute, func(ctx context.Context) error {
@@ -93,7 +93,7 @@ func (p *postponed) some(t testing.TB, n int) {
 	})
 }
 
-// count is how many messages a region has of another one's log.
+// count returns the number of messages in a region's copy of the log of origin.
 func (p *postponed) count(ctx context.Context, at, origin string) int {
 	s, err := p.clients[at].Stream(ctx, stream(origin))
 	if err != nil {
@@ -102,7 +102,7 @@ func (p *postponed) count(ctx context.Context, at, origin string) int {
 	return int(s.CachedInfo().State.Msgs)
 }
 
-// publish has a message wait in us-east, and returns at which offset.
+// publish schedules a message in us-east and returns its offset.
 func (p *postponed) publish(t testing.TB, id string, headers ...string) (offset uint64) {
 	t.Helper()
 	geotest.Await(t, time.Minute, func(ctx context.Context) error {
@@ -115,8 +115,8 @@ func (p *postponed) publish(t testing.TB, id string, headers ...string) (offset 
 	return offset
 }
 
-// come waits until each message stands in some region's log, as another region than us-east has it, and returns how late
-// the last one was. What was due before us-east was lost may stand in its log alone, and is missing then.
+// awaitDelivered waits until eu-west has every message in some origin's log, and returns the maximum lateness. Messages
+// that were due before us-east failed may exist only there, and are returned as missing.
 func (p *postponed) come(t testing.TB, lost time.Time) (late time.Duration, missing []string) {
 	t.Helper()
 	wanted := 0
@@ -154,7 +154,7 @@ func (p *postponed) come(t testing.TB, lost time.Time) (late time.Duration, miss
 	return late, missing
 }
 
-// atHome waits until us-east sends its messages again, which knows then what was sent before.
+// awaitFailback waits until us-east delivers again, which implies that it knows the earlier deliveries.
 func (p *postponed) atHome(t testing.TB) {
 	t.Helper()
 	p.AwaitStanding(t, time.Minute, "us-east", "us-east", "us-east", "eu-west")
@@ -167,7 +167,7 @@ func (p *postponed) atHome(t testing.TB) {
 	})
 }
 
-// twice is how many messages stand in the logs of two regions. None may be in no log.
+// duplicates returns the number of messages that are in two regions' logs. Every message must be in at least one.
 func (p *postponed) twice(t testing.TB) (twice int) {
 	t.Helper()
 	all := map[string]int{}
@@ -187,7 +187,8 @@ func (p *postponed) twice(t testing.TB) (twice int) {
 	return twice
 }
 
-// arrivals are the ids of what a region has of another one's log, and when it came there. None may be there twice.
+// arrivals returns the delivery time of each message ID in a region's copy of the log of origin. A duplicate fails the
+// test.
 func (p *postponed) arrivals(ctx context.Context, t testing.TB, at, origin string) map[string]time.Time {
 	t.Helper()
 	came := map[string]time.Time{}
@@ -210,19 +211,19 @@ func (p *postponed) arrivals(ctx context.Context, t testing.TB, at, origin strin
 		}
 		id := m.Headers().Get("Nats-Msg-Id")
 		if id == "" {
-			id = m.Headers().Get("Gq-Nats-Msg-Id") // a copy's
+			id = m.Headers().Get("Gq-Nats-Msg-Id") // in a replica
 		}
 		if _, twice := came[id]; twice {
-			t.Fatalf("I2: %s stands in %s twice", id, stream(origin))
+			t.Fatalf("I2: %s is in %s twice", id, stream(origin))
 		}
 		came[id] = meta.Timestamp
 	}
 	return came
 }
 
-// TestMessagesWaitThroughTheLossOfTheirRegion: us-east is killed while messages wait there. Who stands in for it sends
-// them in time, also those that are committed only then, and it sends none again when it is back. What it had just sent
-// may be in no other region until then, like anything that was just published.
+// us-east is killed with pending messages. The failover region delivers them on time, including a transaction that is
+// committed afterwards, and us-east does not redeliver them. Like any recent publish, its last deliveries may be
+// missing elsewhere until it returns.
 func TestMessagesWaitThroughTheLossOfTheirRegion(t *testing.T) {
 	sidebyside.Long(t)
 	p := postpone(t, 500, 14*time.Millisecond, Options{})
@@ -245,16 +246,16 @@ func TestMessagesWaitThroughTheLossOfTheirRegion(t *testing.T) {
 	})
 	p.due["half"] = time.Now()
 	late, missing := p.come(t, killed)
-	t.Logf("the last one came %s late, %s behind the kill", late, time.Since(killed))
+	t.Logf("the last message was %s late, %s after the kill", late, time.Since(killed))
 	p.Restart(t, "us-east")
 	p.atHome(t)
 	sent := p.arrivals(t.Context(), t, "us-east", "us-east")
 	for _, id := range missing {
 		if at, has := sent[id]; !has || at.After(killed) {
-			t.Errorf("%s did not come while us-east was lost, which had not sent it before", id)
+			t.Errorf("%s was delivered neither before nor during the outage of us-east", id)
 		}
 	}
-	if twice := p.twice(t); twice > 10 { // us-east may have sent a few, and told nobody
-		t.Errorf("I2: %d messages stand in two logs", twice)
+	if twice := p.twice(t); twice > 10 { // us-east may have delivered a few without replicating them
+		t.Errorf("I2: %d messages are in two logs", twice)
 	}
 }

@@ -19,8 +19,8 @@ import (
 	"geomq/geotest"
 )
 
-// An application stays at its own NATS server, which is attached to us-east. Its messages are in all regions, and
-// it goes on when the node there is killed and comes back. What stores messages twice is told.
+// An application uses its own NATS server, attached to us-east as a leaf node. Its messages reach all regions, also
+// after us-east restarts. The status reports setups that store messages twice.
 func TestSlowAServerThatWasThereBefore(t *testing.T) {
 	t.Parallel()
 	leafs, monitor := map[string]string{"us-east": geotest.FreePort(t), "eu-west": geotest.FreePort(t)}, geotest.FreePort(t)
@@ -76,7 +76,7 @@ func TestSlowAServerThatWasThereBefore(t *testing.T) {
 	if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "SALES", Subjects: []string{"orders.sold"}}); err != nil {
 		t.Fatal(err)
 	}
-	statusTells(t, r, "take messages that logs take, too: SALES")
+	statusTells(t, r, "overlap with logs: SALES")
 	old.Close()
 	twice, err := native.OpenLeaf(t.TempDir(), leafs["us-east"], leafs["eu-west"])
 	if err != nil {
@@ -86,7 +86,7 @@ func TestSlowAServerThatWasThereBefore(t *testing.T) {
 	statusTells(t, r, "leaf is a leaf node of")
 }
 
-// statusTells waits until geomq status says something.
+// awaitStatusText waits until the output of geomq status contains a text.
 func statusTells(t *testing.T, r *Regions, what string) {
 	t.Helper()
 	geotest.Await(t, 40*time.Second, func(context.Context) error {

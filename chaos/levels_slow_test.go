@@ -19,9 +19,8 @@ import (
 	"geomq/geotest"
 )
 
-// TestSlowLogsOfOneRegionAreKeptDifferently: of three brokers one log has three copies, one has
-// one, and one has its queues spread over them. The status says who is master and slave, and
-// when the single log's broker dies, only what that one keeps alone has to wait for it.
+// On three brokers, one log has three copies, one has a single copy, and one spreads its queues. The status shows
+// masters and slaves. When the single copy's broker dies, only the data that it alone stores is unavailable.
 func TestSlowLogsOfOneRegionAreKeptDifferently(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{
@@ -78,8 +77,8 @@ func TestSlowLogsOfOneRegionAreKeptDifferently(t *testing.T) {
 	geotest.Await(t, time.Minute, func(ctx context.Context) error { return publish(ctx, "metrics.c") })
 }
 
-// levels checks how the logs of TestSlowLogsOfOneRegionAreKeptDifferently are kept, and names the
-// broker that has METRICS.
+// checkModes checks the placement of the logs of TestSlowMixedReplicationModes, and returns the broker that stores
+// METRICS.
 func levels(logs []admin.Log) (alone string, err error) {
 	spread := map[string]bool{}
 	for _, l := range logs {

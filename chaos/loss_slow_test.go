@@ -13,10 +13,9 @@ import (
 	"geomq/geotest"
 )
 
-// TestSlowARegionIsLostAtFullRate is all that is promised of a lost region at once, with
-// default timers: three regions, in each of them a client that publishes 2,000 messages a
-// second through a gateway, and members of a group. One region's process is killed;
-// another one lives on, but vanishes from everybody: regions, gateways and clients.
+// TestSlowRegionFailureAtFullRate checks all failover guarantees together, with default timeouts. Each of three regions
+// has group members and a client that publishes 2,000 messages per second through a gateway. A region is either killed,
+// or disconnected from all regions, gateways and clients.
 func TestSlowARegionIsLostAtFullRate(t *testing.T) {
 	t.Run("killed", func(t *testing.T) {
 		lostAtFullRate(t, Options{}, (*Regions).Kill, (*Regions).Launch)
@@ -53,31 +52,29 @@ func lostAtFullRate(t *testing.T, o Options, lose, back func(*Regions, testing.T
 	elsewhere := clients[0].next(t)
 	taken := l.taken(t, "us-east", gone)
 	if elsewhere > 5*time.Second || taken > takenWithin {
-		t.Errorf("clients published elsewhere after %s, 5 s are allowed; the work was taken over after %s, %s are allowed", elsewhere, taken, takenWithin)
+		t.Errorf("client failover took %s, want at most 5 s; group takeover took %s, want at most %s", elsewhere, taken, takenWithin)
 	}
 	geotest.Await(t, time.Minute, func(ctx context.Context) error { return l.idle(ctx, stream("us-east")) })
 	done := time.Since(gone)
 	back(r, t, "us-east")
 	returned := time.Now()
 	geotest.Await(t, 2*time.Minute, func(ctx context.Context) error { return l.atHome(ctx, l.regions...) })
-	t.Logf("clients published elsewhere after %s; the work was taken over after %s, done after %s, and home %s after the return", elsewhere, taken, done, time.Since(returned))
+	t.Logf("client failover after %s; group takeover after %s, backlog done after %s, failback %s after the return", elsewhere, taken, done, time.Since(returned))
 	keepUp(t, clients)
 	for _, c := range clients {
 		c.stop()
 	}
 	if account := settled(t, r, w); account.Ledger > 0 || account.Nowhere.Len() > 0 {
-		t.Errorf("I1: of what was acknowledged %d entries are in a ledger only, and %d nowhere", account.Ledger, account.Nowhere.Len())
+		t.Errorf("I1: %d acknowledged messages are only in a ledger, and %d were lost", account.Ledger, account.Nowhere.Len())
 	}
 	l.judge(t, may)
 }
 
-// The clients of a lost region publish again elsewhere within 5 s, at the median of
-// twenty losses by kill -9, and of twenty by silence, after which the region wakes as a zombie.
-// Meanwhile 2,000 messages a second are published in each region, through gateways.
-// The regions are lost in turn, so that each has been well for a while before. What becomes
-// of each message is shown by TestSlowARegionIsLostAtFullRate.
+// The median client failover takes at most 5 s, over twenty kills and twenty freezes, after which the region resumes as
+// a zombie. Each region publishes 2,000 messages per second through gateways. Regions fail in turn, so each has been
+// healthy for a while. TestSlowRegionFailureAtFullRate checks the individual messages.
 func TestSlowClientsOfALostRegionPublishElsewhere(t *testing.T) {
-	whole := t // regions live as long as it
+	whole := t // the processes must outlive the subtests
 	r := StartRegions(t, Options{Configure: func(c *configs.Config) { c.Failover.HomeAfter = time.Second }})
 	all := []string{"us-east", "eu-west", "ap-south"}
 	joined(t, r, all...)
@@ -107,7 +104,7 @@ func TestSlowClientsOfALostRegionPublishElsewhere(t *testing.T) {
 			r.AwaitStanding(t, time.Minute, lost, lost, all...)
 		})
 		if !ok {
-			return // the region is still lost
+			return // the region is still down
 		}
 	}
 	for _, c := range clients {

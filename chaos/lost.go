@@ -8,13 +8,12 @@ import (
 	"geomq/geo"
 )
 
-// lost are offsets that one region lacks, by where in its log they would stand.
-// The beginning points to retention or to a replica that started late, the end to
-// a tail that was cut off, the middle to what should never happen.
+// lost groups a region's missing offsets by position. A missing prefix suggests retention or a late replica, and a
+// missing postfix a truncated tail. The middle must never be missing.
 type lost struct{ prefix, middle, postfix []uint64 }
 
-// acknowledged finds acknowledged messages that a region lacks although they are
-// somewhere, or have to be.
+// acknowledged reports acknowledged messages that are missing from a region although they exist, or must exist,
+// elsewhere.
 func (j *judgement) acknowledged(holding Holding, at map[string]uint64, anywhere map[uint64]bool) {
 	first, last := uint64(1), uint64(0)
 	if n := len(holding.Entries); n > 0 {
@@ -25,7 +24,7 @@ func (j *judgement) acknowledged(holding Holding, at map[string]uint64, anywhere
 		found, ok := at[key]
 		switch {
 		case ok && found != offset:
-			j.broken.add("I4 ack", "I4: %s holds %s at offset %d, acknowledged was %d", holding.Region, key, found, offset)
+			j.broken.add("I4 ack", "I4: %s holds %s at offset %d, but it was acknowledged at %d", holding.Region, key, found, offset)
 		case ok, j.excused(offset, anywhere):
 		case offset < first:
 			l.prefix = append(l.prefix, offset)
@@ -35,32 +34,31 @@ func (j *judgement) acknowledged(holding Holding, at map[string]uint64, anywhere
 			l.middle = append(l.middle, offset)
 		}
 	}
-	j.lacks(holding.Region, "prefix", fmt.Sprintf("before its beginning %d", first), l.prefix)
-	j.lacks(holding.Region, "middle", "amid what it holds", l.middle)
-	j.lacks(holding.Region, "postfix", fmt.Sprintf("beyond its end %d", last), l.postfix)
+	j.lacks(holding.Region, "prefix", fmt.Sprintf("before its first offset %d", first), l.prefix)
+	j.lacks(holding.Region, "middle", "inside the log", l.middle)
+	j.lacks(holding.Region, "postfix", fmt.Sprintf("after its last offset %d", last), l.postfix)
 }
 
 func (j *judgement) lacks(region, part, where string, offsets []uint64) {
 	if len(offsets) > 0 {
-		j.broken.add("I1 "+part, "I1: %s lacks %d acknowledged at offsets %s, %s (%s)", region, len(offsets), spans(offsets), where, part)
+		j.broken.add("I1 "+part, "I1: %s is missing %d acknowledged messages at offsets %s, %s (%s)", region, len(offsets), spans(offsets), where, part)
 	}
 }
 
-// excused tells whether an acknowledged entry may be missing: its region lost it
-// before any other one had shown it, or a ledger keeps it.
+// excused reports whether an acknowledged entry may be missing: its origin lost it before it was observed elsewhere, or
+// a ledger holds it.
 func (j *judgement) excused(offset uint64, anywhere map[uint64]bool) bool {
 	_, safe := j.holder(offset)
 	return !anywhere[offset] && (j.kept(offset) || !safe)
 }
 
-// kept tells whether a ledger has what was at offset.
+// kept reports whether a ledger holds the entry at offset.
 func (j *judgement) kept(offset uint64) bool {
 	_, ok := j.Ledger[offset]
 	return ok
 }
 
-// shownOnly finds entries that were shown, were acknowledged or not, and must
-// still be somewhere.
+// shownOnly reports observed entries, acknowledged or not, that should have survived but are in no region.
 func (j *judgement) shownOnly(anywhere map[uint64]bool) {
 	missing := map[string][]uint64{}
 	for offset := range j.seen {
@@ -70,12 +68,11 @@ func (j *judgement) shownOnly(anywhere map[uint64]bool) {
 	}
 	for region, offsets := range missing {
 		slices.Sort(offsets)
-		j.broken.add("I5 shown", "I5: nobody holds any more what was shown at offsets %s, although %s has shown it and its disk lives (at first %s)", spans(offsets), region, j.seen[offsets[0]])
+		j.broken.add("I5 shown", "I5: no region holds offsets %s, although they were read in %s, whose disk is intact (first %s)", spans(offsets), region, j.seen[offsets[0]])
 	}
 }
 
-// surplus finds what a ledger has no reason to keep: it lists what a disk had more, and no
-// entry besides.
+// surplus reports ledger entries that are still in the log or were never published.
 func (j *judgement) surplus(anywhere map[uint64]bool) {
 	for offset, id := range j.Ledger {
 		switch {
@@ -87,7 +84,7 @@ func (j *judgement) surplus(anywhere map[uint64]bool) {
 	}
 }
 
-// settle counts what was acknowledged and is in no log.
+// settle counts the acknowledged messages that are in no log.
 func (j *judgement) settle(anywhere map[uint64]bool) {
 	var nowhere []uint64
 	for key, offset := range j.acked {
@@ -96,7 +93,7 @@ func (j *judgement) settle(anywhere map[uint64]bool) {
 		case j.kept(offset):
 			j.account.Ledger++
 			if id := j.Ledger[offset]; j.name(id) != key {
-				j.broken.add("I4 ledger", "I4: a ledger holds %q at offset %d, acknowledged was %s", id, offset, key)
+				j.broken.add("I4 ledger", "I4: a ledger holds %q at offset %d, but %s was acknowledged there", id, offset, key)
 			}
 		default:
 			nowhere = append(nowhere, offset)
@@ -105,7 +102,7 @@ func (j *judgement) settle(anywhere map[uint64]bool) {
 	j.account.Nowhere = ranges(nowhere)
 }
 
-// ranges puts offsets together.
+// ranges merges offsets into ranges.
 func ranges(offsets []uint64) geo.Ranges {
 	var all geo.Ranges
 	for _, o := range slices.Sorted(slices.Values(offsets)) {
@@ -118,7 +115,7 @@ func ranges(offsets []uint64) geo.Ranges {
 	return all
 }
 
-// spans tells offsets as ranges, the first few of them.
+// spans formats the first few ranges of offsets.
 func spans(offsets []uint64) string {
 	all := ranges(offsets)
 	texts := make([]string, 0, maxTold+1)
@@ -130,13 +127,13 @@ func spans(offsets []uint64) string {
 		}
 	}
 	if more := len(all) - maxTold; more > 0 {
-		texts = append(texts, fmt.Sprintf("and %d more stretches", more))
+		texts = append(texts, fmt.Sprintf("and %d more ranges", more))
 	}
 	return strings.Join(texts, ", ")
 }
 
-// Add puts another log's account to this one's.
+// Add adds the account of another log to a.
 func (a *Account) Add(b Account) {
 	a.Acked, a.Ledger = a.Acked+b.Acked, a.Ledger+b.Ledger
-	a.Nowhere = append(a.Nowhere, b.Nowhere...) // of another log: not to be merged
+	a.Nowhere = append(a.Nowhere, b.Nowhere...) // offsets of different logs must not be merged
 }

@@ -12,7 +12,7 @@ import (
 	"geomq/geotest"
 )
 
-// mishap is how a master is lost, and what brings it back.
+// masterFault describes how a master fails and recovers.
 type mishap struct {
 	name       string
 	lose, back func(*pair, *host, string)
@@ -28,9 +28,8 @@ var mishaps = []mishap{
 		func(p *pair, _ *host, master string) { p.nodes[master].process.Resume() }},
 }
 
-// TestSlowAMasterIsLost behind a gateway with 2,000 messages a second. They are acknowledged
-// again within 3 s where three brokers keep the log, and within 6 s where a slave takes over.
-// After 30 s it is back: nothing that was acknowledged is missing, but for what stands in its
+// A master fails behind a gateway at 2,000 messages per second. Acknowledgements resume within 3 s with three brokers,
+// and within 6 s with a slave. The master returns after 30 s, and every acknowledged message is in the log or its
 // ledger.
 func TestSlowAMasterIsLost(t *testing.T) {
 	for _, m := range mishaps {
@@ -93,7 +92,7 @@ func aMasterIsLost(t *testing.T, m mishap, nodes int, bound time.Duration) {
 	p.settledAt(region, append(region, "eu-west-1"))
 }
 
-// leads names the node at which the log is written: of two, or of three brokers.
+// leader returns the node that writes the log, in a region of two or three brokers.
 func (p *pair) leads(nodes int) (master string) {
 	p.t.Helper()
 	if nodes == 2 {

@@ -12,7 +12,7 @@ import (
 	"geomq/geotest"
 )
 
-// orders gives an order at a region until it is carried out.
+// retryOperation repeats a command at a region until it succeeds.
 func (r *Regions) orders(t *testing.T, at string, order ...string) {
 	t.Helper()
 	geotest.Await(t, 3*time.Minute, func(context.Context) error {
@@ -23,8 +23,8 @@ func (r *Regions) orders(t *testing.T, at string, order ...string) {
 	})
 }
 
-// TestSlowARegionIsTakenOutWhileAnotherDies, and is added again when that one is hardly back:
-// they agree who votes, and decide together.
+// A region is removed while another one dies, and is added again right after that one restarts. All regions agree on
+// the voters and can make decisions.
 func TestSlowARegionIsTakenOutWhileAnotherDies(t *testing.T) {
 	r := StartRegions(t, Options{Configure: soonHome})
 	all := []string{"us-east", "eu-west", "ap-south"}
@@ -35,8 +35,8 @@ func TestSlowARegionIsTakenOutWhileAnotherDies(t *testing.T) {
 	order := geotest.Start(t, "region", "remove", "ap-south", "--lost", "--yes", "--admin", r.admin("us-east"))
 	geotest.Await(t, time.Minute, func(context.Context) error {
 		out, _ := geotest.Run(t, "events", "--kind", "region.changed", "--admin", r.admin("us-east"))
-		if !strings.Contains(out, "no part of the deployment") {
-			return fmt.Errorf("it is not taken out: %s; %s", out, order.Output())
+		if !strings.Contains(out, "no longer part of the deployment") {
+			return fmt.Errorf("the region is not removed: %s; %s", out, order.Output())
 		}
 		return nil
 	})

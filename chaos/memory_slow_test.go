@@ -16,7 +16,7 @@ import (
 // million messages of 200 bytes.
 func BenchmarkMemoryAfterBurst(b *testing.B) {
 	const messages, bound = 1_000_000, 80 << 20
-	b.Setenv("GOGC", "") // which tests set: then a node leaves its heap to that
+	b.Setenv("GOGC", "") // tests set GOGC, which disables geomq's own GC tuning
 	r := StartRegions(b, Options{Regions: []string{"us-east"}})
 	region := r.site(b, "us-east")
 	js, body := connect(b, region.Region), make([]byte, 200)
@@ -38,7 +38,7 @@ func BenchmarkMemoryAfterBurst(b *testing.B) {
 	}
 }
 
-// resident is what the process has in memory, in bytes.
+// resident returns the resident set size of a process in bytes.
 func resident(t testing.TB, p *geotest.Process) int {
 	t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Cmd.Process.Pid))

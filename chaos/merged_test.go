@@ -16,8 +16,8 @@ import (
 	"geomq/geotest"
 )
 
-// TestAViewIsKilledWhileItMerges checks that the view has each key exactly once afterwards. Every
-// third message is published in both regions with the same key.
+// A view that is killed while merging has each key exactly once afterwards. Every third message is published in both
+// regions with the same key.
 func TestAViewIsKilledWhileItMerges(t *testing.T) {
 	t.Parallel()
 	const kills = 2
@@ -135,7 +135,7 @@ func checkView(t *testing.T, region Region, keys map[string]bool) {
 		var epoch, offset uint64
 		stream, place, _ := strings.Cut(from, "=")
 		if _, err := fmt.Sscanf(place, "%d:%d", &epoch, &offset); err != nil || offset <= last[stream] {
-			t.Fatalf("the view of %s has %q behind offset %d of %s", region.Name, from, last[stream], stream)
+			t.Fatalf("the view of %s has %q after offset %d of %s", region.Name, from, last[stream], stream)
 		}
 		last[stream] = offset
 	}
@@ -146,8 +146,7 @@ func checkView(t *testing.T, region Region, keys map[string]bool) {
 	t.Logf("the view of %s has %d keys once", region.Name, len(keys))
 }
 
-// TestAViewLosesPower: what a power cut takes of a view comes again, and nothing that
-// is still there does.
+// After a power cut, a view merges the lost messages again without duplicating the surviving ones.
 func TestAViewLosesPower(t *testing.T) {
 	t.Parallel()
 	const cuts = 1

@@ -15,13 +15,11 @@ import (
 	"geomq/geotest"
 )
 
-// largeBody fills a replica's block file, which is larger than those of smallBlocks, with some
-// eighty entries.
+// largeBody fills a replica's block file, which is larger than those of smallBlocks, with about eighty entries.
 const largeBody = 100 << 10
 
-// blockCut takes the power from a region that was killed: its host was started anew,
-// and of one block of us-east's log there the second half has not come to the disk,
-// though the block behind it has.
+// tearBlock simulates a power cut in a killed region: the host has rebooted, and the second half of one block of
+// us-east's log is lost although the next block survived.
 func blockCut(t *testing.T, r *Regions, region string, block int) {
 	t.Helper()
 	cutBlock(t, r, region, block)
@@ -34,7 +32,7 @@ func cutBlock(t *testing.T, r *Regions, region string, block int) {
 	t.Helper()
 	msgs := filepath.Join(r.site(t, region).data, "jetstream", "APP", "streams", stream("us-east"), "msgs")
 	if _, err := os.Stat(filepath.Join(msgs, fmt.Sprintf("%d.blk", block+1))); err != nil {
-		t.Fatalf("there is no block behind block %d: %v", block, err)
+		t.Fatalf("there is no block after block %d: %v", block, err)
 	}
 	path := filepath.Join(msgs, fmt.Sprintf("%d.blk", block))
 	info, err := os.Stat(path)
@@ -49,7 +47,7 @@ func cutBlock(t *testing.T, r *Regions, region string, block int) {
 	}
 }
 
-// counts tells how many entries a region holds of us-east's log.
+// countEntries returns the number of entries in a region's copy of us-east's log.
 func counts(t *testing.T, r *Regions, region string) int {
 	t.Helper()
 	holding, err := NewHistory().Hold(t.Context(), r.site(t, region).Region, stream("us-east"))
@@ -59,7 +57,7 @@ func counts(t *testing.T, r *Regions, region string) int {
 	return len(holding.Entries)
 }
 
-// mended waits until these regions hold all n entries, and verifies them.
+// awaitRepaired waits until the regions hold all n entries, and checks them.
 func mended(t *testing.T, r *Regions, h *History, n int, regions ...string) {
 	t.Helper()
 	geotest.Await(t, healPatience, func(ctx context.Context) error {
@@ -79,7 +77,7 @@ func mended(t *testing.T, r *Regions, h *History, n int, regions ...string) {
 	})
 }
 
-// says waits until a command's output in a region has a text in it, or has not.
+// awaitCommandText waits until a command's output in a region contains text, or does not if has is false.
 func says(t *testing.T, r *Regions, region, text string, has bool, command ...string) {
 	t.Helper()
 	geotest.Await(t, healPatience, func(context.Context) error {
@@ -92,11 +90,11 @@ func says(t *testing.T, r *Regions, region, text string, has bool, command ...st
 }
 
 const (
-	lacks   = "lacks offsets"
-	madeNew = "made anew from "
+	lacks   = "is missing offsets"
+	madeNew = "rebuilt from "
 )
 
-// threeFilled are regions that all have 250 large entries of us-east.
+// threeFilled starts three regions that each hold 250 large entries of us-east.
 func threeFilled(t *testing.T) (*Regions, *History) {
 	t.Helper()
 	r := StartRegions(t, Options{})
@@ -108,10 +106,9 @@ func threeFilled(t *testing.T) (*Regions, *History) {
 	return r, h
 }
 
-// The files of a stream come to the disk independently. After a power cut a replica
-// lacks the end of an older block and has a newer one. It is made anew, by itself and
-// from whoever has everything, and loses nothing; after the death of a process alone
-// it is not.
+// A stream's files reach the disk independently, so a power cut can truncate an older block of a replica while a newer
+// one survives. The replica is rebuilt automatically from any complete holder, without loss. It is not rebuilt after a
+// mere process crash.
 func TestSlowAReplicaWithAHoleInItsMiddle(t *testing.T) {
 	t.Parallel()
 	r, h := threeFilled(t)
@@ -137,7 +134,7 @@ func TestSlowAReplicaWithAHoleInItsMiddle(t *testing.T) {
 		says(t, r, region.Name, lacks, false, "status")
 	}
 
-	// Nobody lost power: whatever that is, it is not mended unasked.
+	// Without a power cut the cause is unknown, so there is no automatic repair.
 	r.Kill(t, "ap-south")
 	cutBlock(t, r, "ap-south", 2)
 	r.Restart(t, "ap-south")
@@ -148,14 +145,14 @@ func TestSlowAReplicaWithAHoleInItsMiddle(t *testing.T) {
 	}
 }
 
-// reaches waits until a region's replica has come to offset.
+// reaches waits until a region's replica has reached offset.
 func reaches(t *testing.T, r *Regions, region string, offset uint64) {
 	t.Helper()
 	r.AwaitLink(t, healPatience, region, "us-east", fmt.Sprintf("at %d", offset), func(l admin.Link) bool { return uint64(l.Applied) >= offset })
 }
 
-// All machines lose power; the origin and one replica have holes in different places.
-// Where nobody else is up, nothing is removed, and the status says what is waited for.
+// All regions lose power, and the origin and one replica have different holes. While no other region is up, nothing is
+// removed and the status explains the wait.
 func TestSlowHolesEverywhereAfterAPowerCut(t *testing.T) {
 	t.Parallel()
 	r, h := threeFilled(t)
@@ -170,16 +167,16 @@ func TestSlowHolesEverywhereAfterAPowerCut(t *testing.T) {
 	}
 	r.Restart(t, "eu-west")
 	says(t, r, "eu-west", lacks, true, "status")
-	says(t, r, "eu-west", "as soon as another region can be used", true, "log", "show", stream("us-east"))
+	says(t, r, "eu-west", "as soon as another region is usable", true, "log", "show", stream("us-east"))
 	left := counts(t, r, "eu-west")
 	if left >= 250 {
 		t.Fatal("eu-west has no hole")
 	}
-	r.Kill(t, "eu-west") // the process alone: the doubt lasts
+	r.Kill(t, "eu-west") // a process crash keeps the unclean state
 	r.Restart(t, "eu-west")
 	says(t, r, "eu-west", lacks, true, "status")
 	if n := counts(t, r, "eu-west"); n != left {
-		t.Errorf("of %d entries %d are left, though nobody else is up", left, n)
+		t.Errorf("of %d entries %d are left, although no other region is up", left, n)
 	}
 	r.Launch(t, "us-east")
 	r.Restart(t, "ap-south")

@@ -21,14 +21,12 @@ import (
 	"geomq/geotest"
 )
 
-// rateVariable says how many messages a second the application of each region publishes; 500
-// without it. Two cores carry some 1,900, with nothing else to do.
+// rateVariable sets the messages per second of each region's application, 500 by default. Two idle cores sustain about
+// 1,900.
 const rateVariable = "GEOMQ_NATSJS_RATE"
 
-// TestSlowClientsInJavaScript: unmodified nats.js clients publish in each region and work
-// for a group, each through a gateway. us-east is killed, and
-// later stands still: its clients go on elsewhere, and come home. The checker judges by
-// what they were told and shown.
+// Unmodified nats.js clients publish and consume for a group in each region, through gateways. us-east is killed, and
+// later paused. Its clients fail over and back. The checker uses their acknowledgements and reads.
 func TestSlowClientsInJavaScript(t *testing.T) {
 	needsNATSJS(t)
 	r := StartRegions(t, Options{Configure: func(c *configs.Config) { c.Failover.HomeAfter = 2 * time.Second }})
@@ -56,7 +54,7 @@ func TestSlowClientsInJavaScript(t *testing.T) {
 		home := apps["us-east"].until(t, returned, func(log string) bool { return log == stream("us-east") })
 		l.await(t, 500, "us-east", returned)
 		away = append(away, spell{lost.Add(-lately), time.Now()})
-		t.Logf("us-east was %s at %.0f messages a second: its client published elsewhere after %s, its work was taken over after %s and done after %s; %s after the return its client was home",
+		t.Logf("us-east was %s at %.0f messages/s: client failover after %s, group takeover after %s, backlog done after %s; client failback %s after the return",
 			loss.name, rate, elsewhere, taken, done, home)
 		if elsewhere > 5*time.Second || taken > takenWithin {
 			t.Errorf("%s is more than 5 s, or %s more than %s", elsewhere, taken, takenWithin)
@@ -74,11 +72,11 @@ func TestSlowClientsInJavaScript(t *testing.T) {
 	}
 	verified(t, r)
 	w.judge(t)
-	t.Logf("%d entries, none skipped, %d worked on twice", entries, len(twice))
+	t.Logf("%d entries, none skipped, %d processed twice", entries, len(twice))
 }
 
-// TestSlowOwnStreamsInJavaScript: natsjs/own.mjs makes streams, buckets, object stores and services of its
-// own with nats.js, in a region of one broker and in one of three.
+// natsjs/own.mjs creates plain streams, buckets, object stores and services with nats.js, in a region of one broker and
+// in one of three.
 func TestSlowOwnStreamsInJavaScript(t *testing.T) {
 	needsNATSJS(t)
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"eu-west": 3}})
@@ -102,7 +100,7 @@ func needsNATSJS(t *testing.T) {
 	}
 }
 
-// logs are what clients of all regions see of all logs. Any of them may write into each.
+// logHistories records all logs as seen from all regions. Any client may write to any log.
 type logs struct {
 	regions   []Region
 	histories map[string]*History // by stream
@@ -121,7 +119,7 @@ func watchAll(t *testing.T, r *Regions) *logs {
 	return w
 }
 
-// judge compares what all regions hold with what clients were told and shown.
+// check compares the final state of all regions with the clients' acknowledgements and reads.
 func (w *logs) judge(t *testing.T) {
 	t.Helper()
 	terms := Terms{
@@ -139,13 +137,13 @@ func (w *logs) judge(t *testing.T) {
 		}
 		account, err := h.Judge(holdings, terms)
 		if err != nil || account.Nowhere.Len() > 0 {
-			t.Errorf("I1: %s: %d acknowledged entries are nowhere, %v", log, account.Nowhere.Len(), err)
+			t.Errorf("I1: %s: %d acknowledged messages were lost, %v", log, account.Nowhere.Len(), err)
 		}
 		t.Logf("%s: %d acknowledged, %d held", log, account.Acked, len(holdings[0].Entries))
 	}
 }
 
-// natsJS is an application in JavaScript: natsjs/app.mjs says what it does.
+// natsJS is a running natsjs/app.mjs.
 type natsJS struct {
 	region string
 	input  io.WriteCloser
@@ -161,7 +159,7 @@ type ack struct {
 	log string
 }
 
-// told is a line of what an application tells.
+// appEvent is one line of the application's output.
 type told struct {
 	Did, ID, Stream, Subject, Body string
 	Offset                         uint64
@@ -177,7 +175,7 @@ func startNATSJS(t *testing.T, address, region string, w *logs, l *labour) *nats
 	return runNATSJS(t, region, w, l, "", args...)
 }
 
-// runNATSJS runs natsjs/app.mjs with settings for its connection, or with its own.
+// runNATSJS runs natsjs/app.mjs. Empty settings select its default connection options.
 func runNATSJS(t *testing.T, region string, w *logs, l *labour, settings string, args ...string) *natsJS {
 	t.Helper()
 	cmd := exec.Command("node", append([]string{"natsjs/app.mjs"}, args...)...)
@@ -206,7 +204,7 @@ func runNATSJS(t *testing.T, region string, w *logs, l *labour, settings string,
 		}
 	}()
 	t.Cleanup(func() {
-		_ = input.Close() // that ends it
+		_ = input.Close() // makes it exit
 		<-ended
 		if err := cmd.Wait(); err != nil {
 			t.Errorf("the application of %s: %v\n%s", region, err, cmd.Stderr)
@@ -215,7 +213,7 @@ func runNATSJS(t *testing.T, region string, w *logs, l *labour, settings string,
 	return a
 }
 
-// heard notes what the application says that it did.
+// record records an event of the application.
 func (a *natsJS) heard(line told, w *logs, l *labour) {
 	switch h := w.histories[line.Stream]; line.Did {
 	case "publish":
@@ -235,8 +233,7 @@ func (a *natsJS) heard(line told, w *logs, l *labour) {
 	}
 }
 
-// until waits for an acknowledgement by such a log after since, and returns how long
-// after that it came.
+// until waits for an acknowledgement from a matching log after since, and returns the elapsed time.
 func (a *natsJS) until(t *testing.T, since time.Time, by func(log string) bool) (took time.Duration) {
 	t.Helper()
 	geotest.Await(t, time.Minute, func(context.Context) error {
@@ -248,12 +245,12 @@ func (a *natsJS) until(t *testing.T, since time.Time, by func(log string) bool) 
 				return nil
 			}
 		}
-		return fmt.Errorf("the client of %s, which has had %d acknowledgements, waits for such a one", a.region, len(a.acks))
+		return fmt.Errorf("the client of %s has %d acknowledgements, but none matches", a.region, len(a.acks))
 	})
 	return took
 }
 
-// rate is how many acknowledgements a second the application gets.
+// rate measures the application's acknowledgements per second.
 func (a *natsJS) rate(t *testing.T, over time.Duration) float64 {
 	t.Helper()
 	count := func() int {
@@ -266,7 +263,7 @@ func (a *natsJS) rate(t *testing.T, over time.Duration) float64 {
 	return float64(count()-before) / time.Since(began).Seconds()
 }
 
-// finish lets the application bring its last message home.
+// finish stops the application after its last message is acknowledged.
 func (a *natsJS) finish(t *testing.T) {
 	t.Helper()
 	if _, err := io.WriteString(a.input, "finish\n"); err != nil {

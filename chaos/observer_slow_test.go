@@ -20,38 +20,37 @@ import (
 	"geomq/admin"
 )
 
-// observer asks each node, twice a second, for all that is said of a region of several brokers.
-// Beside that it tries what the statements are about, at each broker: whether it answers, and
-// whether a plain client can publish there.
+// statusObserver polls every node twice per second for its reports about a multi-broker region. It also probes each
+// broker for the ground truth: whether it responds, and whether a plain client can publish there.
 type observer struct {
 	region string
 	began  time.Time
 	group  sync.WaitGroup
 
-	mu    sync.Mutex       // guards what follows
-	tries map[string][]try // by what was tried where
-	looks []look
+	mu    sync.Mutex               // guards the fields below
+	tries map[string][]probeResult // by probe and broker
+	looks []healthReport
 }
 
-// try is one attempt, whose time is when it succeeded, or when one began that failed.
-type try struct {
+// probeResult is one probe. Its time is the end of a successful probe, or the start of a failed one.
+type probeResult struct {
 	at   time.Time
 	well bool
 }
 
-// look is one statement: that something is well, or that it isn't.
-type look struct {
+// healthReport is one claim by a node that something is healthy or unhealthy.
+type healthReport struct {
 	by, about string
 	asked     time.Time
 	answered  time.Time
 	well      bool
 	text      string
-	// tried begins the keys of the tries by which it is judged.
+	// probePrefix selects the probes that the claim is compared with.
 	tried string
 }
 
 func observe(ctx context.Context, t testing.TB, r *Regions, region string) *observer {
-	o := &observer{region: region, began: time.Now(), tries: map[string][]try{}}
+	o := &observer{region: region, began: time.Now(), tries: map[string][]probeResult{}}
 	each := func(pause time.Duration, what func()) {
 		o.group.Go(func() {
 			for ctx.Err() == nil {
@@ -65,7 +64,7 @@ func observe(ctx context.Context, t testing.TB, r *Regions, region string) *obse
 		})
 	}
 	for _, s := range r.sites {
-		each(500*time.Millisecond, func() { o.look(ctx, s) })
+		each(500*time.Millisecond, func() { o.poll(ctx, s) })
 		if s.region != region {
 			continue
 		}
@@ -110,7 +109,7 @@ func fetch(ctx context.Context, patience time.Duration, url string) (code int, b
 }
 
 func (o *observer) try(what string, attempt func() bool) {
-	one := try{at: time.Now()}
+	one := probeResult{at: time.Now()}
 	if one.well = attempt(); one.well {
 		one.at = time.Now()
 	}
@@ -119,12 +118,12 @@ func (o *observer) try(what string, attempt func() bool) {
 	o.tries[what] = append(o.tries[what], one)
 }
 
-// look notes what a node says, of itself and of the region.
-func (o *observer) look(ctx context.Context, s *site) {
+// poll records a node's reports about itself and the region.
+func (o *observer) poll(ctx context.Context, s *site) {
 	said := func(about, tried string, asked time.Time, well bool, text string) {
 		o.mu.Lock()
 		defer o.mu.Unlock()
-		o.looks = append(o.looks, look{s.Name, about, asked, time.Now(), well, text, tried})
+		o.looks = append(o.looks, healthReport{s.Name, about, asked, time.Now(), well, text, tried})
 	}
 	if s.region == o.region {
 		asked := time.Now()
@@ -136,7 +135,7 @@ func (o *observer) look(ctx context.Context, s *site) {
 		for line := range strings.Lines(string(body)) {
 			if strings.HasPrefix(line, "geomq_log_open{") && strings.Contains(line, fmt.Sprintf("log=%q,origin=%q", Log, o.region)) {
 				open, where := strings.HasSuffix(line, " 1\n"), "publish"
-				if !open { // a broker that can't serve speaks for itself
+				if !open { // a broker that cannot serve reports only on itself
 					where += " at " + s.Name
 				}
 				said("geomq_log_open", where, asked, open, line)
@@ -156,7 +155,7 @@ func (o *observer) look(ctx context.Context, s *site) {
 	}
 	told := slices.ContainsFunc(st.Regions, func(r admin.Region) bool { return string(r.Name) == o.region && r.State == admin.RegionUp })
 	refused := slices.IndexFunc(st.Verdict.Troubles, func(t admin.Trouble) bool { return strings.Contains(strings.ToLower(t.Text), "producers are refused") })
-	if told { // else nobody there has said anything
+	if told { // otherwise no node of the region has reported
 		said("troubles", "publish", asked, refused < 0, fmt.Sprint(st.Verdict.Troubles))
 	}
 	for _, l := range st.Links {
@@ -173,9 +172,9 @@ func (o *observer) look(ctx context.Context, s *site) {
 	}
 }
 
-// falseFor is for how long a statement has been false when somebody asked for it. What only some
-// brokers do counts as done.
-func (o *observer) falseFor(l look) time.Duration {
+// falseFor returns how long a claim had been false when it was requested. A probe that succeeds on any broker counts as
+// a success.
+func (o *observer) falseFor(l healthReport) time.Duration {
 	least, most := l.asked.Sub(o.began), time.Duration(0)
 	for what, tries := range o.tries {
 		if !strings.HasPrefix(what, l.tried) {
@@ -183,7 +182,7 @@ func (o *observer) falseFor(l look) time.Duration {
 		}
 		agreed, opposite := o.began, false
 		for _, one := range tries {
-			if one.well == l.well && one.at.After(agreed) && one.at.Before(l.answered.Add(time.Second)) { // the next try counts, too
+			if one.well == l.well && one.at.After(agreed) && one.at.Before(l.answered.Add(time.Second)) { // include the next probe
 				agreed = one.at
 			}
 		}
@@ -201,12 +200,11 @@ func (o *observer) falseFor(l look) time.Duration {
 	return most
 }
 
-// judge wants no statement to have been false for more than two heartbeats, but for what the
-// machine was late.
+// check verifies that no claim was false for more than two heartbeats, allowing for scheduling delay.
 func (o *observer) judge(t *testing.T, timers overdue) {
 	t.Helper()
 	o.group.Wait()
-	worst, looks, times := map[string]look{}, map[string]int{}, []time.Duration{}
+	worst, looks, times := map[string]healthReport{}, map[string]int{}, []time.Duration{}
 	for _, l := range o.looks {
 		key := fmt.Sprintf("%s of %s", l.about, l.by)
 		if looks[key]++; looks[key] == 1 || o.falseFor(l) > o.falseFor(worst[key]) {

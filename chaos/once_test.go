@@ -10,9 +10,8 @@ import (
 	"geomq/geo"
 )
 
-// TestAKeyInTwoRegionsIsSeenOnce: us-east acknowledges messages that no other region
-// gets, and is lost before the producer hears of it. The producer sends them again
-// in eu-west, under the same keys. Then us-east comes back with its tail.
+// us-east stores messages without replicating them, and fails before the producer sees the acknowledgements. The
+// producer retries in eu-west with the same keys. Then us-east returns with its tail.
 func TestAKeyInTwoRegionsIsSeenOnce(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{})
@@ -34,10 +33,10 @@ func TestAKeyInTwoRegionsIsSeenOnce(t *testing.T) {
 	}
 	r.Restart(t, "us-east")
 	marker := produce(t, at["us-east"], make([]string, 1))[0]
-	for _, region := range []string{"ap-south", "eu-west", "us-east"} { // a cursor is good anywhere
+	for _, region := range []string{"ap-south", "eu-west", "us-east"} { // a cursor is valid in every region
 		again := map[string]bool{}
 		if consume(t, at[region], cursor, again, 1); !again[marker] {
-			t.Errorf("in %s a consumer that went on got %v, want %s alone", region, again, marker)
+			t.Errorf("in %s a resumed consumer got %v, want only %s", region, again, marker)
 		}
 		consume(t, at[region], nil, map[string]bool{}, len(ids)+1)
 	}
@@ -69,8 +68,7 @@ func produce(t *testing.T, url string, ids []string) []string {
 	return sent
 }
 
-// consume takes so many entries behind a cursor, none of which may come twice, and
-// returns the next cursor.
+// consume reads count messages after a cursor, fails on duplicates, and returns the next cursor.
 func consume(t *testing.T, url string, from client.Cursor, seen map[string]bool, count int) client.Cursor {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -8,8 +8,7 @@ import (
 	"geomq/geotest"
 )
 
-// An image of an origin's disk is put back that was taken a while before: nothing tells
-// but the files themselves, and nobody lost power.
+// An origin is restored from an old disk image. There is no power cut, so only the files reveal the rollback.
 func TestSlowAnOldImageOfAnOriginIsPutBack(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Configure: soonHome})

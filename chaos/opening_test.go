@@ -21,10 +21,9 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// An origin's machine loses power while its replica has everything. When it is
-// back, its own log is shorter than the replica, and publishers that don't wait for an
-// answer are there in the same millisecond as the port. The tail has to come back from
-// the replica first: else offsets that the replica has shown would get other entries.
+// After a power cut, an origin's log is shorter than its replica, and fire-and-forget publishers connect as soon as the
+// port opens. The origin must first recover the tail from the replica, or it would reuse offsets that were already
+// read.
 func TestAReplicaAheadOfItsRestartedOrigin(t *testing.T) {
 	sidebyside.Long(t)
 	seed := geotest.Seed(t)
@@ -111,8 +110,8 @@ func blockFileSizes(t *testing.T, dir string) map[string]int64 {
 	return sizes
 }
 
-// hammer publishes into the log of a region on several connections, without waiting
-// for anything, until stop is called.
+// hammer publishes to a region's log on several connections, without waiting for acknowledgements, until stop is
+// called.
 func hammer(t *testing.T, region Region, history *History) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -125,13 +124,13 @@ func hammer(t *testing.T, region Region, history *History) (stop func()) {
 		}
 		t.Cleanup(nc.Close)
 		publishers.Go(func() {
-			for n := 0; ctx.Err() == nil; n++ { // the keys have no place in any order
+			for n := 0; ctx.Err() == nil; n++ { // these keys are exempt from the order check
 				m := nats.NewMsg(fmt.Sprintf("orders.door.%d", i))
 				id := fmt.Sprintf("door%dx%d", i, n)
 				m.Header.Set(nats.MsgIdHdr, id)
 				m.Data = []byte(id)
 				history.Sent(history.name(id))
-				_ = nc.PublishMsg(m) // while there is no server it goes nowhere
+				_ = nc.PublishMsg(m) // dropped while the server is down
 				select {
 				case <-time.After(time.Millisecond):
 				case <-ctx.Done():
@@ -145,8 +144,8 @@ func hammer(t *testing.T, region Region, history *History) (stop func()) {
 	}
 }
 
-// An origin without its disk gets its log back from its replicas and goes on. What it took
-// in last may be gone: people are told an estimate, and no bound that is none.
+// An origin that lost its disk recovers its log from the replicas. Its last messages may be lost, which is reported as
+// an estimate, not as a bound.
 func TestAWipedOrigin(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Configure: soonHome})
@@ -161,7 +160,7 @@ func TestAWipedOrigin(t *testing.T) {
 	load.Harmed("us-east", time.Time{})
 	r.Restart(t, "us-east")
 	reached(t, load, "ap-south", "us-east", 1500)
-	recorded(t, r, "eu-west", control.LogEpoch, "ORDERS@us-east goes on .* heard of it last, at .* about [0-9]+ entries of its last [0-9.]+ s may be missing")
+	recorded(t, r, "eu-west", control.LogEpoch, "ORDERS@us-east continues .* received its last heartbeat, at .* about [0-9]+ entries of its last [0-9.]+ s may be missing")
 	settled(t, r, load)
 	work.judge(t, lost)
 }
@@ -181,8 +180,7 @@ func awaitRate(t *testing.T, r *Regions, replica, origin string) {
 	})
 }
 
-// lossEstimated waits until the node at says of a region that died under load how much may be
-// lost with it.
+// lossEstimated waits until the node at reports a loss estimate for a region that died under load.
 func lossEstimated(t *testing.T, r *Regions, at, lost string) {
 	t.Helper()
 	geotest.Await(t, time.Minute, func(ctx context.Context) error {
@@ -196,7 +194,7 @@ func lossEstimated(t *testing.T, r *Regions, at, lost string) {
 	})
 }
 
-// recorded waits until the node at knows of an event whose text fits pattern.
+// recorded waits until the node at has an event whose text matches pattern.
 func recorded(t *testing.T, r *Regions, at string, kind control.Kind, pattern string) {
 	t.Helper()
 	geotest.Await(t, time.Minute, func(ctx context.Context) error {
@@ -221,8 +219,8 @@ func nodeAt(t *testing.T, r *Regions, at string) *admin.Client {
 	return c
 }
 
-// All machines lose power. What is left on any disk must not be lost, and what was
-// acknowledged and is on none is counted; its offsets stay unused.
+// All regions lose power. Every message that survives on any disk must be kept. Acknowledged messages on no disk are
+// counted, and their offsets are not reused.
 func TestPowerCutOfAllMachines(t *testing.T) {
 	t.Parallel()
 	seed := geotest.Seed(t)
@@ -231,7 +229,7 @@ func TestPowerCutOfAllMachines(t *testing.T) {
 	load := StartWorkload(t, r, 400, seed)
 	reached(t, load, "ap-south", "us-east", 300)
 	names := []string{"us-east", "eu-west", "ap-south"}
-	lost := spell{from: r.PowerCut(t, rand.New(rand.NewPCG(seed, 0)), names...)} // what was finished is forgotten, too
+	lost := spell{from: r.PowerCut(t, rand.New(rand.NewPCG(seed, 0)), names...)} // group acknowledgements are lost too
 	lost.to = time.Now()
 	for _, name := range names {
 		load.Found(name, r.Autopsy(t, name, load.Histories))
@@ -246,9 +244,8 @@ func TestPowerCutOfAllMachines(t *testing.T) {
 	work.judge(t, lost)
 }
 
-// An origin loses power while a third of its regions can't be reached: the log
-// opens without it in the end, at offsets beyond all that it can have. What it had
-// alone goes to its ledger when it is back.
+// An origin loses its tail while one of three regions is unreachable. The log eventually opens without that region,
+// beyond any offset that it can hold. When the region returns, its extra entries move to its ledger.
 func TestAnOriginOpensWithoutARegionThatIsAhead(t *testing.T) {
 	t.Parallel()
 	seed := geotest.Seed(t)
@@ -258,12 +255,12 @@ func TestAnOriginOpensWithoutARegionThatIsAhead(t *testing.T) {
 	reached(t, load, "ap-south", "us-east", 200)
 	image := r.Image(t, "us-east")
 	reached(t, load, "eu-west", "us-east", 400)
-	lost := justNow()                        // eu-west hears no more of what is finished, either
+	lost := justNow()                        // eu-west also stops receiving group acknowledgements
 	r.Cut(t, "us-east", "eu-west", CutReset) // eu-west has less than ap-south from here on
 	r.Cut(t, "ap-south", "eu-west", CutReset)
 	reached(t, load, "ap-south", "us-east", 600)
 	r.Kill(t, "us-east")
-	r.Kill(t, "ap-south") // ahead, and silent
+	r.Kill(t, "ap-south") // ahead, and unreachable
 	lost.to = time.Now()
 	r.Heal(t, "us-east", "eu-west")
 	r.Heal(t, "ap-south", "eu-west")
@@ -275,12 +272,12 @@ func TestAnOriginOpensWithoutARegionThatIsAhead(t *testing.T) {
 	account := settled(t, r, load)
 	work.judge(t, lost)
 	if account.Ledger == 0 {
-		t.Error("what only ap-south had is in no ledger")
+		t.Error("the entries that only ap-south had are in no ledger")
 	}
 }
 
-// reached waits until origin's log in region ends at offset or later. Producers take it
-// easier from then on, until the next call: what a test does meanwhile takes longest.
+// reached waits until a region's copy of the log of origin reaches offset. It then throttles the producers until the
+// next call, because the steps in between take most of the time.
 func reached(t *testing.T, load *Workload, region, origin string, offset uint64) {
 	t.Helper()
 	load.calm.Store(false)

@@ -18,9 +18,8 @@ import (
 	"geomq/geotest"
 )
 
-// After a power cut the file of an older block may be short where that of a newer one is
-// there: the log has a hole in its middle. By what it may hold (smallBlocks), JetStream gives
-// a log its smallest block files, each of them full with some ninety entries of holeBody.
+// A power cut may truncate an older block file while a newer one survives, which leaves a hole in the log. The size
+// limit in smallBlocks makes JetStream use its smallest blocks, each holding about ninety entries of holeBody bytes.
 const (
 	holeBody = 250
 	holeKey  = "hole-%d"
@@ -34,7 +33,7 @@ func fill(t *testing.T, r *Regions, h *History, first, last int) {
 	fillWith(t, r, h, first, last, holeBody)
 }
 
-// fillWith does so with bodies of that size.
+// fillWith is like fill, with bodies of the given size.
 func fillWith(t *testing.T, r *Regions, h *History, first, last, size int) {
 	t.Helper()
 	js := connect(t, r.site(t, "us-east").Region)
@@ -42,7 +41,7 @@ func fillWith(t *testing.T, r *Regions, h *History, first, last, size int) {
 	for i := first; i <= last; i++ {
 		m := nats.NewMsg("orders.created.1")
 		m.Data = make([]byte, size)
-		bodies.Read(m.Data) // nothing that compression could shrink
+		bodies.Read(m.Data) // incompressible
 		key := fmt.Sprintf(holeKey, i)
 		m.Header.Set(nats.MsgIdHdr, key)
 		h.Sent(key)
@@ -54,8 +53,7 @@ func fillWith(t *testing.T, r *Regions, h *History, first, last, size int) {
 	}
 }
 
-// punch takes the power from us-east's machine, whose disk then lacks the end of the
-// log's first block file and what of the log is told by an index, and nothing else.
+// punchHole simulates a power cut in us-east that loses only the end of the log's first block file and its index.
 func punch(t *testing.T, r *Regions, h *History) {
 	t.Helper()
 	r.Kill(t, "us-east")
@@ -82,7 +80,7 @@ func punch(t *testing.T, r *Regions, h *History) {
 	h.Harmed("us-east", time.Time{})
 }
 
-// equal waits until every region holds the same entries, n of them, and judges them.
+// awaitEqual waits until every region holds the same n entries, and checks them.
 func equal(t *testing.T, r *Regions, h *History, n int, holes geo.Ranges) Account {
 	t.Helper()
 	var account Account
@@ -126,8 +124,7 @@ func holeHistory() *History {
 	return h
 }
 
-// The replicas have everything: the origin's log is made anew from them, and goes on
-// in a new epoch with nothing lost.
+// The replicas are complete, so the origin is rebuilt from them and continues in a new epoch without loss.
 func TestAnOriginWithAHoleIsMadeAnewFromItsReplicas(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Configure: smallBlocks})
@@ -144,7 +141,7 @@ func TestAnOriginWithAHoleIsMadeAnewFromItsReplicas(t *testing.T) {
 	}
 }
 
-// The replica has what the origin lacks, but not its end, which is put back behind.
+// The replica can fill the hole but is missing the origin's tail, which is appended again after the rebuild.
 func TestAnOriginMadeAnewKeepsWhatItHasAlone(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: smallBlocks})
@@ -163,7 +160,7 @@ func TestAnOriginMadeAnewKeepsWhatItHasAlone(t *testing.T) {
 	}
 }
 
-// Nobody has what the origin lacks: that is recorded, told, and links go on.
+// No region can fill the hole. The loss is recorded and reported, and replication continues.
 func TestAHoleOfAnOriginThatNobodyCanFill(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: smallBlocks})
@@ -197,16 +194,15 @@ func TestAHoleOfAnOriginThatNobodyCanFill(t *testing.T) {
 	fill(t, r, h, 241, 250)
 	account := equal(t, r, h, 250-len(nowhere), holes)
 	if account.Nowhere.Len() != uint64(len(nowhere)) {
-		t.Errorf("I8: %d are nowhere, and %d are counted", len(nowhere), account.Nowhere.Len())
+		t.Errorf("I8: %d messages were lost, but %d are counted", len(nowhere), account.Nowhere.Len())
 	}
 	out, _ := geotest.Run(t, "events", "--admin", r.All()[0].Admin)
 	if told := offsetsWrittenOff(out)["us-east"]; !slices.Equal(told, holes) {
-		t.Errorf("I5: events tell of %v, lost are %v:\n%s", told, holes, out)
+		t.Errorf("I5: events report %v, but %v were lost:\n%s", told, holes, out)
 	}
 }
 
-// The origin is killed while its log is being made anew, and again: it ends in the
-// same place.
+// The origin is killed twice during its rebuild, with the same final result.
 func TestAnOriginIsKilledWhileItIsMadeAnew(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: smallBlocks})
@@ -223,7 +219,7 @@ func TestAnOriginIsKilledWhileItIsMadeAnew(t *testing.T) {
 	js := connect(t, r.site(t, "us-east").Region)
 	for range 2 {
 		geotest.Await(t, 30*time.Second, func(ctx context.Context) error {
-			ctx, cancel := context.WithTimeout(ctx, time.Second) // while it is made anew nobody may answer
+			ctx, cancel := context.WithTimeout(ctx, time.Second) // there may be no response during the rebuild
 			defer cancel()
 			s, err := js.Stream(ctx, stream("us-east"))
 			if err != nil {
@@ -246,8 +242,8 @@ func TestAnOriginIsKilledWhileItIsMadeAnew(t *testing.T) {
 	}
 }
 
-// The region that has what the origin lacks is away: the log opens with the hole, says
-// so, and is mended when the origin starts again and can ask it.
+// The region that can fill the hole is down. The log opens with the hole and reports it, and is repaired at the next
+// start that reaches the region.
 func TestAHoleIsLeftWhileNobodyTells(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: smallBlocks})
@@ -259,8 +255,8 @@ func TestAHoleIsLeftWhileNobodyTells(t *testing.T) {
 	r.Restart(t, "us-east")
 	fill(t, r, h, 241, 245)
 	out, _ := geotest.Run(t, "status", "--admin", r.All()[0].Admin)
-	if !strings.Contains(out, "are lacking") || !strings.Contains(out, "eu-west") {
-		t.Errorf("the status does not tell of the hole:\n%s", out)
+	if !strings.Contains(out, "are missing") || !strings.Contains(out, "eu-west") {
+		t.Errorf("the status does not report the hole:\n%s", out)
 	}
 	r.Restart(t, "eu-west")
 	r.Kill(t, "us-east")

@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// overdue notes how late timers fire: time in which this machine did something else although a
-// process was due. What is promised for a machine to itself is judged with it.
+// timerMonitor measures scheduling delay by how late timers fire. Tests add it to latency bounds that assume an idle
+// machine.
 type overdue struct {
 	stop chan struct{}
 	done chan []lateness
 }
 
-// lateness is by how much the timer was late that was to fire at due.
+// lateness is the delay of a timer that was due at some time.
 type lateness struct {
 	due time.Time
 	by  time.Duration
@@ -37,7 +37,7 @@ func watchTimers() overdue {
 	return o
 }
 
-// most ends the watch, and says how much came together within any stretch of that length.
+// maxDelay stops the monitor and returns the largest total delay within any window of the given length.
 func (o overdue) most(stretch time.Duration) time.Duration {
 	close(o.stop)
 	return sumWithin(<-o.done, stretch)
@@ -55,16 +55,16 @@ func sumWithin(all []lateness, stretch time.Duration) (worst time.Duration) {
 	return worst
 }
 
-// keeps wants each of some times within a bound, but for what the machine was late meanwhile.
+// checkWithin checks that each duration is within bound plus the scheduling delay.
 func (o overdue) keeps(t testing.TB, bound time.Duration, took ...time.Duration) {
 	t.Helper()
 	late := o.most(bound)
 	for _, one := range took {
 		if one > bound+late {
-			t.Errorf("it took %s, and not at most %s; in such a time timers were late by %s in all, at worst", one, bound, late)
+			t.Errorf("took %s, want at most %s plus a scheduling delay of %s", one, bound, late)
 		}
 	}
-	t.Logf("it took %v, where %s are allowed; in such a time timers were late by %s in all, at worst", took, bound, late)
+	t.Logf("took %v; the bound is %s plus a scheduling delay of %s", took, bound, late)
 }
 
 func TestLatenessOfAStretch(t *testing.T) {
@@ -77,6 +77,6 @@ func TestLatenessOfAStretch(t *testing.T) {
 		}
 	}
 	if sumWithin(nil, time.Second) != 0 {
-		t.Error("nothing was late")
+		t.Error("want 0 for no samples")
 	}
 }

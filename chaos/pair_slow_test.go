@@ -12,8 +12,7 @@ import (
 	"geomq/geotest"
 )
 
-// TestSlowMasterStandsStill for so long that it is replaced, and then wakes. What it
-// acknowledges in that moment is in its ledger.
+// The master is paused until it is replaced. Messages that it acknowledges on resuming must be in its ledger.
 func TestSlowMasterStandsStill(t *testing.T) {
 	p := startPair(t, true)
 	master, slave := p.master()
@@ -21,7 +20,7 @@ func TestSlowMasterStandsStill(t *testing.T) {
 	p.publishFor(2 * time.Second)
 	direct := connect(t, p.nodes[master].Region)
 	p.nodes[master].process.Pause()
-	late := p.send(direct, 50) // they wait in its sockets, and are the first it sees when it wakes
+	late := p.send(direct, 50) // buffered in its socket, and read first when it resumes
 	took := p.publishFor(6 * time.Second)
 	t.Logf("the first new acknowledgement took %s", took)
 	p.nodes[master].process.Resume()
@@ -46,7 +45,7 @@ func TestSlowMasterStandsStill(t *testing.T) {
 	}
 }
 
-// throughout fails the test unless condition holds for so long.
+// throughout fails the test unless condition holds for the whole duration.
 func throughout(t *testing.T, long time.Duration, condition func(context.Context) error) {
 	t.Helper()
 	for began := time.Now(); time.Since(began) < long; after(t, 100*time.Millisecond) {
@@ -56,7 +55,7 @@ func throughout(t *testing.T, long time.Duration, condition func(context.Context
 	}
 }
 
-// TestSlowFailovers kills the master again and again under load, or both nodes at once.
+// TestSlowFailovers repeatedly kills the master under load, sometimes together with the slave.
 func TestSlowFailovers(t *testing.T) {
 	p := startPair(t, true)
 	rng := rand.New(rand.NewPCG(geotest.Seed(t), 0))
@@ -78,7 +77,7 @@ func TestSlowFailovers(t *testing.T) {
 	p.settled()
 }
 
-// TestSlowAPersonPromotes a slave without a witness: nobody else may.
+// Without a witness, only an operator can promote a slave.
 func TestSlowAPersonPromotes(t *testing.T) {
 	p := startPair(t, false)
 	master, slave := p.master()

@@ -23,25 +23,25 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// firstAck is after how long, at most, a producer has its first new acknowledgement when
-// the master is gone. It is promised for two cores that do nothing else: see overdue.
+// maxFailoverTime bounds the time from a master's failure to the next acknowledgement. It assumes two idle cores; see
+// timerMonitor.
 const firstAck = 6 * time.Second
 
-// pair is region us-east of two nodes with brokers of their own, in mode async, and eu-west
-// of one, which may be their witness. Each node is a process.
+// pair is a deployment of us-east with a master and a slave (mode async), and eu-west with one node that may be their
+// witness. Each node is a process.
 type pair struct {
 	t     testing.TB
 	nodes map[string]*site
 	gates map[string]string // the gateways of us-east
-	// paths lead from a node of us-east to the other one, voices to eu-west, by which they vote.
+	// paths lead from each node of us-east to the other one, and votePaths to the witness in eu-west.
 	paths, voices map[string]*proxy.Proxy
 	*History
 	sent int
 	pad  string // makes messages longer
 	js   jetstream.JetStream
-	// forgets says that a power cut may have taken what was acknowledged.
+	// lossAllowed is set once a fault may have lost acknowledged messages.
 	forgets bool
-	// order is that of publishing; nil: messages were published side by side.
+	// order gives the publish order of a key. It is nil for concurrent publishers.
 	order func(key string) int
 }
 
@@ -63,7 +63,7 @@ func startPairWith(t testing.TB, witness bool, configure func(*configs.Config)) 
 	return p
 }
 
-// layPair prepares a pair that is yet to be launched.
+// preparePair configures a pair without launching it.
 func layPair(t testing.TB, witness bool, configure func(*configs.Config)) *pair {
 	t.Helper()
 	sidebyside.SkipInShort(t)
@@ -107,8 +107,7 @@ func layPair(t testing.TB, witness bool, configure func(*configs.Config)) *pair 
 	return p
 }
 
-// through has what is published go through a node's gateway, as any client would. One that
-// dies with its node is none to wait for.
+// connectVia routes publishes through a node's gateway. The gateway dies with its node, so choose a node that survives.
 func (p *pair) through(node string) {
 	p.t.Helper()
 	nc, err := nats.Connect(p.gates[node], nats.MaxReconnects(-1), nats.RetryOnFailedConnect(true))
@@ -117,7 +116,7 @@ func (p *pair) through(node string) {
 	}
 	p.t.Cleanup(nc.Close)
 	if p.js != nil {
-		p.js.Conn().Close() // what waits in it would come behind what is sent now
+		p.js.Conn().Close() // its buffered messages would arrive out of order
 	}
 	if p.js, err = jetstream.New(nc); err != nil {
 		p.t.Fatal(err)
@@ -132,7 +131,7 @@ func (p *pair) launch(name string) {
 	s.process = geotest.Start(p.t, "server", "-c", s.config)
 }
 
-// ready is what a node's /readyz says: nothing, if it is master.
+// ready returns the result of a node's /readyz, which is nil only for the master.
 func (p *pair) ready(ctx context.Context, name string) error {
 	return p.admin(name).Ready(ctx)
 }
@@ -146,7 +145,7 @@ func (p *pair) admin(name string) *admin.Client {
 	return c
 }
 
-// master waits for one, and says who the slave is.
+// master waits for a master, and returns it and the slave.
 func (p *pair) master() (master, slave string) {
 	p.t.Helper()
 	master = p.masterOf(names[:2])
@@ -170,8 +169,8 @@ func (p *pair) masterOf(region []string) (master string) {
 	return master
 }
 
-// publish sends one message after the other, each once, until ctx ends or patience is over
-// without any acknowledgement. It returns when the first was acknowledged, 0 if none was.
+// publish sends messages sequentially without retries until ctx is cancelled. The test fails if none is acknowledged
+// within timeout. It returns the time to the first acknowledgement, or 0 if there was none.
 func (p *pair) publish(ctx context.Context, patience time.Duration) (first time.Duration) {
 	p.t.Helper()
 	began := time.Now()
@@ -209,8 +208,7 @@ func (p *pair) publishFor(d time.Duration) (first time.Duration) {
 	return p.publish(ctx, time.Minute)
 }
 
-// resumes publishes until something is acknowledged, and a little longer, and returns how long
-// the first acknowledgement took.
+// resumes publishes until shortly after the first acknowledgement, and returns how long that acknowledgement took.
 func (p *pair) resumes() time.Duration {
 	p.t.Helper()
 	for began := time.Now(); ; {
@@ -224,7 +222,7 @@ func (p *pair) resumes() time.Duration {
 	}
 }
 
-// said is what the nodes have written last.
+// recentOutput returns the end of each node's output.
 func (p *pair) said() string {
 	var b strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(p.nodes)) {
@@ -234,23 +232,23 @@ func (p *pair) said() string {
 	return b.String()
 }
 
-// settled waits until all copies are equal, and judges them: what was acknowledged is in all
-// of them, or in the ledger of a node that was master.
+// checkConverged waits until all copies are equal, and checks that every acknowledged message is in all of them or in a
+// former master's ledger.
 func (p *pair) settled() (lost int) { return p.settledAt(names[:2], names) }
 
-// settledAt is settled for the nodes of a region, and all nodes.
+// checkConvergedAt is checkConverged for the given nodes of the region and of the deployment.
 func (p *pair) settledAt(region, all []string) (lost int) {
 	p.t.Helper()
 	return p.settledLog(p.History, "ORDERS@us-east", region, all)
 }
 
-// settledLog is settledAt for one queue, by its history.
+// checkLogConverged is checkConvergedAt for one queue.
 func (p *pair) settledLog(history *History, stream string, region, all []string) (lost int) {
 	p.t.Helper()
 	ledger := map[uint64]string{}
 	var holdings []Holding
 	geotest.Await(p.t, 2*time.Minute, func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, 20*time.Second) // a question to a node that has just come back may get lost
+		ctx, cancel := context.WithTimeout(ctx, 20*time.Second) // a request to a node that just restarted may be lost
 		defer cancel()
 		holdings = nil
 		for _, name := range all {
@@ -269,14 +267,13 @@ func (p *pair) settledLog(history *History, stream string, region, all []string)
 	}
 	account, err := history.Judge(holdings, Terms{Order: p.order, Ledger: ledger, Spare: true})
 	if err != nil || account.Nowhere.Len() > 0 && !p.forgets {
-		p.t.Fatalf("I1: %v; nowhere: %v\n%s", err, account.Nowhere, p.said())
+		p.t.Fatalf("I1: %v; lost: %v\n%s", err, account.Nowhere, p.said())
 	}
-	p.t.Logf("%s: %d acknowledged, %d of them in a ledger, %d nowhere, epochs %s", stream, account.Acked, account.Ledger, account.Nowhere.Len(), holdings[0].Epochs)
+	p.t.Logf("%s: %d acknowledged, %d of them in a ledger, %d lost, epochs %s", stream, account.Acked, account.Ledger, account.Nowhere.Len(), holdings[0].Epochs)
 	return account.Ledger
 }
 
-// ledger are the Nats-Msg-Ids of what nodes keep that is in no log any more, by stream and
-// offset.
+// ledger returns the Nats-Msg-Ids in the nodes' ledgers, by stream and offset.
 func (p *pair) ledger(nodes []string) map[string]map[uint64]string {
 	p.t.Helper()
 	kept := map[string]map[uint64]string{}
@@ -300,7 +297,7 @@ func (p *pair) ledger(nodes []string) map[string]map[uint64]string {
 	return kept
 }
 
-// misses wants a node to show that another one's copies are out of reach.
+// checkOffline checks that node shows the copies of dead as offline.
 func (p *pair) misses(node, dead string) {
 	p.t.Helper()
 	status, err := p.admin(node).Status(p.t.Context(), admin.ScopeAll)
@@ -315,8 +312,8 @@ func (p *pair) misses(node, dead string) {
 	}
 }
 
-// TestAMasterIsKilled under load: its slave takes over, and what only the dead one had is in
-// its ledger when it is back.
+// A master is killed under load. Its slave takes over, and the unreplicated messages are in the old master's ledger
+// after it restarts.
 func TestAMasterIsKilled(t *testing.T) {
 	sidebyside.Long(t)
 	p := startPair(t, true)
@@ -335,8 +332,8 @@ func TestAMasterIsKilled(t *testing.T) {
 	}
 }
 
-// TestAPromotedMasterIsKilled when a person had made it master without the other node. Both
-// come back, and who says that it is ready takes what producers send.
+// A master is killed after an operator promoted it without the other node. After both restart, the node that reports
+// ready accepts publishes.
 func TestAPromotedMasterIsKilled(t *testing.T) {
 	t.Parallel()
 	p := startPair(t, false)
@@ -344,7 +341,7 @@ func TestAPromotedMasterIsKilled(t *testing.T) {
 	p.nodes[slave].process.Kill()
 	geotest.Await(t, time.Minute, func(ctx context.Context) error {
 		if p.ready(ctx, master) == nil {
-			return errors.New("the master goes on by itself")
+			return errors.New("the master is still ready without its slave")
 		}
 		return nil
 	})
@@ -358,6 +355,6 @@ func TestAPromotedMasterIsKilled(t *testing.T) {
 	master, _ = p.master()
 	js := connect(t, p.nodes[master].Region)
 	if _, err := js.Publish(t.Context(), "orders.created", []byte("the first one")); err != nil {
-		t.Fatalf("%s is ready, and takes nothing: %v\n%s", master, err, p.said())
+		t.Fatalf("%s is ready, but rejects publishes: %v\n%s", master, err, p.said())
 	}
 }

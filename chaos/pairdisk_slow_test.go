@@ -18,8 +18,8 @@ import (
 	"geomq/geotest"
 )
 
-// The disk under a master, or under its slave, takes nothing more: not a byte is free.
-// Producers go on at the other node, and so does the pair once there is room.
+// The disk of a master or slave fills up. Producers continue on the other node, and the pair recovers once space is
+// freed.
 func TestSlowADiskOfAPairIsFull(t *testing.T) {
 	harmPair(t, func(p *pair, _ string, disk *volume) (mend func()) {
 		ballast := filepath.Join(disk.folder, "ballast")
@@ -32,8 +32,7 @@ func TestSlowADiskOfAPairIsFull(t *testing.T) {
 	})
 }
 
-// The kernel lets nobody write to it any more, until a person has looked at it and the node
-// is started again.
+// The disk becomes read-only until it is remounted and the node restarts.
 func TestSlowADiskOfAPairIsReadOnly(t *testing.T) {
 	harmPair(t, func(p *pair, node string, disk *volume) (mend func()) {
 		t := p.t.(*testing.T)
@@ -46,7 +45,7 @@ func TestSlowADiskOfAPairIsReadOnly(t *testing.T) {
 	})
 }
 
-// A node comes back with nothing, and gets all from the other one.
+// A node restarts with an empty disk and recovers everything from the other node.
 func TestSlowANodeOfAPairLosesItsDataFolder(t *testing.T) {
 	harmPair(t, func(p *pair, node string, disk *volume) (mend func()) {
 		p.nodes[node].process.Kill()
@@ -61,8 +60,7 @@ func TestSlowANodeOfAPairLosesItsDataFolder(t *testing.T) {
 	})
 }
 
-// A byte of a log changes on the disk of a node that is down. It doesn't serve what is left,
-// but gets it anew.
+// A byte of a log is corrupted while its node is down. The node rebuilds its copy instead of serving it.
 func TestSlowANodeOfAPairHasADamagedBlock(t *testing.T) {
 	harmPair(t, func(p *pair, node string, _ *volume) (mend func()) {
 		p.nodes[node].process.Kill()
@@ -73,8 +71,8 @@ func TestSlowANodeOfAPairHasADamagedBlock(t *testing.T) {
 	})
 }
 
-// harmPair harms the master's disk under load, then another pair's slave's. The state is told
-// while that lasts, producers go on, and in the end both copies are equal, whoever is master.
+// testPairDiskFault injects a disk fault under load, into a master and then into another pair's slave. The status must
+// report it, producers must continue, and both copies must converge.
 func harmPair(t *testing.T, how func(p *pair, node string, disk *volume) (mend func())) {
 	for _, part := range []string{"master", "slave"} {
 		t.Run(part, func(t *testing.T) {
@@ -104,7 +102,7 @@ func harmPair(t *testing.T, how func(p *pair, node string, disk *volume) (mend f
 				go p.Observe(t.Context(), p.nodes[name].Region, "ORDERS@us-east")
 			}
 			mend := how(p, harmed, disks[harmed])
-			p.publishFor(3 * time.Second) // it may take some until that is noticed
+			p.publishFor(3 * time.Second) // allow time for detection
 			if took := p.publishFor(12 * time.Second); took == 0 || took > 2*firstAck {
 				t.Errorf("the first new acknowledgement took %s\n%s", took, p.said())
 			}
@@ -118,14 +116,14 @@ func harmPair(t *testing.T, how func(p *pair, node string, disk *volume) (mend f
 			p.publishFor(2 * firstAck)
 			p.launch(other)
 			p.settled()
-			if n := strings.Count(p.nodes[harmed].process.Output(), "the broker has to be started again"); n > 20 {
+			if n := strings.Count(p.nodes[harmed].process.Output(), "restarting the broker"); n > 20 {
 				t.Errorf("the broker was started again %d times", n)
 			}
 		})
 	}
 }
 
-// names wants the status to name a node that is in trouble.
+// checkStatusNames checks that the status reports a problem with node.
 func (p *pair) names(at, node string) {
 	p.t.Helper()
 	out, code := geotest.Run(p.t, "status", "--admin", p.nodes[at].Admin)
@@ -136,7 +134,7 @@ func (p *pair) names(at, node string) {
 	}
 }
 
-// well waits until nothing needs anybody any more.
+// awaitHealthy waits until there is no critical problem.
 func (p *pair) well(at string) {
 	p.t.Helper()
 	geotest.Await(p.t, time.Minute, func(ctx context.Context) error {
@@ -151,7 +149,7 @@ func (p *pair) well(at string) {
 	})
 }
 
-// empty takes away all that there is on the disk.
+// empty removes all files from the volume.
 func (v *volume) empty() error {
 	all, err := filepath.Glob(filepath.Join(v.folder, "*"))
 	for _, path := range all {

@@ -16,8 +16,7 @@ import (
 	"geomq/geotest"
 )
 
-// member works for a group behind a gateway, as any client would, and remembers when it
-// acknowledged what.
+// member is a plain group member behind a gateway that records when it acknowledged each message.
 type member struct {
 	mu   sync.Mutex
 	done map[string][]time.Time // by key
@@ -36,7 +35,7 @@ func (m *member) work(ctx context.Context, js jetstream.JetStream) {
 		for entry := range batch.Messages() {
 			if short, cancel := context.WithTimeout(ctx, time.Second); entry.DoubleAck(short) == nil {
 				m.mu.Lock()
-				key := cmp.Or(entry.Headers().Get(nats.MsgIdHdr), entry.Headers().Get("Gq-"+nats.MsgIdHdr)) // as a slave has it
+				key := cmp.Or(entry.Headers().Get(nats.MsgIdHdr), entry.Headers().Get("Gq-"+nats.MsgIdHdr)) // the header in a former slave's copy
 				m.done[key] = append(m.done[key], time.Now())
 				m.mu.Unlock()
 				cancel()
@@ -47,8 +46,8 @@ func (m *member) work(ctx context.Context, js jetstream.JetStream) {
 	}
 }
 
-// TestSlowAGroupWhoseMasterIsKilled, and then the next one: what is worked on twice was
-// acknowledged in the last second before.
+// Masters are killed one after another. A group reprocesses only messages that were acknowledged in the last second
+// before a kill.
 func TestSlowAGroupWhoseMasterIsKilled(t *testing.T) {
 	p := startPair(t, true)
 	master, slave := p.master()
@@ -97,5 +96,5 @@ func TestSlowAGroupWhoseMasterIsKilled(t *testing.T) {
 			t.Errorf("%s was done at %v, masters were killed at %v", key, at, killed)
 		}
 	}
-	t.Logf("%d entries were worked on, %d of them twice", len(m.done), twice)
+	t.Logf("%d entries were processed, %d of them twice", len(m.done), twice)
 }

@@ -11,7 +11,7 @@ import (
 	"geomq/geotest"
 )
 
-// powerCut takes the power from nodes of us-east at once.
+// powerCut cuts the power of the given nodes of us-east at once.
 func (p *pair) powerCut(rng *rand.Rand, names ...string) {
 	p.t.Helper()
 	at := time.Now()
@@ -22,7 +22,7 @@ func (p *pair) powerCut(rng *rand.Rand, names ...string) {
 		s := p.nodes[name]
 		s.losePower(p.t, rng, at)
 		if !s.flushed {
-			p.Harmed(p.Origin, at.Add(-2*recall)) // as whose word acknowledgements count
+			p.Harmed(p.Origin, at.Add(-2*recall)) // acknowledgements are recorded under the origin's name
 			p.forgets = true
 		}
 	}
@@ -36,9 +36,8 @@ func (p *pair) record() {
 	}
 }
 
-// TestSlowMastersLosePower: masters lose power under load, one after the other, then both
-// nodes at once, without another region that has the log. With flush: sync everything that was
-// acknowledged is in the log or in a ledger.
+// Masters lose power under load one after another, and then both nodes at once. No other region has the log. With
+// flush: sync, every acknowledged message is in the log or a ledger.
 func TestSlowMastersLosePower(t *testing.T) {
 	for _, flush := range []configs.Flush{configs.FlushSync, configs.FlushAsync} {
 		t.Run(string(flush), func(t *testing.T) {

@@ -15,10 +15,9 @@ import (
 	"geomq/geotest"
 )
 
-// A master's log gets other queues again and again while it is written, and each time the
-// master is killed somewhere in the middle. The next one knows what was decided: all copies
-// are equal in the end, what was acknowledged is in them or in a ledger, and every region
-// shows each key's entries in their order.
+// The number of queues changes repeatedly under load, and the master is killed during each change. The next master
+// knows the decision. All copies converge, acknowledged messages are in them or in a ledger, and every region keeps the
+// order of each key.
 func TestSlowAMastersQueuesChangeThroughKills(t *testing.T) {
 	seed := geotest.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
@@ -52,7 +51,7 @@ func TestSlowAMastersQueuesChangeThroughKills(t *testing.T) {
 	}
 }
 
-// left are the numbers by subject that are in no ledger.
+// left returns the acknowledged numbers that are in no ledger, by subject.
 func (w *keyWriter) left() map[string][]int {
 	lost := map[string]bool{}
 	for _, kept := range w.ledger(names[:2]) {

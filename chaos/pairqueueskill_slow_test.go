@@ -19,9 +19,8 @@ import (
 	"geomq/geotest"
 )
 
-// TestSlowAMasterOfSeveralQueuesIsKilled under load, and then the next one. Each queue is what a
-// log with one is: its copies are equal in the end, each key's entries are in their order,
-// and what a dead master alone had is in its ledger.
+// Two successive masters are killed under load. Each queue behaves like a single-queue log: its copies converge, keys
+// stay in order, and unreplicated messages are in the old master's ledger.
 func TestSlowAMasterOfSeveralQueuesIsKilled(t *testing.T) {
 	t.Parallel()
 	p := startPairWith(t, true, func(c *configs.Config) { c.Logs[0].Queues, c.Logs[0].Key.Token = keyed.Queues, keyed.Key })
@@ -48,7 +47,7 @@ func TestSlowAMasterOfSeveralQueuesIsKilled(t *testing.T) {
 	w.settled()
 }
 
-// whole wants a slave's copy of each queue to have all that its master has.
+// checkInSync returns an error unless the slave's copy of every queue is in sync.
 func (p *pair) whole(ctx context.Context, slave string) error {
 	status, err := p.admin(slave).Status(ctx, admin.ScopeLocal)
 	if err != nil {
@@ -58,7 +57,7 @@ func (p *pair) whole(ctx context.Context, slave string) error {
 	for _, l := range status.Logs {
 		if l.Log == Log && l.Origin == "us-east" && len(l.Copies) > 0 {
 			if c := l.Copies[0]; c.Node != slave || c.Master || !c.InSync {
-				return fmt.Errorf("%s is to be a slave that has everything of %s, and shows %+v", slave, l.Stream, c)
+				return fmt.Errorf("%s should be an in-sync slave of %s, but shows %+v", slave, l.Stream, c)
 			}
 			copies++
 		}
@@ -69,7 +68,7 @@ func (p *pair) whole(ctx context.Context, slave string) error {
 	return nil
 }
 
-// keyWriter publishes ascending numbers under many keys through a pair's gateway, each once.
+// keyWriter publishes ascending numbers under many keys through a pair's gateway, without retries.
 type keyWriter struct {
 	*pair
 	histories map[string]*History // by stream
@@ -77,7 +76,7 @@ type keyWriter struct {
 	last      map[string]string   // the stream that got a subject last
 }
 
-// publishFor says when the first was acknowledged, and goes on until one is.
+// publishFor publishes for d and at least until the first acknowledgement, whose latency it returns.
 func (w *keyWriter) publishFor(d time.Duration) (first time.Duration) {
 	w.t.Helper()
 	began := time.Now()
@@ -117,7 +116,7 @@ func (w *keyWriter) one() error {
 	return nil
 }
 
-// settled judges each queue.
+// checkConverged checks each queue.
 func (w *keyWriter) settled() {
 	w.t.Helper()
 	for stream, h := range w.histories {

@@ -16,38 +16,30 @@ import (
 	"github.com/google/uuid"
 )
 
-// recall is how far back a power cut may throw a file: what JetStream has written
-// without asking for the disk lies in the page cache until the system gets to it.
+// maxRollback is how far a power cut may roll a file back. Writes that JetStream has not synced stay in the page cache
+// until writeback.
 const recall = 5 * time.Second
 
-// PowerCut takes the power from the machines of the given regions at once: their
-// processes die, and what their page caches held is lost, more or less of it on
-// each machine. It returns how far back at most. Launch or Restart brings them
-// up, with another boot of the host in everything that names one. Options must
-// say PowerCuts.
+// PowerCut simulates a simultaneous power failure in the given regions: it kills their processes and discards a random
+// part of each page cache. It returns the earliest time whose writes may be lost. After Launch or Restart, a node sees
+// a new boot ID. It requires Options.PowerCuts.
 //
-// What it models: JetStream writes to the end of block files and replaces other
-// files by new ones, and fsyncs neither until its sync interval has passed. So
-// names are those of one moment within the last five seconds (a file system's
-// journal keeps their order), and each file has what it had then or up to five
-// seconds earlier (file data are written back file by file, in any order). A file
-// that had just been made may be there without anything in it.
+// JetStream appends to block files, replaces other files, and syncs neither until its sync interval has passed.
+// Directory entries are therefore rolled back to a single moment in the last five seconds, because the file system
+// journal keeps their order. Each file has its contents of that moment or of up to five seconds earlier, because files
+// are written back in any order. A new file may be empty.
 //
-// What was fsynced stays. Linux tells how much of a file is on disk (cachestat,
-// since 6.5), so nobody has to know what the product fsyncs, and one that forgets to
-// is found out; an fsync also brings all names of its time to the disk, as journals
-// do. By which names files go that were fsynced first and renamed then, nobody tells:
-// those of the product's own files, and of the streams of records that are flushed
-// before they count, are taken for durable. Where the system tells nothing, so is
-// what they hold, and everything with `flush: sync`.
+// Synced data survives. Linux 6.5 and later report how much of a file is on disk (cachestat), so the model need not
+// know what geomq syncs, and it detects a missing fsync. As in a journaling file system, an fsync also persists all
+// earlier directory entries. The kernel does not report whether a rename is durable, so the names of geomq's own files
+// and of its synchronously flushed streams are assumed to be. Without cachestat, so are their contents and all logs
+// with `flush: sync`.
 //
-// With Options.StrictDirectories, the fsync of a file does not make its name durable:
-// a new block file survives only if its directory, and every new directory above it, was synced.
+// With Options.StrictDirectories, the fsync of a file does not make its name durable: a new block file survives only if
+// its directory, and every new directory above it, was synced.
 //
-// What it doesn't model: a disk that lies about fsync, pages within a file that
-// are written back in another order (so that a file has its new length with zeros
-// or old bytes inside), files that are changed in place, and directories that
-// outlive their files.
+// Not modelled: disks that ignore fsync, out-of-order writeback within a file (which leaves zeros or stale bytes),
+// in-place modifications, and directories that outlive their files.
 func (r *Regions) PowerCut(t testing.TB, rng *rand.Rand, regions ...string) (since time.Time) {
 	t.Helper()
 	at := time.Now()
@@ -61,7 +53,7 @@ func (r *Regions) PowerCut(t testing.TB, rng *rand.Rand, regions ...string) (sin
 		}
 		r.site(t, name).losePower(t, rng, at)
 	}
-	t.Logf("the power was cut at %s; what is older than %s was on the disks", at.UTC().Format(clock), since.UTC().Format(clock))
+	t.Logf("power cut at %s; writes before %s are on disk", at.UTC().Format(clock), since.UTC().Format(clock))
 	return since
 }
 
@@ -69,7 +61,7 @@ func (s *site) losePower(t testing.TB, rng *rand.Rand, at time.Time) {
 	t.Helper()
 	recorded := s.recorder
 	if recorded == nil {
-		t.Fatalf("%s isn't recorded: Options must say PowerCuts before the start", s.Name)
+		t.Fatalf("%s is not being recorded: set Options.PowerCuts", s.Name)
 	}
 	recorded.look(time.Now())
 	s.endRecorder(t)
@@ -79,11 +71,11 @@ func (s *site) losePower(t testing.TB, rng *rand.Rand, at time.Time) {
 		unlinked, sizes = s.trace.replay(t, s.process.Cmd.Process.Pid)
 		recorded.noteSynced(sizes)
 	}
-	rng = rand.New(rand.NewPCG(rng.Uint64(), 0)) // how much the caller's has drawn then is always the same
+	rng = rand.New(rand.NewPCG(rng.Uint64(), 0)) // consume a fixed amount of the caller's randomness
 	names := at.Add(-time.Duration(rng.Int64N(int64(recall))))
 	taken, err := recorded.rollBack(rng, names, s.durable)
 	if err != nil {
-		t.Fatalf("bring %s back to %s before its end: %v", s.data, at.Sub(names), err)
+		t.Fatalf("roll %s back by %s: %v", s.data, at.Sub(names), err)
 	}
 	t.Logf("power cut in %s: %d files are older or shorter, %d bytes of blocks gone", s.Name, taken.files, taken.bytes)
 	for _, block := range unlinked {
@@ -97,8 +89,7 @@ func (s *site) losePower(t testing.TB, rng *rand.Rand, at time.Time) {
 	}
 }
 
-// endRecorder ends the recorder before somebody else changes the data folder. The
-// next life has another one.
+// endRecorder stops the recorder before the test modifies the data directory. The next launch starts a new recorder.
 func (s *site) endRecorder(t testing.TB) {
 	t.Helper()
 	if s.recorder == nil {
@@ -110,8 +101,7 @@ func (s *site) endRecorder(t testing.TB) {
 	s.recorder = nil
 }
 
-// durable tells whether the product fsyncs a file of the data folder, and the folder
-// that names it, before it relies on it.
+// durable reports whether geomq syncs the file and its directory before relying on it.
 func (s *site) durable(path string) bool {
 	if s.flushed && !slices.ContainsFunc(s.lazy, func(log string) bool { return strings.Contains(path, log) }) {
 		return true
@@ -123,21 +113,20 @@ func (s *site) durable(path string) bool {
 	return slices.ContainsFunc(strings.Split(below, string(filepath.Separator)), flushedStream)
 }
 
-// flushedStream tells whether stream holds geomq's own records, which are flushed
-// before they count. Seals are not: they can be made again.
+// flushedStream reports whether stream holds geomq's own records, which are flushed before they take effect. Seals are
+// not flushed, because they can be recomputed.
 func flushedStream(stream string) bool {
 	return strings.HasPrefix(stream, "GEOMQ") && !strings.HasPrefix(stream, "GEOMQ-SEALS-")
 }
 
-// bootID is where Linux tells one boot of the host from another.
+// bootID is the file that identifies the current boot on Linux.
 const bootID = "/proc/sys/kernel/random/boot_id"
 
-// reboot writes another boot of the host wherever the product noted this one, so
-// that the next life finds what it would find after the machine's restart.
+// reboot replaces the boot ID wherever geomq has stored it, so that the next start looks like one after a host reboot.
 func reboot(data string) error {
 	text, err := os.ReadFile(bootID)
 	if err != nil {
-		return gone(err) // a system that has none
+		return gone(err) // the system has no boot ID
 	}
 	boot := bytes.TrimSpace(text)
 	return filepath.WalkDir(data, func(path string, d fs.DirEntry, err error) error {
@@ -148,7 +137,7 @@ func reboot(data string) error {
 	})
 }
 
-// replace changes old into fresh in a small file, which stays the same file.
+// replace replaces old with fresh in a small file, keeping its inode.
 func replace(path string, old, fresh []byte) error {
 	const small = 64 << 10
 	info, err := os.Stat(path)
@@ -162,8 +151,8 @@ func replace(path string, old, fresh []byte) error {
 	return os.WriteFile(path, resealed(text, bytes.ReplaceAll(text, old, fresh)), info.Mode())
 }
 
-// resealed gives changed the right checksum, where the text had one: CRC-32C of
-// the rest in hexadecimal, as its first line.
+// fixChecksum recomputes the checksum of changed if text had one: a first line with the hexadecimal CRC-32C of the
+// rest.
 func resealed(text, changed []byte) []byte {
 	sum := func(body []byte) string {
 		return fmt.Sprintf("%08x", crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli)))

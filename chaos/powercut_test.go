@@ -9,8 +9,7 @@ import (
 	"geomq/geotest"
 )
 
-// A replica's machine loses power: its replica comes back shorter, or with files
-// from another moment, and is filled again.
+// After a power cut, a replica is truncated or has stale files, and catches up again.
 func TestPowerCutOfAReplica(t *testing.T) {
 	t.Parallel()
 	const cuts = 2
@@ -25,10 +24,10 @@ func TestPowerCutOfAReplica(t *testing.T) {
 		r.Restart(t, "eu-west")
 	}
 	settled(t, r, load)
-	work.judge(t) // us-east was well
+	work.judge(t) // us-east had no outage
 }
 
-// after lets the load run for a while.
+// after lets the workload run for d.
 func after(t testing.TB, d time.Duration) {
 	t.Helper()
 	select {
@@ -37,8 +36,7 @@ func after(t testing.TB, d time.Duration) {
 	}
 }
 
-// settled ends the load, waits until all replicas have what their origins have,
-// and judges. It returns what became of what was acknowledged.
+// checkConverged stops the workload, waits until all replicas have caught up, runs the checker and returns its account.
 func settled(t *testing.T, r *Regions, load *Workload) Account {
 	t.Helper()
 	load.Finish(t, healPatience)
@@ -55,6 +53,6 @@ func settled(t *testing.T, r *Regions, load *Workload) Account {
 	if err != nil {
 		t.Error(err)
 	}
-	t.Logf("%d acknowledged, of which %d are in a ledger and %d nowhere", account.Acked, account.Ledger, account.Nowhere.Len())
+	t.Logf("%d acknowledged, of which %d are in a ledger and %d are lost", account.Acked, account.Ledger, account.Nowhere.Len())
 	return account
 }

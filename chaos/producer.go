@@ -68,14 +68,14 @@ func (p *producer) publish(ctx context.Context, n int) {
 	}
 }
 
-// breath is how long producers that don't keep a rate rest between two messages: one without
-// a pause takes a processor to itself.
+// publishDelay is the pause between messages of producers that have no fixed rate. Without it, each would use a whole
+// CPU.
 const breath = 2 * time.Millisecond
 
-// letters are what bodies are made of: text, and bytes that are none.
+// letters is the alphabet of message bodies. It includes non-text bytes.
 const letters = "abcdefgh\x00\xff{}\": ,"
 
-// body is mostly a few hundred bytes, sometimes none and sometimes a lot.
+// body returns a random body: usually a few hundred bytes, occasionally empty or large.
 func (p *producer) body() []byte {
 	size := 100 + p.rng.IntN(700)
 	switch p.rng.IntN(200) {
@@ -91,10 +91,10 @@ func (p *producer) body() []byte {
 	return body
 }
 
-// lineOf is the number that a message's id ends with.
+// lineOf returns the numeric suffix of a message ID.
 func lineOf(id string) string { return id[strings.LastIndexByte(id, '-')+1:] }
 
-// placeOf is the place of a key in its producer's order.
+// positionOf returns the position of a key in its producer's sequence.
 func placeOf(key string) int {
 	n, err := strconv.Atoi(key)
 	if err != nil {

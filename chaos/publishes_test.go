@@ -12,8 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// publishes is a load whose every message gets two tries, each with the library's
-// defaults.
+// publishLoad tries every message up to twice, with the client library's defaults.
 type publishes struct {
 	group               sync.WaitGroup
 	sent, again, failed atomic.Int64

@@ -17,12 +17,11 @@ import (
 	"geomq/geotest"
 )
 
-// keyed is that of the log in TestQueuesThroughKills.
+// keyed is the queue layout of the log in TestQueuesThroughKills.
 var keyed = geo.Spread{Queues: 3, Key: 3}
 
-// TestQueuesThroughKills kills an origin whose log has several queues while it is
-// written. Every queue must be what a log with one is: nothing acknowledged is
-// lost, twice or out of order, in no region. And each key stays in its queue.
+// TestQueuesThroughKills kills an origin with several queues under load. In every queue and region, no acknowledged
+// message is lost, duplicated or reordered, and each key stays in its queue.
 func TestQueuesThroughKills(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: func(c *configs.Config) {
@@ -60,8 +59,7 @@ func observeQueues(t *testing.T, r *Regions) map[string]*History {
 	return histories
 }
 
-// queuesAgree waits until all regions hold what was acknowledged, checks it, and returns
-// how much it is.
+// queuesAgree waits until all regions hold the acknowledged messages, checks them and returns their number.
 func queuesAgree(t *testing.T, r *Regions, histories map[string]*History) (acked int) {
 	t.Helper()
 	for name, h := range histories {
@@ -80,7 +78,7 @@ func queuesAgree(t *testing.T, r *Regions, histories map[string]*History) (acked
 	return acked
 }
 
-// awaitAll waits until a region holds as much of a stream as was acknowledged.
+// awaitAll waits until a region holds as many entries of a stream as were acknowledged.
 func (h *History) awaitAll(t *testing.T, region Region, stream string) (holding Holding) {
 	t.Helper()
 	geotest.Await(t, time.Minute, func(ctx context.Context) (err error) {
@@ -93,8 +91,8 @@ func (h *History) awaitAll(t *testing.T, region Region, stream string) (holding 
 	return holding
 }
 
-// publishKeys publishes messages with ascending numbers, each until it is
-// acknowledged, and says where one went into another queue than its key's.
+// publishKeys publishes ascending numbers, retrying each until it is acknowledged. It returns an error if one is stored
+// in the wrong queue.
 func publishKeys(ctx context.Context, js jetstream.JetStream, histories map[string]*History, first int, stop chan struct{}) error {
 	for n := first; ; n++ {
 		select {

@@ -19,13 +19,11 @@ import (
 	"geomq/geotest"
 )
 
-// A log of three brokers gets other queues again and again while it is written, and each
-// time one of them is killed somewhere in the middle. Each broker's copy holds what was
-// acknowledged, where it was acknowledged and under its own subject, and every region
-// shows each key's entries in their order.
+// The number of queues changes repeatedly under load, and one of three brokers is killed during each change. Every
+// broker holds each acknowledged message at its offset and subject, and every region keeps the order of each key.
 func TestSlowQueuesChangeWhileBrokersAreKilled(t *testing.T) { changeQueues(t, configs.ModeSync, 1) }
 
-// The same with a sole copy of each queue: the others wait for the broker that was killed.
+// The same with one copy of each queue, so the other brokers wait for the killed one.
 func TestSlowMultiMasterQueuesChange(t *testing.T) { changeQueues(t, configs.ModeMultiMaster, 2) }
 
 func changeQueues(t *testing.T, mode configs.Mode, least int) {
@@ -42,7 +40,7 @@ func changeQueues(t *testing.T, mode configs.Mode, least int) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	written := make(chan writtenKeys)
-	var clients []jetstream.JetStream // brokers hear of a change at different moments
+	var clients []jetstream.JetStream // brokers learn of a change at different times
 	for _, s := range r.sites {
 		if s.region == "us-east" {
 			clients = append(clients, connect(t, s.Region))
@@ -80,9 +78,8 @@ func changeQueues(t *testing.T, mode configs.Mode, least int) {
 	}
 }
 
-// A region of five brokers keeps three copies of each of five queues, so that no broker has
-// all of them. Brokers are killed one after the other while a client publishes through each
-// that is left; nothing that was acknowledged is lost, in no region.
+// Five brokers hold three copies of each of five queues, so no broker has all queues. They are killed one at a time
+// while a client publishes through the others. No region loses an acknowledged message.
 func TestSlowFiveBrokersShareTheQueues(t *testing.T) {
 	r := StartRegions(t, Options{
 		Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": 5},
@@ -115,8 +112,8 @@ func TestSlowFiveBrokersShareTheQueues(t *testing.T) {
 	}
 }
 
-// One of the five loses its disk for good, and comes back with an empty one. All queues that
-// it kept get their copies back, so that any other broker may be lost then.
+// One of five brokers restarts with an empty disk. All its copies are rebuilt, so that any other broker may fail
+// afterwards.
 func TestSlowOneOfFiveBrokersLosesItsDisk(t *testing.T) {
 	r := StartRegions(t, Options{
 		Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": 5},
@@ -156,7 +153,7 @@ func TestSlowOneOfFiveBrokersLosesItsDisk(t *testing.T) {
 	all := <-written
 	t.Logf("%d entries are acknowledged in %d streams, none for %s at most", all.count(), len(all.streams), all.pause)
 	if all.pause > 10*time.Second {
-		t.Errorf("publishing stood still for %s", all.pause)
+		t.Errorf("publishing stalled for %s", all.pause)
 	}
 	keeps(t, r.site(t, lost).Region, all)
 	for _, region := range r.All() {
@@ -164,7 +161,7 @@ func TestSlowOneOfFiveBrokersLosesItsDisk(t *testing.T) {
 	}
 }
 
-// queues are the region's own of which a broker has a whole copy, with who else keeps each.
+// queues returns the region's own queues of which broker has a current copy, each with its other brokers.
 func (r *Regions) queues(t *testing.T, at, broker string) map[string][]string {
 	t.Helper()
 	region := r.site(t, at).region
@@ -185,7 +182,7 @@ func (r *Regions) queues(t *testing.T, at, broker string) map[string][]string {
 	return kept
 }
 
-// streams are those of the log's queues, each with a leader.
+// streams waits until each of the log's queues has a leader, and returns their streams.
 func (r *Regions) streams(t *testing.T, at string) (all []*jetstream.StreamInfo) {
 	t.Helper()
 	js := connect(t, r.site(t, at).Region)
@@ -194,7 +191,7 @@ func (r *Regions) streams(t *testing.T, at string) (all []*jetstream.StreamInfo)
 		streams := js.ListStreams(ctx)
 		for info := range streams.Info() {
 			if info.Cluster == nil || info.Cluster.Leader == "" {
-				return fmt.Errorf("nobody leads %s", info.Config.Name)
+				return fmt.Errorf("no leader for %s", info.Config.Name)
 			}
 			if strings.HasPrefix(info.Config.Name, Log+"-") {
 				all = append(all, info)
@@ -205,8 +202,7 @@ func (r *Regions) streams(t *testing.T, at string) (all []*jetstream.StreamInfo)
 	return all
 }
 
-// keeps gets everything from a broker's own copies: it answers its clients' direct gets
-// from these.
+// checkLocalCopies reads every message with direct gets, which a broker serves from its own copies.
 func keeps(t *testing.T, broker Region, all writtenKeys) {
 	t.Helper()
 	js := connect(t, broker)
@@ -220,7 +216,7 @@ func keeps(t *testing.T, broker Region, all writtenKeys) {
 			for offset, want := range left {
 				m, err := stream.GetMsg(ctx, offset)
 				if err != nil {
-					return fmt.Errorf("I1: %q was acknowledged at offset %d of %s, and %s lacks it: %w", want, offset, name, broker.Name, err)
+					return fmt.Errorf("I1: %q was acknowledged at offset %d of %s, but is missing on %s: %w", want, offset, name, broker.Name, err)
 				}
 				if got := m.Subject + " " + string(m.Data); got != want {
 					t.Fatalf("I4: %q was acknowledged at offset %d of %s, where %s has %q", want, offset, name, broker.Name, got)

@@ -20,9 +20,8 @@ import (
 	"geomq/geotest"
 )
 
-// A log gets other queues again and again while it is written, and each time its region is
-// killed somewhere in the middle. The order is carried out all the same;
-// nothing acknowledged is lost, and every region shows each key's entries in their order.
+// The number of queues changes repeatedly under load, and the region is killed during each change. The operation still
+// completes, no acknowledged message is lost, and every region keeps the order of each key.
 func TestSlowQueuesChangeThroughKills(t *testing.T) {
 	seed := geotest.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
@@ -57,11 +56,11 @@ func TestSlowQueuesChangeThroughKills(t *testing.T) {
 	}
 }
 
-// writtenKeys is what writeKeys got acknowledged.
+// writtenKeys holds the acknowledged messages of writeKeys.
 type writtenKeys struct {
 	keys    map[string][]int             // numbers by subject, in their order
 	streams map[string]map[uint64]string // subject and number by stream and offset
-	pause   time.Duration                // the longest without an acknowledgement
+	pause   time.Duration                // longest gap between acknowledgements
 }
 
 func (w writtenKeys) count() (all int) {
@@ -71,8 +70,8 @@ func (w writtenKeys) count() (all int) {
 	return all
 }
 
-// writeKeys publishes ascending numbers under twenty subjects until ctx ends, those of a
-// subject through one client after the other.
+// writeKeys publishes ascending numbers on twenty subjects until ctx is cancelled. Each subject rotates through the
+// clients.
 func writeKeys(ctx context.Context, clients ...jetstream.JetStream) writtenKeys {
 	return writeKeysTo(ctx, "orders.created.", clients...)
 }
@@ -99,8 +98,8 @@ func writeKeysTo(ctx context.Context, topic string, clients ...jetstream.JetStre
 	return w
 }
 
-// shown follows a log in a region until all that was acknowledged has come, each subject's
-// in order. What was not acknowledged may come or not, whenever.
+// checkKeyOrder follows a log in a region until all acknowledged messages have arrived, in order per subject. It
+// ignores unacknowledged messages.
 func shown(ctx context.Context, region Region, acked map[string][]int) error {
 	left, all := map[string][]int{}, 0
 	for subject, numbers := range acked {

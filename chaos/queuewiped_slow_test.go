@@ -14,9 +14,8 @@ import (
 	"geomq/geotest"
 )
 
-// TestSlowAWipedBrokerOfSeveral takes the disk of a broker that alone keeps a queue, while
-// clients of the others go on publishing to it. What eu-west has of the queue has to be
-// back before the first of them gets in.
+// The only broker of a queue loses its disk while clients of the other brokers keep publishing. The queue must be
+// recovered from eu-west before it accepts a publish.
 func TestSlowAWipedBrokerOfSeveral(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{
@@ -48,7 +47,7 @@ func TestSlowAWipedBrokerOfSeveral(t *testing.T) {
 		end := publish(nodes[0])
 		after(t, time.Second)
 		end()
-		queuesAgree(t, r, histories) // nothing is at one disk alone
+		queuesAgree(t, r, histories) // everything is replicated
 		r.Kill(t, lost)
 		r.Wipe(t, lost)
 		end = publish(nodes[0])
@@ -60,7 +59,7 @@ func TestSlowAWipedBrokerOfSeveral(t *testing.T) {
 	wipedAlone(t, r, nodes[0], nodes[1])
 }
 
-// TestSlowAWipedBrokerWithASingleLog does so to a log of one queue.
+// The same for a log with one queue.
 func TestSlowAWipedBrokerWithASingleLog(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{
@@ -78,8 +77,8 @@ func TestSlowAWipedBrokerWithASingleLog(t *testing.T) {
 	settled(t, r, load)
 }
 
-// wipedAlone does the same while the other region is away: the cluster itself has to know
-// which offsets were given. What only eu-west has goes to its ledger.
+// wipedAlone wipes a broker while the other region is down, so the cluster itself must know which offsets were used.
+// Entries that only eu-west has move to its ledger.
 func wipedAlone(t *testing.T, r *Regions, alive, lost string) {
 	t.Helper()
 	js := connect(t, r.site(t, alive).Region)
@@ -112,7 +111,7 @@ func wipedAlone(t *testing.T, r *Regions, alive, lost string) {
 				return err
 			}
 			if ack.Sequence <= before[ack.Stream] {
-				t.Errorf("I2: offset %d of %s is given again: it had reached %d", ack.Sequence, ack.Stream, before[ack.Stream])
+				t.Errorf("I2: offset %d of %s was reused: the log had reached %d", ack.Sequence, ack.Stream, before[ack.Stream])
 			}
 			after[ack.Stream] = ack.Sequence
 			return nil

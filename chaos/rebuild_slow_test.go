@@ -12,8 +12,8 @@ import (
 	"geomq/geotest"
 )
 
-// The disks of a region are not to be trusted any more: it begins with nothing, while members
-// of a group work in all regions and messages are published.
+// A region with untrusted disks is rebuilt from scratch, while messages are published and a group consumes in all
+// regions.
 func TestSlowARegionIsRebuiltWhileAGroupWorks(t *testing.T) {
 	rebuild(t, 1, func(r *Regions) {
 		out, code := geotest.Run(t, "region", "rebuild", "us-east", "--set-aside", "--reason", "bit flips", "--yes", "--admin", r.admins())
@@ -23,11 +23,11 @@ func TestSlowARegionIsRebuiltWhileAGroupWorks(t *testing.T) {
 	})
 }
 
-// A region of several brokers refuses that, and says what to do instead.
+// A multi-broker region refuses --set-aside and explains the manual procedure.
 func TestSlowARegionOfSeveralBrokersIsRebuilt(t *testing.T) {
 	rebuild(t, 3, func(r *Regions) {
 		out, code := geotest.Run(t, "region", "rebuild", "us-east", "--set-aside", "--yes", "--admin", r.admins())
-		if t.Log(out); code != 5 || !strings.Contains(out, "geomq region drain us-east") || !strings.Contains(out, "empty data folders") {
+		if t.Log(out); code != 5 || !strings.Contains(out, "geomq region drain us-east") || !strings.Contains(out, "empty data directories") {
 			t.Fatalf("exit code %d", code)
 		}
 		r.orders(t, "us-east", "region", "drain", "us-east", "--yes")
@@ -43,8 +43,8 @@ func TestSlowARegionOfSeveralBrokersIsRebuilt(t *testing.T) {
 	})
 }
 
-// rebuild has a region of so many brokers rebuilt. Nothing acknowledged is lost, the region's
-// work comes home, and the group leaves nothing out and repeats nothing that it had finished.
+// rebuild rebuilds a region of the given size. No acknowledged message is lost, the region fails back, and the group
+// neither skips messages nor repeats acknowledged ones.
 func rebuild(t *testing.T, brokers int, how func(*Regions)) {
 	r := StartRegions(t, Options{Brokers: map[string]int{"us-east": brokers}, Configure: soonHome})
 	all := []string{"us-east", "eu-west", "ap-south"}
@@ -58,12 +58,12 @@ func rebuild(t *testing.T, brokers int, how func(*Regions)) {
 	before := load.Histories["us-east"].AckCount()
 	geotest.Await(t, time.Minute, func(context.Context) error {
 		if now := load.Histories["us-east"].AckCount(); now < before+200 {
-			return fmt.Errorf("us-east is home, and only %d messages were acknowledged since", now-before)
+			return fmt.Errorf("us-east has failed back, but only %d messages were acknowledged since", now-before)
 		}
 		return nil
 	})
 	if account := settled(t, r, load); account.Nowhere.Len() > 0 || account.Ledger > 0 {
-		t.Errorf("I1: of what was acknowledged %d are nowhere, %d in a ledger", account.Nowhere.Len(), account.Ledger)
+		t.Errorf("I1: %d acknowledged messages were lost and %d are in a ledger", account.Nowhere.Len(), account.Ledger)
 	}
 	entries, twice, err := group.account(t.Context(), homePatience)
 	if err == nil {
@@ -72,5 +72,5 @@ func rebuild(t *testing.T, brokers int, how func(*Regions)) {
 	if err != nil {
 		t.Error(err)
 	}
-	t.Logf("the group worked on %d entries, %d of them twice", entries, len(twice))
+	t.Logf("the group processed %d entries, %d of them twice", entries, len(twice))
 }

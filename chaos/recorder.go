@@ -14,45 +14,41 @@ import (
 )
 
 const (
-	// lookEvery is how often a recorder looks at a data folder.
+	// scanInterval is how often a recorder scans the data directory.
 	lookEvery = 100 * time.Millisecond
-	// memory is how far back a recorder can tell what was there.
+	// historyWindow is how long a recorder keeps old versions.
 	memory = 12 * time.Second
 )
 
-// recorder notes what the files of a data folder have been, so that a powerCut can
-// bring it back to an earlier state. It keeps a hard link to each file that it has
-// seen for as long as it may be asked for, so that one which was replaced or
-// removed is still there, as the very same file; for the rest it notes sizes, since
-// what is written to most files is put at their end. Where the system tells, it also
-// notes how much of each file has reached the disk, by fsync or otherwise.
+// recorder tracks the files of a data directory so that PowerCut can roll it back. A hard link to each file keeps
+// replaced and removed files available with the same inode. Most files are append-only, so only their sizes are
+// recorded. Where the kernel reports it, the recorder also tracks how much of each file is on disk.
 type recorder struct {
-	data   string // folder
-	shadow string // folder of the hard links, by number of inode
-	tells  bool   // the system tells what is on disk
+	data   string // directory
+	shadow string // directory of the hard links, named by inode
+	tells  bool   // the kernel reports dirty pages
 	group  sync.WaitGroup
 	stop   chan struct{}
 
-	mu    sync.Mutex // guards what follows
+	mu    sync.Mutex // guards the fields below
 	files map[string][]version
 	// onDisk is the size up to which a file was seen to be on disk, by inode.
 	onDisk map[uint64]int64
-	// synced is when something was last seen to have been fsynced: the names of
-	// that time are on disk, too.
+	// synced is the time of the last observed fsync. Directory entries up to then are on disk too.
 	synced time.Time
-	// looks is when it looked: on a busy machine that is more seldom than lookEvery.
+	// scans holds the scan times. On a busy machine they are more than scanInterval apart.
 	looks []time.Time
 	err   error
 }
 
-// version is what stood at a path from then on.
+// version is the state of a path from a given time on.
 type version struct {
-	at    time.Time // zero in the first look
-	inode uint64    // 0: nothing
+	at    time.Time // zero in the first scan
+	inode uint64    // 0 if the path does not exist
 	size  int64
 }
 
-// startRecorder looks at folder data until end is called.
+// startRecorder scans the data directory until end is called.
 func startRecorder(data string) *recorder {
 	r := newRecorder(data)
 	r.tells = tellsDirty(r.shadow)
@@ -61,10 +57,10 @@ func startRecorder(data string) *recorder {
 	return r
 }
 
-// newRecorder returns one that has not looked yet.
+// newRecorder returns a recorder that has not scanned yet.
 func newRecorder(data string) *recorder {
 	r := &recorder{data: data, shadow: data + ".shadow", stop: make(chan struct{}), files: map[string][]version{}, onDisk: map[uint64]int64{}}
-	_ = os.RemoveAll(r.shadow) // of the life before; what is left does no harm
+	_ = os.RemoveAll(r.shadow) // from the previous run; leftovers are harmless
 	r.err = os.MkdirAll(r.shadow, 0o700)
 	return r
 }
@@ -85,7 +81,7 @@ func (r *recorder) run() {
 	}
 }
 
-// end stops looking, and returns what went wrong while it did.
+// end stops the recorder and returns the errors of its scans.
 func (r *recorder) end() error {
 	close(r.stop)
 	r.group.Wait()
@@ -94,7 +90,7 @@ func (r *recorder) end() error {
 	return r.err
 }
 
-// look notes what has changed since the last look.
+// scan records the changes since the last scan.
 func (r *recorder) look(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -115,7 +111,7 @@ func (r *recorder) look(now time.Time) {
 	r.err = errors.Join(r.err, err)
 }
 
-// note takes note of one file, and takes a link to it before anything else.
+// record records one file. It links a new file first.
 func (r *recorder) note(path string, now time.Time) error {
 	info, err := os.Lstat(path)
 	if err != nil || !info.Mode().IsRegular() {
@@ -144,9 +140,8 @@ func (r *recorder) note(path string, now time.Time) error {
 	return nil
 }
 
-// measure notes how much of the file at path is on disk. Systems let data lie in
-// memory for half a minute: what is written sooner was fsynced, unless it is a file
-// that has just been put in another's place, which some systems write at once.
+// measure records how much of the file is on disk. Writeback takes half a minute, so data that is clean sooner was
+// synced. The exception is a file that just replaced another, which some file systems write immediately.
 func (r *recorder) measure(path string, is version, now time.Time) {
 	if !r.tells || r.onDisk[is.inode] >= is.size {
 		return
@@ -161,7 +156,7 @@ func (r *recorder) measure(path string, is version, now time.Time) {
 	r.onDisk[inode] = size
 }
 
-// link keeps what stands at path now.
+// link creates a hard link to the current file at path.
 func (r *recorder) link(path string) (inode uint64, size int64, err error) {
 	held := filepath.Join(r.shadow, "new")
 	if err := os.Link(path, held); err != nil {
@@ -179,11 +174,10 @@ func (r *recorder) link(path string) (inode uint64, size int64, err error) {
 	return inode, info.Size(), nil
 }
 
-// held is the link to the file of that inode.
+// held returns the path of the hard link for an inode.
 func (r *recorder) held(inode uint64) string { return filepath.Join(r.shadow, fmt.Sprint(inode)) }
 
-// known is the last look before a moment: what was written behind it isn't there in a
-// folder that is brought back to that moment.
+// lastScanBefore returns the time of the last scan before at. A rollback to at loses all writes after that scan.
 func (r *recorder) known(at time.Time) time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -224,12 +218,12 @@ func (r *recorder) forget(horizon time.Time) {
 	}
 }
 
-// relative is path as counted from the data folder.
+// relative returns path relative to the data directory.
 func (r *recorder) relative(path string) string {
 	return strings.TrimPrefix(strings.TrimPrefix(path, r.data), string(filepath.Separator))
 }
 
-// gone makes nothing of a file that vanished while it was looked at.
+// ignoreNotExist returns nil if err is fs.ErrNotExist, and err otherwise.
 func gone(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -12,7 +12,6 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// A folder is written to second by second; then the power fails.
 func TestAPowerCutTakesBackWhatNobodyFsynced(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
 	blocks := filepath.Join(data, "jetstream", "APP", "streams", "ORDERS@us-east", "msgs")
@@ -59,7 +58,7 @@ func TestAPowerCutTakesBackWhatNobodyFsynced(t *testing.T) {
 	r.look(time.Time{})
 	extend(blocks, "1.blk", "bbbb")
 	r.look(began.Add(20 * time.Second))
-	extend(blocks, "1.blk", "cccc") // after the moment
+	extend(blocks, "1.blk", "cccc") // after the rollback time
 	extend(flushed, "1.blk", "y")
 	put(blocks, "index.db", "newer")
 	put(blocks, "2.blk", "dddd")
@@ -74,7 +73,7 @@ func TestAPowerCutTakesBackWhatNobodyFsynced(t *testing.T) {
 		t.Fatal(r.err)
 	}
 	if last := r.known(began.Add(29 * time.Second)); !last.Equal(began.Add(20 * time.Second)) {
-		t.Errorf("what was written since %s is counted as kept, though nobody looked after 20 s", last.Sub(began))
+		t.Errorf("last scan is at %s, want 20 s", last.Sub(began))
 	}
 	s := &site{}
 	took, err := r.rollBack(rand.New(rand.NewPCG(1, 1)), began.Add(29*time.Second), s.durable)
@@ -82,7 +81,7 @@ func TestAPowerCutTakesBackWhatNobodyFsynced(t *testing.T) {
 		t.Fatal(err)
 	}
 	if want := (taken{files: 5, bytes: 4}); took != want {
-		t.Errorf("it says that it took %+v, not %+v", took, want)
+		t.Errorf("rollBack reports %+v, want %+v", took, want)
 	}
 
 	for name, want := range map[string]string{
@@ -103,12 +102,12 @@ func TestAPowerCutTakesBackWhatNobodyFsynced(t *testing.T) {
 		}
 	}
 	if inode(filepath.Join(blocks, "index.db")) != index {
-		t.Errorf("what was put back is another file than the one that was there")
+		t.Errorf("the restored file has a different inode")
 	}
 }
 
-// Half of the files are older than their names. A new one may be empty then; one
-// that took another's place has what it was begun with.
+// Half of the files get contents older than their directory entries. A new file may then be empty, and one that
+// replaced another has its initial contents.
 func TestWhatWasWrittenBeforeAMoment(t *testing.T) {
 	second := func(n int) time.Time { return time.Unix(int64(n), 0) }
 	grown := []version{{inode: 7, size: 4}, {at: second(10), inode: 7, size: 8}, {at: second(20), inode: 7, size: 12}}
@@ -125,7 +124,7 @@ func TestWhatWasWrittenBeforeAMoment(t *testing.T) {
 		{"grown, long before", grown, 1, 4},
 		{"new, since", fresh, 15, 8},
 		{"new, not yet", fresh, 9, 0},
-		{"put in another's place, not yet", replaced, 9, 8},
+		{"replaced, not yet", replaced, 9, 8},
 	} {
 		if got := written(c.versions, standing(c.versions, second(25)), second(c.contents)); got != c.want {
 			t.Errorf("%s: %d bytes are left, not %d", c.name, got, c.want)
@@ -133,7 +132,7 @@ func TestWhatWasWrittenBeforeAMoment(t *testing.T) {
 	}
 }
 
-// What was fsynced is not taken, nor are names that were there by then.
+// Synced data survives, and so do the directory entries that existed at the time of the fsync.
 func TestAPowerCutLeavesWhatWasFsynced(t *testing.T) {
 	data := filepath.Join(sidebyside.OnDisk(t), "data")
 	msgs := filepath.Join(data, "jetstream", "APP", "streams", "ORDERS@us-east", "msgs")

@@ -26,42 +26,39 @@ const (
 	Topic = "orders.>"
 )
 
-// openWait is how long a log of a Regions whose tail may be lost waits for regions
-// that don't answer.
+// openWait is how long the recovery of a log whose tail may be lost waits for unreachable regions.
 const openWait = 5 * time.Second
 
-// Options say what StartRegions starts.
+// Options configures StartRegions.
 type Options struct {
-	// Regions are the names; none stands for us-east, eu-west and ap-south.
+	// Regions lists the region names. The default is us-east, eu-west and ap-south.
 	Regions []string
-	// Brokers says how many brokers a region has; 1 where it doesn't. A region of
-	// several has a process for each: verbs that concern one process take its node's
-	// name, such as us-east-2. Links into such a region have no Proxy. Two are a master
-	// and a slave (mode async), with a node of another region as witness.
+	// Brokers is the number of brokers per region, 1 by default. Each broker is a process, which fault methods address
+	// by node name, such as us-east-2. Links into a multi-broker region have no proxy. Two brokers form a master and a
+	// slave (mode async), with a node of another region as witness.
 	Brokers map[string]int
-	// CutGossip lets Cut break gossip, too. Without it gossip is direct.
+	// CutGossip makes Cut affect gossip too. Otherwise gossip is direct.
 	CutGossip bool
-	// PowerCuts lets the data folders be recorded, which PowerCut needs.
+	// PowerCuts enables the recording of data directories, which PowerCut requires.
 	PowerCuts bool
 	// StrictDirectories makes PowerCut also remove the block files whose directories were not synced. It needs strace.
 	StrictDirectories bool
 	// Configure changes a region's configuration before it is written.
 	Configure func(*configs.Config)
-	// settle, if set, has a region listen on a host of its own, and returns what runs
-	// geomq there. No Proxy lies between such regions: their hosts can vanish.
+	// assignHost, if set, puts a region on its own host and returns the function that runs geomq there. Such regions
+	// have no proxies between them; their hosts can be disconnected instead.
 	settle func(*configs.Config) (run program)
 	// run, if set, starts geomq in place of the program under test.
 	run program
-	// Secure is how clients speak TLS with regions that want that.
+	// Secure is the client TLS configuration for regions that require TLS.
 	Secure *tls.Config
 }
 
-// Regions is a deployment of one `geomq server` process per broker. Between each
-// two regions lie two Proxies, one for the links of each, which the verbs Cut,
-// Heal, Delay, Slice and Rate harm. The admin API and clients reach every region
-// directly, and so does gossip unless Options says otherwise.
+// Regions is a deployment with one `geomq server` process per broker. Each pair of regions has two proxies, one per
+// replication direction, on which Cut, Heal, Delay, Slice and Rate act. Admin requests and clients bypass the proxies,
+// and so does gossip unless Options.CutGossip is set.
 //
-// All methods belong to the goroutine of the test.
+// All methods must be called from the test's goroutine.
 type Regions struct {
 	sites []*site
 	paths map[pull]*proxy.Proxy
@@ -70,26 +67,25 @@ type Regions struct {
 // pull names the direction of a link: sink pulls from source.
 type pull struct{ sink, source string }
 
-// program runs geomq with args somewhere, as Start does here.
+// program starts geomq with args on some host, like geotest.Start.
 type program func(t testing.TB, args ...string) *geotest.Process
 
-// site is one broker with its process. Its name is the region's where that has no
-// other one, else the node's.
+// site is one broker and its process. It is named after the region if it is the only broker, and after the node
+// otherwise.
 type site struct {
 	Region
 	region  string
 	config  string // file
-	data    string // folder
+	data    string // directory
 	gossip  string // host:port on which it listens
-	relay   *relay // of its gossip, or nil
+	relay   *relay // gossip relay, or nil
 	process *geotest.Process
-	// own is the broker of a master or a slave itself; clients go through its gateway.
+	// own holds the direct addresses of a master or slave. Clients use its gateway.
 	own *Region
 	// run starts geomq on the region's host.
 	run program
-	// recorded says that the data folder is recorded while the region may run, and
-	// recorder does it; flushed that everything is on disk before it counts, but for the
-	// logs in lazy.
+	// recorded enables recorder for the data directory. flushed means that writes are synced before they are
+	// acknowledged, except for the logs in lazy.
 	recorded bool
 	recorder *recorder
 	trace    *directoryTrace // of the current process; nil without Options.StrictDirectories
@@ -97,11 +93,10 @@ type site struct {
 	lazy     []string
 	lives    int
 	earlier  []*geotest.Process // the processes before the current one, for their output
-	up       bool               // as the test wants it; a process that ended by itself is found by Failed
+	up       bool               // desired state; Failed detects unexpected exits
 }
 
-// StartRegions starts a deployment in folders of the test's own, and returns when
-// every region answers.
+// StartRegions starts a deployment in temporary directories and waits until every region is ready.
 func StartRegions(t testing.TB, o Options) *Regions {
 	t.Helper()
 	sidebyside.SkipInShort(t)
@@ -154,7 +149,7 @@ func StartRegions(t testing.TB, o Options) *Regions {
 	return r
 }
 
-// draft is a region's configuration without its neighbours.
+// baseConfig returns a region's configuration without its peers.
 func draft(t testing.TB, name string, regions []string) *configs.Config {
 	c := configs.Defaults()
 	c.Region, c.Data = geo.Region(name), filepath.Join(t.TempDir(), name)
@@ -167,8 +162,7 @@ func draft(t testing.TB, name string, regions []string) *configs.Config {
 	return &c
 }
 
-// lay writes the configurations of a region's brokers, with a Proxy on the way to
-// each other region.
+// writeConfigs writes the configurations of a region's brokers, with a proxy on the path to each other region.
 func (r *Regions) lay(t testing.TB, plans map[string]*configs.Config, name string, o Options) []*site {
 	t.Helper()
 	c := plans[name]
@@ -198,7 +192,7 @@ func (r *Regions) lay(t testing.TB, plans map[string]*configs.Config, name strin
 	return sites
 }
 
-// write puts a broker's configuration into a file of its own.
+// writeConfig writes a broker's configuration file.
 func write(t testing.TB, c *configs.Config, name string) *site {
 	t.Helper()
 	text, err := c.Marshal()
@@ -238,10 +232,10 @@ func (r *Regions) launch(t testing.TB, s *site) {
 	s.lives, s.up = s.lives+1, true
 }
 
-// unsuspecting asks whether a region is ready, whatever its certificate is worth.
+// insecureClient probes readiness without verifying certificates.
 var unsuspecting = &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 
-// awaitReady returns when the region's own logs are open; a slave only answers.
+// awaitReady waits until the region's own logs are open. A master or slave only has to be live.
 func (s *site) awaitReady(t testing.TB) {
 	t.Helper()
 	ready := s.Admin + "/readyz"
@@ -250,7 +244,7 @@ func (s *site) awaitReady(t testing.TB) {
 	}
 	geotest.Await(t, 60*time.Second, func(ctx context.Context) error {
 		if s.ended() {
-			t.Fatalf("region %s ended with %d:\n%s", s.Name, s.process.ExitCode(), s.process.Output())
+			t.Fatalf("region %s exited with %d:\n%s", s.Name, s.process.ExitCode(), s.process.Output())
 		}
 		request, err := http.NewRequestWithContext(ctx, http.MethodGet, ready, nil)
 		if err != nil {
@@ -262,7 +256,7 @@ func (s *site) awaitReady(t testing.TB) {
 		}
 		defer answer.Body.Close()
 		if answer.StatusCode != http.StatusOK {
-			why, _ := io.ReadAll(answer.Body) // what there is of it
+			why, _ := io.ReadAll(answer.Body) // best effort
 			return fmt.Errorf("%s answers %s: %s; output of %s:\n%s", ready, answer.Status, why, s.Name, s.process.Output())
 		}
 		return nil
@@ -278,8 +272,8 @@ func (s *site) ended() bool {
 	}
 }
 
-// All are the regions in the order of Options. One of several brokers is reached at
-// all of them, and asked at the first that runs.
+// All returns the regions in the order of Options. A multi-broker region has the NATS URLs of all brokers and the admin
+// URL of the first running one.
 func (r *Regions) All() []Region {
 	var all []Region
 	for _, s := range r.sites {
@@ -292,7 +286,7 @@ func (r *Regions) All() []Region {
 	return all
 }
 
-// admin is where a region's admin API is, or its broker's of that name.
+// admin returns the admin URL of a region or node.
 func (r *Regions) admin(name string) string {
 	at := ""
 	for _, s := range r.sites {
@@ -306,16 +300,16 @@ func (r *Regions) admin(name string) string {
 	return at
 }
 
-// Output is the end of what a region's present life has written.
+// Output returns the recent output of a region's current process.
 func (r *Regions) Output(t testing.TB, region string) string {
 	return r.site(t, region).process.Output()
 }
 
-// Failed says which regions have ended although nobody killed them.
+// Failed returns an error if a region has exited unexpectedly.
 func (r *Regions) Failed() error {
 	for _, s := range r.sites {
 		if s.up && s.ended() {
-			return fmt.Errorf("region %s ended by itself with %d:\n%s", s.Name, s.process.ExitCode(), s.process.Output())
+			return fmt.Errorf("region %s exited unexpectedly with %d:\n%s", s.Name, s.process.ExitCode(), s.process.Output())
 		}
 	}
 	return nil
@@ -341,11 +335,10 @@ func (r *Regions) path(t testing.TB, sink, source string) *proxy.Proxy {
 	return p
 }
 
-// logsVariable names a folder for all that the regions of a failed test have
-// logged; without it only the end is shown.
+// logsVariable names a directory for the full node logs of a failed test. If it is unset, only their tails are printed.
 const logsVariable = "GEOMQ_LAB_LOGS"
 
-// tell shows what the regions of a failed test have logged.
+// dumpLogs prints the node logs of a failed test.
 func (r *Regions) tell(t testing.TB) {
 	if !t.Failed() {
 		return
@@ -367,6 +360,6 @@ func (r *Regions) tell(t testing.TB) {
 			}
 			out = out[max(0, len(out)-400):]
 		}
-		t.Logf("%s has logged at last:\n%s", s.Name, out[max(0, len(out)-4000):])
+		t.Logf("last output of %s:\n%s", s.Name, out[max(0, len(out)-4000):])
 	}
 }

@@ -10,8 +10,7 @@ import (
 	"geomq/geotest"
 )
 
-// A region that published nothing loses nothing of its own with its disk: it pulls
-// the others' logs again, at the same offsets.
+// A wiped region that published nothing replicates the other logs again, at the same offsets.
 func TestAWipedReplicaFillsUpAgain(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
@@ -39,8 +38,7 @@ func TestAWipedReplicaFillsUpAgain(t *testing.T) {
 	verified(t, r)
 }
 
-// Regions that can't gossip with each other lose sight of each other, and find
-// each other again.
+// Regions lose each other during a gossip partition, and rejoin afterwards.
 func TestGossipIsCutBetweenTwoRegions(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, CutGossip: true})

@@ -11,16 +11,14 @@ import (
 	"geomq/geotest"
 )
 
-// maxDatagram is as much as UDP carries.
+// maxDatagram is the maximum size of a UDP datagram.
 const maxDatagram = 64 << 10
 
-// relay stands in front of one region's gossip: others know its address only, over
-// UDP and TCP, and it passes on to the region what comes from those it lets in.
+// relay proxies one region's gossip over UDP and TCP. Other regions know only the relay's address.
 //
-// A datagram's sender is known by its address, so UDP is cut and delayed between
-// two regions exactly. A TCP connection doesn't tell who opened it: while its region is cut
-// from any other one, the relay takes none at all. That leaves the probes by UDP
-// between the others as they are and delays only their full exchanges.
+// The source address identifies the sender of a datagram, so UDP faults apply to exactly one pair of regions. The
+// initiator of a TCP connection is unknown, so the relay blocks all TCP while its region is cut from any other. This
+// leaves the UDP probes of the other regions intact and delays only their full state exchanges.
 type relay struct {
 	udp    *net.UDPConn
 	tcp    *proxy.Proxy
@@ -28,12 +26,12 @@ type relay struct {
 	group  sync.WaitGroup
 	closed chan struct{}
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	blocked map[string]bool
 	delays  map[string]time.Duration
 }
 
-// startRelay passes gossip on to target until the test ends.
+// startRelay forwards gossip to target until the test ends.
 func startRelay(t testing.TB, target string) *relay {
 	t.Helper()
 	to, err := net.ResolveUDPAddr("udp", target)
@@ -57,7 +55,7 @@ func startRelay(t testing.TB, target string) *relay {
 	return r
 }
 
-// Addr is what the region advertises, host and port.
+// Addr returns the host:port that the region advertises.
 func (r *relay) Addr() string { return r.tcp.Addr() }
 
 func (r *relay) run() {
@@ -79,7 +77,7 @@ func (r *relay) run() {
 	}
 }
 
-func (r *relay) pass(datagram []byte) { _, _ = r.udp.WriteToUDP(datagram, r.target) } // what is lost is lost
+func (r *relay) pass(datagram []byte) { _, _ = r.udp.WriteToUDP(datagram, r.target) } // best effort
 
 func (r *relay) later(delay time.Duration, datagram []byte) {
 	timer := time.NewTimer(delay)
@@ -91,15 +89,14 @@ func (r *relay) later(delay time.Duration, datagram []byte) {
 	}
 }
 
-// weather is what happens to what the region that listens at sender sends.
+// faultsFor returns the faults that apply to datagrams from sender.
 func (r *relay) weather(sender string) (blocked bool, delay time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.blocked[sender], r.delays[sender]
 }
 
-// block drops what the region that listens at sender sends. A reset tells those
-// who are connected so, and those who connect.
+// block drops traffic from sender. CutReset also resets existing and new TCP connections.
 func (r *relay) block(sender string, how Cut) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -111,14 +108,13 @@ func (r *relay) block(sender string, how Cut) {
 	}
 }
 
-// delay lets the datagrams of the region that listens at sender arrive later.
+// delay delays datagrams from sender by d.
 func (r *relay) delay(sender string, d time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.delays[sender] = d
 }
 
-// admit ends a block.
 func (r *relay) admit(sender string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

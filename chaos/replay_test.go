@@ -18,9 +18,8 @@ import (
 	"geomq/geotest"
 )
 
-// Somebody on the path has recorded a session of a link and sends all its messages
-// again, into the next session: to the sink, to the source, and the hello, so that
-// another source answers. All of it is refused and counted, and the link goes on.
+// A recorded link session is replayed into the next session: to the sink, to the source, and as a hello that starts
+// another source. All replayed messages are rejected and counted, and the link continues.
 func TestMessagesOfACaptureAreSentAgain(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
@@ -67,7 +66,7 @@ func TestMessagesOfACaptureAreSentAgain(t *testing.T) {
 	settled(t, r, load)
 }
 
-// captured is what one session said.
+// captured is the traffic of one session.
 type captured struct {
 	user, password, token   string
 	toSink, toSource, hello [][]byte
@@ -82,8 +81,7 @@ const (
 	openSubject = "geomq.open"
 )
 
-// capture lets the link begin a new session, and returns what was said in it until
-// some hundred entries have passed.
+// capture forces a new session and records it for a few hundred entries.
 func capture(t *testing.T, r *Regions, load *Workload, path *proxy.Proxy) captured {
 	t.Helper()
 	end := path.Capture()
@@ -123,7 +121,7 @@ func tokenOf(up []byte) string {
 	return ""
 }
 
-// field is one of CONNECT's.
+// field returns a field of the CONNECT message.
 func field(up []byte, name string) string {
 	for line := range strings.Lines(string(up)) {
 		if text, ok := strings.CutPrefix(line, "CONNECT "); ok {
@@ -136,8 +134,7 @@ func field(up []byte, name string) string {
 	return ""
 }
 
-// messages reads the published or delivered messages of one direction of a NATS
-// connection, by subject, up to one that was cut off.
+// messages parses the messages in one direction of a NATS connection, by subject. It stops at a truncated message.
 func messages(stream []byte) map[string][][]byte {
 	found := map[string][][]byte{}
 	in := bufio.NewReader(bytes.NewReader(stream))

@@ -8,28 +8,25 @@ import (
 	"time"
 )
 
-// result is what one run of a mix has brought: a line of a campaign's file.
+// result is the outcome of one run of a mix, and one line of a campaign's file.
 type result struct {
 	Mix     string    `json:"mix"`
 	Seed    uint64    `json:"seed"`
-	Seconds float64   `json:"seconds"` // asked for
+	Seconds float64   `json:"seconds"` // requested duration
 	Began   time.Time `json:"began"`
 	Took    float64   `json:"took"` // seconds
 	OK      bool      `json:"ok"`
-	// Failures are what was broken; a run that couldn't go on may have told more in
-	// its output.
+	// Failures lists the violations. An aborted run may have more in its output.
 	Failures []string `json:"failures,omitempty"`
 
-	// Operations are acknowledged publishes, Watched the offsets that readers saw.
+	// Operations counts acknowledged publishes, and Watched the offsets that were read.
 	Operations int            `json:"operations"`
 	Watched    int            `json:"watched"`
 	Faults     map[string]int `json:"faults"`
-	// Ledger and Nowhere are entries that were acknowledged and are not in their
-	// log because disks were harmed.
+	// Ledger and Nowhere count the acknowledged messages that disk faults removed from their log.
 	Ledger  int    `json:"ledger"`
 	Nowhere uint64 `json:"nowhere"`
-	// Worked are the entries that a consumer group worked on, Twice those of them that it
-	// began again.
+	// Worked counts the messages that the group processed, and Twice the redelivered ones.
 	Worked int `json:"worked,omitempty"`
 	Twice  int `json:"twice,omitempty"`
 	// Recovery is the longest time, in seconds, from a heal until every replica
@@ -51,24 +48,23 @@ func (r *result) account(load *Workload, a Account) {
 	r.Operations, r.Watched, r.Ledger, r.Nowhere = a.Acked, load.SeenCount(), a.Ledger, a.Nowhere.Len()
 }
 
-// end sums up when the test is over, and tells the figures of one that
-// went well.
+// end completes the result after the test, and logs its figures if it passed.
 func (r *result) end(t *testing.T) {
 	r.Took, r.OK = time.Since(r.Began).Truncate(time.Second).Seconds(), !t.Failed()
 	if !r.OK {
 		return
 	}
-	t.Logf("%s: %d operations acknowledged and %d offsets watched; faults: %s; lost 0, duplicates 0, longest recovery %.1f s; taken by disks: %d kept in ledgers, %d nowhere",
+	t.Logf("%s: %d operations acknowledged and %d offsets watched; faults: %s; lost 0, duplicates 0, longest recovery %.1f s; removed by disk faults: %d kept in ledgers, %d lost",
 		r.Mix, r.Operations, r.Watched, r.told(), r.Recovery, r.Ledger, r.Nowhere)
 	if r.Outcomes != nil {
 		t.Logf("features: %v; work resumed within %.1f s", r.Outcomes, r.Resume)
 	}
 	if r.Worked > 0 {
-		t.Logf("a group worked on %d entries, %d of them twice; it skipped 0", r.Worked, r.Twice)
+		t.Logf("a group processed %d entries, %d of them twice; it skipped 0", r.Worked, r.Twice)
 	}
 }
 
-// told names the faults.
+// faultSummary lists the injected faults.
 func (r *result) told() string {
 	var texts []string
 	for name, n := range r.Faults {

@@ -12,9 +12,8 @@ import (
 	"geomq/geotest"
 )
 
-// Retention at the origin overtakes a replica that was away. Its link halts and
-// says what is missing; the replica shows nothing behind the gap until an operator
-// has given it up.
+// Retention at the origin removes entries that a stopped replica still needs. The link halts and names the gap. The
+// replica serves nothing beyond it until an operator accepts the gap.
 func TestRetentionOvertakesAReplicaThatWasAway(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: func(c *configs.Config) {
@@ -38,7 +37,7 @@ func TestRetentionOvertakesAReplicaThatWasAway(t *testing.T) {
 	r.Restart(t, "eu-west")
 	l := r.AwaitLink(t, 20*time.Second, "eu-west", "us-east", "halted", func(l admin.Link) bool { return l.State == admin.LinkHalted })
 	if l.Cause != "trimmed" || !strings.Contains(l.Reason, "101") || !strings.Contains(l.Reason, "500") {
-		t.Errorf("the link halted by %s: %s; it lacks 101 to 500", l.Cause, l.Reason)
+		t.Errorf("the link halted with %s: %s; want offsets 101 to 500", l.Cause, l.Reason)
 	}
 	ends(100)
 	order(t, r, "link", "accept-gap", stream("us-east"), "--region", "eu-west")

@@ -17,11 +17,11 @@ import (
 	"geomq/geotest"
 )
 
-// byGossip has regions find each other by gossip alone, wherever their nodes run.
+// byGossip makes regions discover each other's addresses only through gossip.
 func byGossip(c *configs.Config) { c.Link.Via = nil }
 
-// replace starts a region's node again as on another machine, with an empty folder and
-// addresses of its own, and leaves alone what runs under its name.
+// replace starts a second node with a region's name, an empty data directory and new addresses. The original keeps
+// running.
 func (r *Regions) replace(t *testing.T, region string) *site {
 	t.Helper()
 	c, err := configs.Load(r.site(t, region).config)
@@ -37,7 +37,7 @@ func (r *Regions) replace(t *testing.T, region string) *site {
 	return s
 }
 
-// takes publishes n messages to a process, and tells why it doesn't take them.
+// publish publishes n messages to the process.
 func (s *site) takes(ctx context.Context, key string, n int) error {
 	nc, err := nats.Connect(s.NATS)
 	if err != nil {
@@ -56,8 +56,8 @@ func (s *site) takes(ctx context.Context, key string, n int) error {
 	return nil
 }
 
-// closed waits until a process says that it keeps its logs closed for another one's sake,
-// and takes nothing.
+// awaitClosed waits until the process reports that a duplicate node keeps its logs closed, and checks that it rejects
+// publishes.
 func (s *site) closed(t *testing.T) {
 	t.Helper()
 	geotest.Await(t, 30*time.Second, func(ctx context.Context) error {
@@ -74,24 +74,24 @@ func (s *site) closed(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
 	if err := s.takes(ctx, "closed", 1); err == nil {
-		t.Error("it takes a message all the same")
+		t.Error("the closed node accepted a message")
 	}
 }
 
-// tells waits until a command that asks at an address answers with text.
+// awaitTextAt waits until the output of a command against an admin address contains text.
 func tells(t *testing.T, admin, text string, command ...string) {
 	t.Helper()
 	geotest.Await(t, 20*time.Second, func(context.Context) error {
 		if out, _ := geotest.Run(t, append(command, "--admin", admin)...); !strings.Contains(out, text) {
-			return fmt.Errorf("geomq %v doesn't tell %q at %s:\n%s", command, text, admin, out)
+			return fmt.Errorf("the output of geomq %v does not contain %q at %s:\n%s", command, text, admin, out)
 		}
 		return nil
 	})
 }
 
-// A node seems lost and is replaced. When the old machine is back there are two of it: one
-// has the logs open, the other says that it keeps them closed, however they meet. When that
-// one is alone again it opens them, with all that was acknowledged by either.
+// A node that seems dead is replaced, and then returns. In whichever order the duplicates start, one keeps its logs
+// open and the other reports them closed. Once alone, that one opens them with the messages that either has
+// acknowledged.
 func TestANodeRunsTwice(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: byGossip})
@@ -116,7 +116,7 @@ func TestANodeRunsTwice(t *testing.T) {
 	r.Continue(t, "us-east") // both are open
 	old.closed(t)
 	r.Kill(t, "us-east")
-	r.Launch(t, "us-east") // it starts beside the other one
+	r.Launch(t, "us-east") // starts while the replacement is running
 	old.closed(t)
 	must(replacement.takes(t.Context(), "and on ", 100))
 	holds(t, r, NewHistory(), "eu-west", 400)
@@ -125,7 +125,7 @@ func TestANodeRunsTwice(t *testing.T) {
 		tells(t, admin, "runs twice", "status")
 	}
 	if out, _ := geotest.Run(t, "region", "ls", "--admin", old.Admin); strings.Contains(out, "joining") {
-		t.Errorf("regions that are well are called new:\n%s", out)
+		t.Errorf("healthy regions are shown as joining:\n%s", out)
 	}
 	tells(t, r.admin("eu-west"), "stop one of the two", "events", "--kind", "node.twin")
 

@@ -12,15 +12,14 @@ import (
 	"time"
 )
 
-// taken is what a power cut took.
+// rollbackLoss summarizes the data lost in a power cut.
 type taken struct {
 	files int
-	bytes int64 // of files that were cut short
+	bytes int64 // truncated bytes
 }
 
-// rollBack brings the folder back to the names of one moment, and each file to what
-// it had then or a while before, or to what of it is known to be on disk if that is
-// more. The names of durable files are those of the end.
+// rollBack restores the directory entries of the given time. Each file gets its contents of that time or slightly
+// earlier, but at least the part known to be on disk. Durable files keep their final names.
 func (r *recorder) rollBack(rng *rand.Rand, names time.Time, durable func(path string) bool) (taken, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -51,8 +50,7 @@ func (r *recorder) rollBack(rng *rand.Rand, names time.Time, durable func(path s
 	return sum, errors.Join(errs...)
 }
 
-// bringBack lets stand at path what stood there at names, with the length that it
-// had at contents.
+// rollBackFile restores the file that was at path at time names, with its length at time contents.
 func (r *recorder) bringBack(path string, names, contents time.Time) (taken int64, changed bool, err error) {
 	versions := r.files[path]
 	was := standing(versions, names)
@@ -89,7 +87,7 @@ func (r *recorder) restore(path string, inode uint64) error {
 	return os.Link(r.held(inode), path)
 }
 
-// standing is what versions say of that moment.
+// versionAt returns the version that was current at the given time.
 func standing(versions []version, at time.Time) version {
 	var was version
 	for _, v := range versions {
@@ -101,9 +99,8 @@ func standing(versions []version, at time.Time) version {
 	return was
 }
 
-// written is how much of was lay on the disk at a moment before it. A file that
-// was put in another's place has all that it was begun with: file systems see to
-// that. One that was new may be empty.
+// written returns how much of was had reached the disk at an earlier time. File systems guarantee that a file that
+// replaced another has its initial contents. A new file may be empty.
 func written(versions []version, was version, at time.Time) int64 {
 	if then := standing(versions, at); then.inode == was.inode {
 		return then.size
@@ -119,7 +116,7 @@ func written(versions []version, was version, at time.Time) int64 {
 	return 0
 }
 
-// sweepFolders removes folders that held nothing at that moment.
+// removeEmptyDirs removes the directories that were empty at the given time.
 func (r *recorder) sweepFolders(at time.Time) error {
 	held := map[string]bool{r.data: true}
 	for path, versions := range r.files {
@@ -137,9 +134,9 @@ func (r *recorder) sweepFolders(at time.Time) error {
 		}
 		return err
 	})
-	slices.Reverse(folders) // the inner ones first
+	slices.Reverse(folders) // children first
 	for _, folder := range folders {
-		_ = os.Remove(folder) // stays where something durable lies in it
+		_ = os.Remove(folder) // fails if it contains a durable file
 	}
 	return err
 }

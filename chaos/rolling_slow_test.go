@@ -15,9 +15,8 @@ import (
 	"geomq/geotest"
 )
 
-// Each broker of a region is drained, stopped and started again, one after the
-// other, while a plain client publishes 2,000 messages a second through a gateway.
-// What is under way when its connection is moved may fail; sent once more it must not.
+// The brokers of a region are drained and restarted one at a time, while a plain client publishes 2,000 messages per
+// second through a gateway. A message that is in flight when the connection moves may fail, but its retry must succeed.
 func TestSlowRollingRestartUnderLoad(t *testing.T) {
 	r := cluster(t, configs.FlushAsync, false)
 	publishing, stop := context.WithCancel(t.Context())
@@ -32,7 +31,7 @@ func TestSlowRollingRestartUnderLoad(t *testing.T) {
 		if master := r.Master(t, "us-east"); master == name {
 			t.Errorf("%s is drained and still the master", name)
 		}
-		after(t, 2*time.Second) // clients are moved gently
+		after(t, 2*time.Second) // clients are moved gradually
 		r.site(t, name).up = false
 		r.site(t, name).process.Interrupt()
 		r.Restart(t, name)
@@ -47,7 +46,7 @@ func TestSlowRollingRestartUnderLoad(t *testing.T) {
 	if rate < 1900 {
 		t.Errorf("only %.0f messages a second were published", rate)
 	}
-	// Three connections were moved, each with a few milliseconds' messages.
+	// Three connections were moved, each with a few milliseconds of messages in flight.
 	if again, few := load.again.Load(), load.sent.Load()/100; again > few {
 		t.Errorf("%d publishes needed a second try, more than %d", again, few)
 	}
@@ -63,8 +62,7 @@ func gatewayTo(t *testing.T, r *Regions, region string) string {
 	return gatewayOf(t, region, brokers...)
 }
 
-// gatewayOf starts a gateway that runs alone and was told of some brokers of a region, and
-// returns its address when it takes clients.
+// gatewayOf starts a standalone gateway for the given brokers, and returns its address once it accepts clients.
 func gatewayOf(t testing.TB, region string, brokers ...*site) string {
 	t.Helper()
 	address := geotest.FreePort(t)

@@ -11,8 +11,7 @@ import (
 	"geomq/geotest"
 )
 
-// TestSlowSceneOfALostRegion is what `geomq dev --scene region-loss` shows to anybody: all
-// within its bounds, nothing lost, and figures that add up.
+// `geomq dev --scene region-loss` stays within its bounds, loses nothing, and reports consistent figures.
 func TestSlowSceneOfALostRegion(t *testing.T) {
 	p := geotest.Start(t, "dev", "--scene", "region-loss", "--json", "--ports", "random", "--data", t.TempDir())
 	p.Wait(t, 6*time.Minute)
@@ -33,7 +32,7 @@ func TestSlowSceneOfALostRegion(t *testing.T) {
 		Missed                    []string
 	}
 	if err := json.NewDecoder(strings.NewReader("{" + document)).Decode(&told); err != nil {
-		t.Fatalf("%v behind\n%s", err, progress)
+		t.Fatalf("%v after\n%s", err, progress)
 	}
 	bounds := 0
 	for _, s := range told.Steps {

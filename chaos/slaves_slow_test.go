@@ -14,8 +14,8 @@ import (
 	"geomq/geotest"
 )
 
-// startTrio is a region of a master and two slaves without any other region. us-east-2 reaches
-// us-east-1 by a path that can be cut; us-east-1 reaches it directly, and so do votes.
+// startTrio starts a single region with a master and two slaves. us-east-2 reaches us-east-1 through a proxy. The
+// opposite direction and votes are direct.
 func startTrio(t *testing.T) (p *pair, region []string, path *proxy.Proxy) {
 	t.Helper()
 	p = &pair{t: t, nodes: map[string]*site{}, gates: map[string]string{}, History: NewHistory(), order: placeOf}
@@ -43,7 +43,7 @@ func startTrio(t *testing.T) (p *pair, region []string, path *proxy.Proxy) {
 	return p, region, path
 }
 
-// end is where a node's copy ends.
+// end returns the last offset of a node's copy.
 func (p *pair) end(ctx context.Context, node string) (uint64, error) {
 	s, err := connect(p.t, p.nodes[node].Region).Stream(ctx, stream(p.Origin))
 	if err != nil {
@@ -52,9 +52,8 @@ func (p *pair) end(ctx context.Context, node string) (uint64, error) {
 	return s.CachedInfo().State.LastSeq, nil
 }
 
-// TestSlowTheFurthestOfTwoSlaves: the master dies while one slave has everything that was
-// acknowledged, and the other one, whose turn it is, lacks the end. Whoever is master then has
-// all of it, and nothing is in a ledger.
+// The master dies while one slave is complete and the preferred one lags. The new master has every acknowledged
+// message, and no ledger is needed.
 func TestSlowTheFurthestOfTwoSlaves(t *testing.T) {
 	p, region, path := startTrio(t)
 	if master := p.masterOf(region); master != region[0] {
@@ -71,12 +70,12 @@ func TestSlowTheFurthestOfTwoSlaves(t *testing.T) {
 	}
 	behind, err := p.end(t.Context(), region[1])
 	if err != nil || behind+100 > last {
-		t.Fatalf("%s ends at %d, and should lack much of what ends at %d: %v", region[1], behind, last, err)
+		t.Fatalf("%s ends at %d, but should lag far behind %d: %v", region[1], behind, last, err)
 	}
 	timers := watchTimers()
 	p.nodes[region[0]].process.Kill()
 	timers.keeps(t, firstAck, p.resumes())
-	t.Logf("%s lacked %d entries; now %s is master", region[1], last-behind, p.masterOf(region[1:]))
+	t.Logf("%s lagged by %d entries; now %s is master", region[1], last-behind, p.masterOf(region[1:]))
 	path.Heal()
 	p.launch(region[0])
 	p.publishFor(time.Second)

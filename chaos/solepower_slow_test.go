@@ -20,10 +20,8 @@ import (
 	"geomq/geotest"
 )
 
-// TestSlowSoleCopiesLosePower: no other broker and no other region has what a broker keeps that
-// loses power while it is written, first alone and then with all others. With flush: sync
-// everything that was acknowledged is there again; with flush: async some is not, and no offset
-// has another message.
+// A broker with the only copy of its data loses power under load, first alone and then with all other brokers. With
+// flush: sync every acknowledged message survives. With flush: async some are lost, but no offset is reused.
 func TestSlowSoleCopiesLosePower(t *testing.T) {
 	t.Run("single, flush sync", func(t *testing.T) { soleCopiesLosePower(t, configs.ModeSingle, 1, configs.FlushSync) })
 	t.Run("single, flush async", func(t *testing.T) { soleCopiesLosePower(t, configs.ModeSingle, 1, configs.FlushAsync) })
@@ -79,9 +77,8 @@ func soleCopiesLosePower(t *testing.T, mode configs.Mode, brokers int, flush con
 	}
 }
 
-// TestSlowLogsOfBothKindsLosePower: beside each other in one broker, the log with flush: sync
-// keeps all that was acknowledged. The other one doesn't, and knows it: none of its offsets
-// has another message.
+// Of two logs on one broker, the one with flush: sync keeps every acknowledged message. The other one detects its loss
+// and reuses no offset.
 func TestSlowLogsOfBothKindsLosePower(t *testing.T) {
 	rng := rand.New(rand.NewPCG(geotest.Seed(t), 0))
 	r := StartRegions(t, Options{Regions: []string{"us-east"}, PowerCuts: true, Configure: func(c *configs.Config) {
@@ -127,7 +124,7 @@ func checkLoss(t *testing.T, flush configs.Flush, lost int) {
 	}
 }
 
-// missing counts what was acknowledged and isn't there any more.
+// missing counts the acknowledged messages that are gone.
 func missing(t *testing.T, broker Region, all writtenKeys) int {
 	t.Helper()
 	js := connect(t, broker)
@@ -158,7 +155,7 @@ func missing(t *testing.T, broker Region, all writtenKeys) int {
 	return int(lost.Load())
 }
 
-// entryAt is the subject and body of an entry, nothing where there is none.
+// entryAt returns the subject and body of an entry, or "" if there is none.
 func entryAt(ctx context.Context, js jetstream.JetStream, stream string, offset uint64) (string, error) {
 	s, err := js.Stream(ctx, stream)
 	if err != nil {

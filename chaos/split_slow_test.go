@@ -21,21 +21,20 @@ import (
 	"geomq/geotest"
 )
 
-// crowd are clients of both nodes of a pair, at their gateways and past them, that publish
-// side by side whatever happens between the nodes.
+// publishers are concurrent clients of both nodes of a pair, connected directly and through the gateways.
 type crowd struct {
 	*pair
 	sent atomic.Int64
 	stop func()
 
 	mu sync.Mutex
-	// took is which node's broker has acknowledged an offset.
+	// ackedBy maps each offset to the node that acknowledged it.
 	took map[uint64]string
-	// turns are the nodes in the order in which they have acknowledged.
+	// writers lists the nodes in the order in which they acknowledged messages.
 	turns []string
 }
 
-// gather lets a crowd publish until it is stopped.
+// startPublishers starts clients that publish until stop is called.
 func (p *pair) gather() *crowd {
 	p.t.Helper()
 	p.order = nil
@@ -57,7 +56,7 @@ func (p *pair) gather() *crowd {
 	return c
 }
 
-// publish sends one message, once.
+// publish sends one message without retrying.
 func (c *crowd) publish(js jetstream.JetStream) {
 	key := strconv.FormatInt(c.sent.Add(1), 10)
 	c.Sent(key)
@@ -71,7 +70,7 @@ func (c *crowd) publish(js jetstream.JetStream) {
 	}
 	c.Acked(key, ack.Sequence)
 	if js.Conn().ConnectedServerName() != node {
-		return // either may have taken it
+		return // either node may have stored it
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -84,7 +83,7 @@ func (c *crowd) publish(js jetstream.JetStream) {
 	}
 }
 
-// count is how much a node's broker has acknowledged.
+// count returns the number of messages that a node acknowledged.
 func (c *crowd) count(node string) (n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -96,7 +95,7 @@ func (c *crowd) count(node string) (n int) {
 	return n
 }
 
-// goesOn waits until a node's broker acknowledges more.
+// awaitProgress waits until a node acknowledges more messages.
 func (c *crowd) goesOn(node string) {
 	c.t.Helper()
 	before := c.count(node)
@@ -108,7 +107,7 @@ func (c *crowd) goesOn(node string) {
 	})
 }
 
-// oneWriterEach wants every epoch written by one node (I7), and one epoch after the other.
+// checkOneWriterPerEpoch checks that each epoch has one writer (I7) and that epochs do not overlap.
 func (c *crowd) oneWriterEach() {
 	c.t.Helper()
 	held, err := c.Hold(c.t.Context(), c.nodes[names[0]].Region, stream("us-east"))
@@ -119,7 +118,7 @@ func (c *crowd) oneWriterEach() {
 	for offset, node := range c.took {
 		epoch := held.Epochs.At(geo.Offset(offset))
 		if epoch == 0 {
-			continue // behind the end of a master that was replaced: the ledger has it
+			continue // past the end of a replaced master, so it is in the ledger
 		}
 		if other := writers[epoch]; other != "" && other != node {
 			c.t.Fatalf("I7: %s and %s have both written epoch %d", other, node, epoch)
@@ -140,8 +139,7 @@ func votesOnly(c *configs.Config) {
 	}
 }
 
-// lose cuts the nodes off from each other, and master from the witness, too, if it is to be
-// lonely.
+// partition separates the two nodes, and the master from the witness if isolateMaster is set.
 func (p *pair) lose(master string, lonely bool) {
 	for _, path := range p.paths {
 		path.Lose(proxy.Upward, proxy.Downward)
@@ -158,25 +156,25 @@ func (p *pair) heal() {
 	}
 }
 
-// stands wants one master where there is a witness, else none and a word that a person is
-// needed. Two are the end of the test.
+// checkElection requires one master if there is a witness. Otherwise it requires no master and a request for an
+// operator. Two masters abort the test.
 func (p *pair) stands(ctx context.Context, witness bool) error {
 	a, b := p.ready(ctx, names[0]), p.ready(ctx, names[1])
 	switch {
 	case a == nil && b == nil:
 		p.t.Fatal("both are master")
 	case witness && a != nil && b != nil:
-		return fmt.Errorf("nobody is master: %w; %w", a, b)
+		return fmt.Errorf("no master: %w; %w", a, b)
 	case witness:
 	case a == nil || b == nil:
-		return errors.New("one is master without the other's word")
-	case !strings.Contains(a.Error()+b.Error(), "person"):
-		return fmt.Errorf("nobody says that a person is needed: %w; %w", a, b)
+		return errors.New("a node is master without the other's vote")
+	case !strings.Contains(a.Error()+b.Error(), "needs an operator"):
+		return fmt.Errorf("no node asks for an operator: %w; %w", a, b)
 	}
 	return nil
 }
 
-// follows wants a slave to have begun to copy the log.
+// follows returns an error until the slave has started to replicate the log.
 func follows(ctx context.Context, p *pair, slave string) error {
 	end, err := p.end(ctx, slave)
 	if err == nil && end == 0 {
@@ -185,7 +183,7 @@ func follows(ctx context.Context, p *pair, slave string) error {
 	return err
 }
 
-// splits are the ways in which the nodes of a pair lose each other, while clients reach both.
+// splits are the partitions between the nodes of a pair. Clients reach both nodes.
 var splits = []struct {
 	name            string
 	witness, lonely bool
@@ -195,10 +193,9 @@ var splits = []struct {
 	{"the master loses the witness, too", true, true},
 }
 
-// TestSlowNodesLoseEachOther while clients publish at both. With a witness in reach of both the
-// master stays, and one that loses the witness, too, is replaced. Without a witness nobody is
-// master until they meet again, and both say why. No epoch has two writers (I7), and what was
-// acknowledged is in the log or in a ledger. The witness is one that only votes.
+// The nodes of a pair are partitioned while clients publish to both. The master stays if it reaches the vote-only
+// witness, and is replaced otherwise. Without a witness there is no master until the heal, and both nodes say why. No
+// epoch has two writers (I7), and every acknowledged message is in the log or a ledger.
 func TestSlowNodesLoseEachOther(t *testing.T) {
 	for _, split := range splits {
 		t.Run(split.name, func(t *testing.T) {
@@ -216,11 +213,11 @@ func TestSlowNodesLoseEachOther(t *testing.T) {
 			}
 			stand := func(ctx context.Context) error { return p.stands(ctx, split.witness) }
 			geotest.Await(t, 30*time.Second, stand)
-			after(t, 200*time.Millisecond) // for what was under way
+			after(t, 200*time.Millisecond) // let in-flight messages finish
 			before := c.AckCount()
 			throughout(t, 6*time.Second, stand)
 			if more := c.AckCount() - before; !split.witness && more > 0 {
-				t.Errorf("I7: %d messages were acknowledged while nobody was master", more)
+				t.Errorf("I7: %d messages were acknowledged without a master", more)
 			}
 			if split.witness {
 				if now, _ := p.master(); (now == slave) != split.lonely {

@@ -14,7 +14,7 @@ import (
 	"geomq/geotest"
 )
 
-// Standing is what a region says about another one, or about itself.
+// RegionStatus returns the state of region about as seen by region at.
 func (r *Regions) Standing(ctx context.Context, at, about string) (states.Standing, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, r.admin(at)+"/api/v1/regions", nil)
 	if err != nil {
@@ -42,8 +42,8 @@ func (r *Regions) Standing(ctx context.Context, at, about string) (states.Standi
 	return states.Standing{}, fmt.Errorf("%s knows no region %s", at, about)
 }
 
-// AwaitStanding waits until all of some regions say that standIn does the work of
-// another one, and returns how long it took.
+// AwaitFailover waits until all regions in at report failoverRegion as serving region about, and returns the elapsed
+// time.
 func (r *Regions) AwaitStanding(t testing.TB, patience time.Duration, about, standIn string, at ...string) time.Duration {
 	t.Helper()
 	began := time.Now()
@@ -62,7 +62,7 @@ func (r *Regions) AwaitStanding(t testing.TB, patience time.Duration, about, sta
 	return time.Since(began)
 }
 
-// joined waits until all regions take part: nobody is given up before.
+// awaitJoined waits until all regions are up. No region can be declared down before that.
 func joined(t testing.TB, r *Regions, regions ...string) {
 	t.Helper()
 	for _, about := range regions {
@@ -77,7 +77,7 @@ func joined(t testing.TB, r *Regions, regions ...string) {
 	}
 }
 
-// admins are all nodes: who gives an order asks the next one where the first is dead.
+// admins returns the admin URLs of all regions, so that a command can fall back to the next one.
 func (r *Regions) admins() string {
 	var all []string
 	for _, region := range r.All() {

@@ -15,7 +15,7 @@ import (
 	"geomq/geotest"
 )
 
-// elsewhere publishes once, and fails unless another region than that one takes it.
+// elsewhere publishes once, and returns an error unless a region other than lost stores the message.
 func (c traveller) elsewhere(ctx context.Context, lost string) error {
 	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()
@@ -26,22 +26,21 @@ func (c traveller) elsewhere(ctx context.Context, lost string) error {
 	return err
 }
 
-// Two sites without a witness: nobody decides anything but a person, who has to be sure
-// that the other site is stopped.
+// With two regions and no witness, only an operator can fail over, after confirming that the other region is stopped.
 func TestSlowTwoSitesWaitForAPerson(t *testing.T) {
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: func(c *configs.Config) { c.Failover.HomeAfter = time.Second }})
 	joined(t, r, "us-east", "eu-west")
 	admin := r.site(t, "eu-west").Admin
 	if out, code := geotest.Run(t, "failover", "--from", "us-east", "--admin", admin, "--yes"); code != 5 {
-		t.Errorf("a region that answers is given up with exit code %d:\n%s", code, out)
+		t.Errorf("failover from a reachable region exits with %d:\n%s", code, out)
 	}
 	r.Kill(t, "us-east")
 	after(t, 15*time.Second)
 	if s, err := r.Standing(t.Context(), "eu-west", "us-east"); err != nil || s.StandIn != "us-east" {
-		t.Errorf("nobody was asked, and %s, %v", s, err)
+		t.Errorf("failover without an operator: %s, %v", s, err)
 	}
 	if out, code := geotest.Run(t, "failover", "--from", "us-east", "--admin", admin, "--yes"); code != 5 || !strings.Contains(out, "--stopped") {
-		t.Errorf("nobody is asked whether it is stopped: exit code %d\n%s", code, out)
+		t.Errorf("failover does not require --stopped: exit code %d\n%s", code, out)
 	}
 	out, code := geotest.Run(t, "failover", "--from", "us-east", "--stopped", "--admin", admin, "--yes")
 	if t.Log(out); code != 0 {

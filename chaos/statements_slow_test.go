@@ -10,8 +10,8 @@ import (
 	"geomq/geotest"
 )
 
-// Brokers of a region die, stand still, stop in good order and come back, first one, then the
-// majority. Whatever any node says of the region's log and brokers meanwhile is true.
+// First one broker and then the majority are killed, paused, shut down and restarted. Every node's reports about the
+// region's log and brokers stay accurate.
 func TestSlowWhatIsSaidOfBrokers(t *testing.T) {
 	for mode, brokers := range map[string]int{"sync": 3, "async": 2} {
 		t.Run(mode, func(t *testing.T) {
@@ -42,7 +42,7 @@ func TestSlowWhatIsSaidOfBrokers(t *testing.T) {
 	}
 }
 
-// acknowledged returns when a plain client's message is.
+// awaitAck waits until a plain client's message is acknowledged.
 func acknowledged(t *testing.T, region Region) {
 	t.Helper()
 	js := connect(t, region)

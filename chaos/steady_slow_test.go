@@ -18,8 +18,8 @@ import (
 	"geomq/geotest"
 )
 
-// lossRateVariable says how many messages a second clients publish in each region where losing
-// one is tested; 2,000 without it. A machine that has something else to do may need less.
+// lossRateVariable sets the messages per second and region in region failure tests, 2,000 by default. A busy machine
+// may need less.
 const lossRateVariable = "GEOMQ_LOSS_RATE"
 
 func fullRate(t *testing.T) int {
@@ -33,9 +33,9 @@ func fullRate(t *testing.T) int {
 
 // steadyLoad publishes from one plain client with default settings.
 type steadyLoad struct {
-	// name begins the keys. Several clients whose messages may come into one log have one each.
+	// name is the key prefix. Clients that may write to the same log need different prefixes.
 	name string
-	// histories are those of the logs that may take the messages, by origin; nil keeps none.
+	// histories records the logs that may store the messages, by origin. It may be nil.
 	histories map[string]*History
 	pace      int // in messages a second
 
@@ -46,8 +46,8 @@ type steadyLoad struct {
 	stop  func()
 }
 
-// start publishes rate messages a second through a gateway, each again until it is
-// acknowledged, and returns once the first one is.
+// start publishes rate messages per second through a gateway, retrying each until it is acknowledged. It returns after
+// the first acknowledgement.
 func (l *steadyLoad) start(t *testing.T, gate string, rate int) {
 	t.Helper()
 	l.pace = rate
@@ -77,7 +77,7 @@ func (l *steadyLoad) start(t *testing.T, gate string, rate int) {
 	after(t, 2*time.Second)
 }
 
-// publish tries until the message is acknowledged: any of the logs may have stored it before.
+// publish retries until the message is acknowledged. Any log may have stored an earlier attempt.
 func (l *steadyLoad) publish(t *testing.T, js jetstream.JetStream, key string) {
 	began := time.Now()
 	for _, history := range l.histories {
@@ -101,7 +101,7 @@ func (l *steadyLoad) publish(t *testing.T, js jetstream.JetStream, key string) {
 	}
 }
 
-// publishEverywhere has a client publish in each region, through a gateway that gate starts.
+// publishEverywhere starts a client in each region, behind a gateway that gate starts.
 func publishEverywhere(t *testing.T, r *Regions, histories map[string]*History, gate func(region string) string) (clients []*steadyLoad) {
 	t.Helper()
 	for _, region := range r.All() {
@@ -112,7 +112,7 @@ func publishEverywhere(t *testing.T, r *Regions, histories map[string]*History, 
 	return clients
 }
 
-// keepUp wants nearly as many acknowledgements as clients publish.
+// keepUp checks that acknowledgements nearly match the publish rate.
 func keepUp(t *testing.T, clients []*steadyLoad) {
 	t.Helper()
 	for _, c := range clients {
@@ -132,7 +132,7 @@ func (l *steadyLoad) tell(began time.Time) {
 	}
 }
 
-// rate is how many messages a second are acknowledged.
+// rate measures the acknowledgements per second.
 func (l *steadyLoad) rate(t *testing.T) float64 {
 	t.Helper()
 	count := func() int {
@@ -145,7 +145,7 @@ func (l *steadyLoad) rate(t *testing.T) float64 {
 	return float64(count()-before) / time.Since(began).Seconds()
 }
 
-// next is how long it takes until something is acknowledged that is first sent from now on.
+// next returns the time until a message first sent after this call is acknowledged.
 func (l *steadyLoad) next(t *testing.T) time.Duration {
 	t.Helper()
 	heard := make(chan struct{})

@@ -28,10 +28,10 @@ import (
 // storeVariable is the environment variable that names the fixture to write.
 const storeVariable = "GEOMQ_WRITE_STORE"
 
-// TestSlowAStoreIsWritten writes a fixture for TestStoresOfReleasesOpen and checks it in the same way.
-// By default the fixture is temporary. To record a release, build its binary and run:
+// TestSlowWriteStoreFixture writes a fixture for TestStoresOfReleasesOpen and checks it in the same way. By default the
+// fixture is temporary. To record a release, build its binary and run:
 //
-//	GEOMQ_BINARY=$PWD/geomq GEOMQ_WRITE_STORE=$PWD/chaos/testdata/stores/NUMBER-COMMIT.tar.gz go test -tags slow -run SlowAStoreIsWritten ./chaos
+//	GEOMQ_BINARY=$PWD/geomq GEOMQ_WRITE_STORE=$PWD/chaos/testdata/stores/NUMBER-COMMIT.tar.gz go test -tags slow -run TestSlowWriteStoreFixture ./chaos
 func TestSlowAStoreIsWritten(t *testing.T) {
 	path := cmp.Or(os.Getenv(storeVariable), filepath.Join(t.TempDir(), "store.tar.gz"))
 	if t.Run("write", func(t *testing.T) { writeStore(t, path) }) {
@@ -192,7 +192,7 @@ func writeDelayed(t *testing.T, r *Regions) *delayedContents {
 	return d
 }
 
-// fillStore publishes as plain clients do, some messages under the same ids everywhere.
+// fillStore publishes as a plain client. Some message IDs are the same in all regions.
 func fillStore(t *testing.T, region Region, from int) {
 	t.Helper()
 	js := connect(t, region)
@@ -235,8 +235,7 @@ func workSome(t *testing.T, region Region) (rejected int) {
 	return n / 5
 }
 
-// loseATail puts an old image of us-east's disk back while eu-west is down: what only
-// eu-west has then goes to its ledger.
+// loseTail restores an old image of us-east while eu-west is down, so that eu-west's extra entries move to its ledger.
 func loseATail(t *testing.T, r *Regions) {
 	t.Helper()
 	image := r.Image(t, "us-east")
@@ -251,7 +250,7 @@ func loseATail(t *testing.T, r *Regions) {
 	verified(t, r)
 }
 
-// pack writes a folder into a file that unpack reads.
+// pack archives a directory for unpack.
 func pack(folder, path string) error {
 	file, err := os.Create(path)
 	if err != nil {

@@ -27,9 +27,9 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// Each file in testdata/stores is a fixture written by a release: the data directories of two
-// regions after a clean shutdown, and what clients saw in them (contents). It is named
-// NUMBER-COMMIT.tar.gz after the commit of that release. TestSlowAStoreIsWritten writes a new one.
+// Each file in testdata/stores is a fixture written by a release: the data directories of two regions after a clean
+// shutdown, and what clients saw in them (contents). It is named NUMBER-COMMIT.tar.gz after the commit of that release.
+// TestSlowWriteStoreFixture writes a new one.
 
 // contents is what clients see of a deployment.
 type contents struct {
@@ -226,14 +226,14 @@ func contentsOf(ctx context.Context, t *testing.T, r *Regions) (contents, error)
 	return all, err
 }
 
-// streamsOf reads all that a plain client may read in a region.
+// streamsOf reads every log that a plain client may read in a region.
 func streamsOf(ctx context.Context, t *testing.T, region Region) (map[string]map[uint64]string, error) {
 	t.Helper()
 	js, all := connect(t, region), map[string]map[uint64]string{}
 	names := js.StreamNames(ctx)
 	for log := range names.Name() {
 		if !strings.Contains(log, "@") || strings.HasPrefix(log, "GEOMQ") {
-			continue // what nodes keep for themselves
+			continue // internal streams
 		}
 		messages, err := readAll(ctx, js, log)
 		if err != nil {
@@ -262,7 +262,7 @@ func forEachMessage(ctx context.Context, js jetstream.JetStream, log string, vis
 	if err != nil {
 		return err
 	}
-	messages, err := reader.Messages() // Next of the reader itself makes a consumer for each message
+	messages, err := reader.Messages() // reader.Next would create a consumer for each message
 	if err != nil {
 		return err
 	}
@@ -283,14 +283,14 @@ func forEachMessage(ctx context.Context, js jetstream.JetStream, log string, vis
 	}
 }
 
-// digestOf is short, so that a store's contents are.
+// digestOf returns a truncated digest, which keeps fixtures small.
 func digestOf(m jetstream.Msg, stored time.Time) string {
 	header, _ := json.Marshal(m.Headers()) // sorted by name
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s %s %s %q", m.Subject(), stored.UTC().Format(time.RFC3339Nano), header, m.Data()))
 	return fmt.Sprintf("%x", sum[:8])
 }
 
-// unpack writes what a store's file holds into a folder.
+// unpack extracts a fixture into a directory.
 func unpack(t *testing.T, store, folder string) {
 	t.Helper()
 	file, err := os.Open(store)

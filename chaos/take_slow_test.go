@@ -25,9 +25,8 @@ import (
 	"geomq/geotest"
 )
 
-// TestSlowAStreamIsTakenOverThroughAKill: us-east takes over a stream with gaps, is killed in the middle,
-// and takes its place while a publisher goes on. Each message that it was told is stored is there once,
-// at its old offset, and everywhere.
+// us-east migrates a stream with gaps, is killed midway, and cuts over while a publisher continues. Every acknowledged
+// message is stored once, at its original offset, in all regions.
 func TestSlowAStreamIsTakenOverThroughAKill(t *testing.T) {
 	t.Parallel()
 	const n = 20_000
@@ -86,11 +85,11 @@ func TestSlowAStreamIsTakenOverThroughAKill(t *testing.T) {
 	here := dialTo(t, r.site(t, "us-east").NATS)
 	billing, err := here.Consumer(t.Context(), "SALES@us-east", "billing")
 	if err != nil || billing.CachedInfo().AckFloor.Stream != 5099 {
-		t.Errorf("billing goes on behind %d, %v", billing.CachedInfo().AckFloor.Stream, err)
+		t.Errorf("billing resumes after %d, %v", billing.CachedInfo().AckFloor.Stream, err)
 	}
 }
 
-// startOld is a server of somebody's, with a password.
+// startOld starts a plain NATS server that requires a password.
 func startOld(t *testing.T) *server.Server {
 	t.Helper()
 	return serve(t, &server.Options{
@@ -131,7 +130,7 @@ func dialTo(t *testing.T, url string, options ...nats.Option) jetstream.JetStrea
 	return js
 }
 
-// readHalf has the consumer billing finish 99 messages.
+// readHalf acknowledges 99 messages on the consumer billing.
 func readHalf(t *testing.T, js jetstream.JetStream) {
 	t.Helper()
 	c, err := js.CreateConsumer(t.Context(), "SALES", jetstream.ConsumerConfig{Durable: "billing", AckPolicy: jetstream.AckExplicitPolicy})
@@ -149,7 +148,7 @@ func readHalf(t *testing.T, js jetstream.JetStream) {
 	}
 }
 
-// reaches says how far a region's copy of the log is from an offset.
+// reaches returns an error until a region's copy of the log has reached offset.
 func (r *Regions) reaches(ctx context.Context, t *testing.T, region string, offset uint64) error {
 	out, code := geotest.Run(t, "log", "ls", "--json", "--admin", r.admin(region))
 	var all struct{ Logs []admin.Log }
@@ -164,8 +163,7 @@ func (r *Regions) reaches(ctx context.Context, t *testing.T, region string, offs
 	return fmt.Errorf("SALES@us-east does not reach %d in %s: %s", offset, region, out)
 }
 
-// salesPublisher publishes numbers, and sends each again until it is stored, at the old server or at
-// the new one.
+// salesPublisher publishes numbers, and retries each until the old or the new server stores it.
 type salesPublisher struct {
 	ended atomic.Bool
 	done  chan struct{}
@@ -183,7 +181,7 @@ func publishSales(t *testing.T, before, after jetstream.JetStream, first int) *s
 			limited, cancel := context.WithTimeout(ctx, time.Second)
 			ack, err := at.Publish(limited, "sales.new", []byte(id), jetstream.WithMsgID(id), jetstream.WithRetryAttempts(0))
 			cancel()
-			if err != nil { // its subject is taken from the old stream, and the log may not be open yet
+			if err != nil { // the old stream no longer has the subject, and the log may not be open yet
 				at = after
 				continue
 			}
@@ -193,7 +191,7 @@ func publishSales(t *testing.T, before, after jetstream.JetStream, first int) *s
 	return p
 }
 
-// stop returns the last offset, once some messages have come to the new server.
+// stop returns the last offset, after some messages have reached the new server.
 func (p *salesPublisher) stop(t *testing.T) uint64 {
 	t.Helper()
 	time.AfterFunc(time.Second/4, func() { p.ended.Store(true) })
@@ -204,8 +202,8 @@ func (p *salesPublisher) stop(t *testing.T) uint64 {
 	return p.acked[len(p.acked)-1]
 }
 
-// sameSales reads a region's copy: it has what the stream has, where that has it, and behind that what
-// was published since, once.
+// sameSales checks that a region's copy has the stream's messages at the same offsets, followed by each later message
+// once.
 func sameSales(t *testing.T, js jetstream.JetStream, stream jetstream.Stream, p *salesPublisher) {
 	t.Helper()
 	want := map[uint64]string{}

@@ -15,7 +15,7 @@ import (
 	"geomq/geotest"
 )
 
-// owners lists who did a region's work, as another one says for so long, without repetition.
+// owners polls region at for the given time, and returns the successive regions that serve region about.
 func (r *Regions) owners(t *testing.T, about, at string, long time.Duration) (owners []geo.Region) {
 	t.Helper()
 	throughout(t, long, func(ctx context.Context) error {
@@ -28,9 +28,8 @@ func (r *Regions) owners(t *testing.T, about, at string, long time.Duration) (ow
 	return owners
 }
 
-// Links break and heal at the very period by which regions are judged. Where it is one link,
-// the others still hear the region, and nothing changes. Where it is all of a region's, its
-// work changes hands once, and comes home when they hold.
+// Links flap with the period of the failure detector. One flapping link changes nothing, because the other regions
+// still reach the region. If all of its links flap, it fails over once, and fails back when they are stable.
 func TestSlowLinksThatFlapDoNotMoveTheWorkToAndFro(t *testing.T) {
 	t.Parallel()
 	r, load, work, all := world(t, func(c *configs.Config) { c.Failover.HomeAfter = 5 * time.Second })
@@ -46,21 +45,21 @@ func TestSlowLinksThatFlapDoNotMoveTheWorkToAndFro(t *testing.T) {
 	}
 	owners := flap(3, func() { r.Cut(t, "us-east", "eu-west", CutBlackHole) }, func() { r.Heal(t, "us-east", "eu-west") })
 	if !slices.Equal(owners, []geo.Region{"us-east"}) {
-		t.Errorf("one of its links flapped, and us-east's work was done by %v", owners)
+		t.Errorf("one link flapped, and us-east was served by %v", owners)
 	}
 	away := justNow()
 	owners = flap(6, func() { r.isolate(t, "us-east") }, func() { r.rejoin(t, "us-east") })
 	if len(owners) > 2 {
-		t.Errorf("all of its links flapped, and us-east's work was done by %v", owners)
+		t.Errorf("all links flapped, and us-east was served by %v", owners)
 	}
 	home := r.AwaitStanding(t, time.Minute, "us-east", "us-east", all...)
 	away.to = time.Now().Add(lately)
-	t.Logf("us-east's work was done by %v, and came home %s after the last flap", owners, home)
+	t.Logf("us-east was served by %v, and failed back %s after the last flap", owners, home)
 	settled(t, r, load)
 	work.judge(t, away)
 }
 
-// With takeover: manual a majority that misses a region says so, and waits for a person.
+// With takeover: manual, the majority reports an unreachable region and waits for an operator.
 func TestSlowTakeoverIsLeftToAPerson(t *testing.T) {
 	t.Parallel()
 	r, load, work, all := world(t, func(c *configs.Config) {
@@ -72,7 +71,7 @@ func TestSlowTakeoverIsLeftToAPerson(t *testing.T) {
 	throughout(t, 3*configs.Defaults().Failover.DownAfter, func(ctx context.Context) error {
 		s, err := r.Standing(ctx, "eu-west", "us-east")
 		if err == nil && (s.State != states.Suspect || s.StandIn != "us-east") {
-			err = fmt.Errorf("nobody was asked, and eu-west says: %s", s)
+			err = fmt.Errorf("before the manual failover, eu-west reports: %s", s)
 		}
 		return err
 	})
@@ -88,15 +87,15 @@ func TestSlowTakeoverIsLeftToAPerson(t *testing.T) {
 	work.judge(t, away)
 }
 
-// twoSites is two regions with a producer in each, and a group.
+// twoSites starts two regions with a producer in each, and a group.
 func twoSites(t *testing.T, configure func(*configs.Config)) (*Regions, *Workload, *labour) {
 	t.Helper()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: configure})
 	return r, StartWorkload(t, r, 100, geotest.Seed(t)), atWork(t, r)
 }
 
-// With on_silence: takeover each of two sites that lose each other does the other's work, and
-// takes entries. Both are themselves again when they meet, and have the same.
+// With on_silence: takeover, two partitioned regions take over from each other and both accept messages. After the
+// heal, both fail back and converge.
 func TestSlowTwoSitesTakeOverFromEachOther(t *testing.T) {
 	t.Parallel()
 	r, load, work := twoSites(t, func(c *configs.Config) {
@@ -123,9 +122,8 @@ func TestSlowTwoSitesTakeOverFromEachOther(t *testing.T) {
 	work.judge(t, apart)
 }
 
-// A witness at a third place decides between two sites: while both speak with it nobody is
-// given up, though they don't hear each other; when one is lost, it and the other one are a
-// majority.
+// A witness at a third site breaks the tie between two regions. While both reach it, neither is declared down despite a
+// partition between them. When one fails, the other and the witness form a majority.
 func TestSlowAWitnessDecidesBetweenTwoSites(t *testing.T) {
 	t.Parallel()
 	seed := ""
@@ -143,7 +141,7 @@ func TestSlowAWitnessDecidesBetweenTwoSites(t *testing.T) {
 	r.says(t, "eu-west", "us-east", states.Suspect)
 	for about, at := range map[string]string{"us-east": "eu-west", "eu-west": "us-east"} {
 		if owners := r.owners(t, about, at, 2*configs.Defaults().Failover.DownAfter); !slices.Equal(owners, []geo.Region{geo.Region(about)}) {
-			t.Errorf("the witness hears both, and the work of %s was done by %v", about, owners)
+			t.Errorf("the witness reaches both, but %s was served by %v", about, owners)
 		}
 	}
 	r.Heal(t, "us-east", "eu-west")
@@ -154,7 +152,7 @@ func TestSlowAWitnessDecidesBetweenTwoSites(t *testing.T) {
 	r.Launch(t, "us-east")
 	home := r.AwaitStanding(t, time.Minute, "us-east", "us-east", "us-east", "eu-west")
 	away.to = time.Now().Add(lately)
-	t.Logf("us-east was killed, and given up after %s; it was started, and home after %s", took, home)
+	t.Logf("us-east was declared down %s after the kill, and failed back %s after the restart", took, home)
 	settled(t, r, load)
 	work.judge(t, away)
 }

@@ -20,9 +20,8 @@ import (
 	"geomq/geotest"
 )
 
-// TestSlowATeamOutlivesABroker: a team's plain client writes into a log and into a bucket of its own, in a region of
-// three brokers. The one that it is connected to is killed: it goes on at another one, with what was there and the
-// rights that it had, and so it does when all of them were started again.
+// A team's plain client writes to a log and to its own bucket in a three-broker region. It keeps its data and
+// permissions when its broker is killed, and when all brokers restart.
 func TestSlowATeamOutlivesABroker(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "users.yaml")
 	hash, err := users.Hash("secret")
@@ -38,7 +37,7 @@ func TestSlowATeamOutlivesABroker(t *testing.T) {
 	}})
 	js := dialTo(t, r.All()[0].NATS, nats.UserInfo("anna", "secret"), nats.MaxReconnects(-1))
 	var bucket jetstream.KeyValue
-	geotest.Await(t, healPatience, func(ctx context.Context) (err error) { // its brokers may have yet to know each other
+	geotest.Await(t, healPatience, func(ctx context.Context) (err error) { // the cluster may still be forming
 		bucket, err = js.CreateOrUpdateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "conf", Replicas: 3})
 		return err
 	})
@@ -50,7 +49,7 @@ func TestSlowATeamOutlivesABroker(t *testing.T) {
 			defer cancel()
 			ack, err := js.Publish(ctx, "orders.created", []byte(color))
 			if err == nil && ack.Sequence <= stored {
-				t.Fatalf("offset %d was given before", ack.Sequence)
+				t.Fatalf("offset %d was reused", ack.Sequence)
 			}
 			if err == nil {
 				stored = ack.Sequence

@@ -11,13 +11,12 @@ import (
 	"geomq/geotest"
 )
 
-// BenchmarkRegionsOfThree publishes 50,000 events in a region of three brokers, while another of
-// three copies them, and tells how many a second were acknowledged, and how many arrived there. The
-// first release does the same before.
+// BenchmarkRegionsOfThree publishes 50,000 events in a three-broker region that replicates to another one. It reports
+// the acknowledgement and replication rates, with the first release as the baseline.
 //
 //	go test -tags slow -run - -bench RegionsOfThree -benchtime 5x ./chaos
 func BenchmarkRegionsOfThree(b *testing.B) {
-	b.Setenv("GOGC", "") // which tests set: then geomq leaves its heap to that
+	b.Setenv("GOGC", "") // tests set GOGC, which disables geomq's own GC tuning
 	first := releases[0]
 	old := released(b, first.commit)
 	b.Run(first.commit, func(b *testing.B) { publishAndCopy(b, runs(old, first.later)) })

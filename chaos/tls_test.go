@@ -20,33 +20,31 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// Regions that speak in clear are changed over to TLS, one after the other, while they
-// are written and read: first they let both in, then nobody without a certificate.
+// Plaintext regions switch to TLS one at a time under load. They first accept both, and then require certificates.
 func TestChangingOverToTLS(t *testing.T) {
 	if sidebyside.Apart(t) {
 		return
 	}
-	c := startChange(t, func(*change, *configs.Config) {}, "us-east", "eu-west")
+	c := startChange(t, func(*rollout, *configs.Config) {}, "us-east", "eu-west")
 	c.round(func(cfg *configs.Config) { cfg.TLS = c.tls(string(cfg.Region), true) })
 	c.round(func(cfg *configs.Config) { cfg.TLS.Optional = false })
 	c.finish()
 }
 
-// change is a deployment whose regions are started again in rounds, with another
-// configuration each.
-type change struct {
+// rollout is a deployment whose regions restart in rounds, each with a new configuration.
+type rollout struct {
 	t       *testing.T
-	folder  string      // of certificates
-	next    certs.Files // of another authority
-	both    string      // file with the certificates of both authorities
+	folder  string      // certificate directory
+	next    certs.Files // issued by the next CA
+	both    string      // bundle of both CAs
 	regions *Regions
 	load    *Workload
-	abroad  *publishes // by a client that goes to any region
+	abroad  *publishes // a client that connects to any region
 	stop    context.CancelFunc
 }
 
-func startChange(t *testing.T, configure func(*change, *configs.Config), regions ...string) *change {
-	c := &change{t: t, folder: t.TempDir(), both: filepath.Join(t.TempDir(), "both.crt")}
+func startChange(t *testing.T, configure func(*rollout, *configs.Config), regions ...string) *rollout {
+	c := &rollout{t: t, folder: t.TempDir(), both: filepath.Join(t.TempDir(), "both.crt")}
 	files := c.files("client")
 	var err error
 	if c.next, err = certs.Create(t.TempDir(), "client", []string{"127.0.0.1"}); err != nil {
@@ -78,8 +76,8 @@ func startChange(t *testing.T, configure func(*change, *configs.Config), regions
 	return c
 }
 
-// files makes a certificate for hosts on this machine.
-func (c *change) files(name string) certs.Files {
+// files creates a certificate for the loopback address.
+func (c *rollout) files(name string) certs.Files {
 	c.t.Helper()
 	files, err := certs.Create(c.folder, name, []string{"127.0.0.1"})
 	if err != nil {
@@ -88,13 +86,13 @@ func (c *change) files(name string) certs.Files {
 	return files
 }
 
-func (c *change) tls(name string, optional bool) configs.TLS {
+func (c *rollout) tls(name string, optional bool) configs.TLS {
 	files := c.files(name)
 	return configs.TLS{Cert: files.Cert, Key: files.Key, CA: files.CA, Verify: true, Optional: optional}
 }
 
-// put writes into one file what others hold.
-func (c *change) put(file string, from ...string) {
+// put concatenates files into file.
+func (c *rollout) put(file string, from ...string) {
 	c.t.Helper()
 	var all []byte
 	for _, one := range from {
@@ -109,8 +107,8 @@ func (c *change) put(file string, from ...string) {
 	}
 }
 
-// renew puts a certificate of the next authority into the place of one that is in use.
-func (c *change) renew(name string) {
+// renew replaces a certificate in use with one from the next CA.
+func (c *rollout) renew(name string) {
 	c.t.Helper()
 	folder := filepath.Dir(c.next.CA)
 	if name != "client" {
@@ -123,8 +121,8 @@ func (c *change) renew(name string) {
 	}
 }
 
-// round starts each region again, and waits until all links stream before the next one.
-func (c *change) round(configure func(*configs.Config)) {
+// round restarts the regions one at a time, and waits for all links to stream after each.
+func (c *rollout) round(configure func(*configs.Config)) {
 	c.t.Helper()
 	for _, s := range c.regions.sites {
 		s.up = false
@@ -135,7 +133,7 @@ func (c *change) round(configure func(*configs.Config)) {
 	}
 }
 
-// reconfigure changes the configuration with which the region starts next.
+// reconfigure changes the configuration for the next start.
 func (s *site) reconfigure(t *testing.T, change func(*configs.Config)) {
 	t.Helper()
 	cfg, err := configs.Load(s.config)
@@ -153,8 +151,8 @@ func (s *site) reconfigure(t *testing.T, change func(*configs.Config)) {
 	s.Admin = adminURL(cfg)
 }
 
-// linked says which link does not stream.
-func (c *change) linked(ctx context.Context) error {
+// linked returns an error unless all links are streaming.
+func (c *rollout) linked(ctx context.Context) error {
 	status, err := nodeAt(c.t, c.regions, "us-east").Status(ctx, admin.ScopeAll)
 	if err != nil {
 		return err
@@ -172,8 +170,8 @@ func (c *change) linked(ctx context.Context) error {
 	return nil
 }
 
-// finish looks at all that the change may have cost.
-func (c *change) finish() {
+// finish checks that the rollout caused no loss, failed publish or failover.
+func (c *rollout) finish() {
 	t := c.t
 	t.Helper()
 	c.stop()
@@ -188,6 +186,6 @@ func (c *change) finish() {
 		t.Fatal(err)
 	}
 	for _, e := range page.Events {
-		t.Errorf("a region was not taken for well: %s", e.Text)
+		t.Errorf("unexpected region state change: %s", e.Text)
 	}
 }

@@ -14,10 +14,9 @@ import (
 	"geomq/geotest"
 )
 
-// JetStream writes a stream's configuration and its checksum one after the other.
-// A kill between the two leaves a stream that isn't loaded any more, most likely
-// one that was just being created. Whichever stream of a log it is, and on which
-// side: the log goes on, and the next life too.
+// JetStream writes a stream's configuration and its checksum separately. A kill in between, most likely during
+// creation, leaves a stream that no longer loads. For each stream of a log, at the origin and at the replica, the log
+// must work after the restart and after the next one.
 func TestSlowAKillWhileAStreamIsCreated(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
@@ -41,12 +40,12 @@ func TestSlowAKillWhileAStreamIsCreated(t *testing.T) {
 			})
 		}
 	}
-	goesOn("at first", 1100) // a block, which is sealed
-	const nothing = ""       // the life after the last torn stream's
+	goesOn("at first", 1100) // one sealed block
+	const nothing = ""       // one more restart, without damage
 	for _, region := range []string{"us-east", "eu-west"} {
 		for _, torn := range []string{"ORDERS@us-east", "GEOMQ-SEALS-ORDERS@us-east", nothing} {
 			sum := filepath.Join(r.site(t, region).data, "jetstream", "APP", "streams", torn, "meta.sum")
-			if torn != nothing { // the stream of seals comes with the first
+			if torn != nothing { // the seal stream is created with the first seal
 				geotest.Await(t, time.Minute, func(context.Context) error { _, err := os.Stat(sum); return err })
 			}
 			r.Kill(t, region)

@@ -12,8 +12,8 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// trust has a client speak TLS where it must, and only there. nats.go asks every server for
-// TLS once it has a configuration for it.
+// trust is a nats.Option that uses TLS only with servers that require it. Given a TLS configuration, nats.go would
+// demand TLS from every server.
 func (r Region) trust(o *nats.Options) error {
 	if r.Secure != nil {
 		o.CustomDialer = asWanted{r.Secure}
@@ -21,10 +21,10 @@ func (r Region) trust(o *nats.Options) error {
 	return nil
 }
 
-// asWanted begins TLS if the server's greeting asks for it.
+// optionalTLSDialer starts TLS if the server's INFO line requires it.
 type asWanted struct{ cfg *tls.Config }
 
-// SkipTLSHandshake tells nats.go that the dialer has seen to that.
+// SkipTLSHandshake tells nats.go that the dialer performs the handshake.
 func (asWanted) SkipTLSHandshake() bool { return true }
 
 func (w asWanted) Dial(network, address string) (net.Conn, error) {
@@ -35,7 +35,7 @@ func (w asWanted) Dial(network, address string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	_ = conn.SetReadDeadline(time.Now().Add(patience)) // fails only on a connection that is closed
+	_ = conn.SetReadDeadline(time.Now().Add(patience)) // fails only on a closed connection
 	greeting, err := bufio.NewReader(conn).ReadString('\n')
 	if err == nil && strings.Contains(greeting, `"tls_required":true`) {
 		cfg := w.cfg.Clone()
@@ -51,7 +51,7 @@ func (w asWanted) Dial(network, address string) (net.Conn, error) {
 	return greeted{conn, io.MultiReader(strings.NewReader(greeting), conn)}, nil
 }
 
-// greeted is a connection whose greeting has been read, and comes again.
+// replayConn replays the INFO line that the dialer consumed.
 type greeted struct {
 	net.Conn
 	from io.Reader

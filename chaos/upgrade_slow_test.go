@@ -25,7 +25,7 @@ type release struct {
 	later  []string // options that were added after it, and that its binary rejects
 }
 
-// releases are ordered from oldest to newest. The gate upgrades from the first and the last.
+// releases are ordered from oldest to newest. CI upgrades from the first and the last.
 var releases = []release{
 	{"3ae2784", []string{"status", "own"}},
 	{"c7b992d", []string{"own"}},
@@ -61,7 +61,7 @@ func upgrade(t *testing.T, old string, later []string, brokers int) {
 		}
 	}
 	if account := settled(t, r, load); account.Nowhere.Len() > 0 || account.Ledger > 0 {
-		t.Errorf("I1: of what was acknowledged %d are nowhere and %d in a ledger", account.Nowhere.Len(), account.Ledger)
+		t.Errorf("I1: %d acknowledged messages were lost and %d are in a ledger", account.Nowhere.Len(), account.Ledger)
 	}
 	work.judge(t, away...)
 	if out, code := geotest.Run(t, "events", "--kind", "link.halted", "--admin", r.admin("us-east")); code != 0 || strings.Contains(out, "halted") {
@@ -69,7 +69,7 @@ func upgrade(t *testing.T, old string, later []string, brokers int) {
 	}
 }
 
-// change has a node go on with another program, and tells for how long groups may have missed it.
+// switchBinary restarts a node with another binary, and returns the outage.
 func (r *Regions) change(t *testing.T, load *Workload, s *site, run program) spell {
 	t.Helper()
 	progress(t, load)
@@ -82,7 +82,7 @@ func (r *Regions) change(t *testing.T, load *Workload, s *site, run program) spe
 	return spell{from: stopped, to: time.Now().Add(known)}
 }
 
-// runs starts nodes with an older program, which doesn't know some options.
+// oldProgram starts nodes with an older binary, without the options that it does not know.
 func runs(old string, later []string) program {
 	return func(t testing.TB, args ...string) *geotest.Process {
 		t.Helper()
@@ -91,10 +91,10 @@ func runs(old string, later []string) program {
 	}
 }
 
-// notSafe is how status ends while a region has entries that others don't, as under load.
+// notSafe is the exit code of status while a region has unreplicated messages, as it does under load.
 const notSafe = 3
 
-// commandsAnswer has a program ask a node as people on call do.
+// checkCommands runs the usual diagnostic commands of a binary against a node.
 func commandsAnswer(t *testing.T, program, node string) {
 	t.Helper()
 	for _, command := range []string{"status", "log ls", "group ls", "events --tail 5", "verify"} {
@@ -144,7 +144,7 @@ func released(t testing.TB, commit string) string {
 	return program
 }
 
-// without writes a configuration once more, for a program that lacks some options.
+// without writes a copy of a configuration without the given options, and returns its path.
 func without(t testing.TB, options []string, config string) string {
 	t.Helper()
 	text, err := os.ReadFile(config)

@@ -7,7 +7,7 @@ import (
 	"geomq/bench/proxy"
 )
 
-// Kill ends a region's process the hard way (SIGKILL).
+// Kill kills a region's process with SIGKILL.
 func (r *Regions) Kill(t testing.TB, region string) {
 	t.Helper()
 	s := r.site(t, region)
@@ -15,7 +15,7 @@ func (r *Regions) Kill(t testing.TB, region string) {
 	s.process.Kill()
 }
 
-// Launch starts a region again after Kill, and returns at once.
+// Launch starts a killed region without waiting for it.
 func (r *Regions) Launch(t testing.TB, region string) {
 	t.Helper()
 	s := r.site(t, region)
@@ -25,29 +25,27 @@ func (r *Regions) Launch(t testing.TB, region string) {
 	r.launch(t, s)
 }
 
-// Restart starts a region again after Kill, and returns when it answers.
+// Restart starts a killed region and waits until it is ready.
 func (r *Regions) Restart(t testing.TB, region string) {
 	t.Helper()
 	r.Launch(t, region)
 	r.site(t, region).awaitReady(t)
 }
 
-// Stop halts a region where it stands (SIGSTOP); its connections stay open.
+// Stop pauses a region with SIGSTOP. Its connections stay open.
 func (r *Regions) Stop(t testing.TB, region string) {
 	t.Helper()
 	r.site(t, region).process.Pause()
 }
 
-// Continue lets a stopped region go on.
+// Continue resumes a stopped region.
 func (r *Regions) Continue(t testing.TB, region string) {
 	t.Helper()
 	r.site(t, region).process.Resume()
 }
 
-// Cut breaks the path between a and b. CutOneWay swallows what flows from a to b;
-// CutHalfOpen lets a forget the connections between them, and is over at once.
-// Datagrams of gossip are lost, whatever the cut, except by CutHalfOpen, which
-// doesn't touch gossip.
+// Cut breaks the path between a and b. CutOneWay drops traffic from a to b. CutHalfOpen resets a's end of the
+// connections and needs no Heal. All cuts except CutHalfOpen also drop gossip datagrams.
 func (r *Regions) Cut(t testing.TB, a, b string, how Cut) {
 	t.Helper()
 	aPulls, bPulls := r.path(t, a, b), r.path(t, b, a)
@@ -73,7 +71,7 @@ func (r *Regions) Cut(t testing.TB, a, b string, how Cut) {
 	r.cutGossip(t, a, b, how)
 }
 
-// cutGossip drops what from says to to.
+// cutGossip drops gossip in one direction.
 func (r *Regions) cutGossip(t testing.TB, from, to string, how Cut) {
 	t.Helper()
 	if gate := r.site(t, to).relay; gate != nil {
@@ -88,7 +86,7 @@ func (r *Regions) healGossip(t testing.TB, from, to string) {
 	}
 }
 
-// Heal mends the path between a and b; delay, slices and rate stay.
+// Heal undoes Cut. It does not reset Delay, Slice or Rate.
 func (r *Regions) Heal(t testing.TB, a, b string) {
 	t.Helper()
 	r.path(t, a, b).Heal()
@@ -97,8 +95,7 @@ func (r *Regions) Heal(t testing.TB, a, b string) {
 	r.healGossip(t, b, a)
 }
 
-// Delay lets every byte between a and b arrive that much later: half a round
-// trip.
+// Delay sets the one-way latency between a and b.
 func (r *Regions) Delay(t testing.TB, a, b string, d time.Duration) {
 	t.Helper()
 	r.path(t, a, b).Delay(d)
@@ -110,23 +107,21 @@ func (r *Regions) Delay(t testing.TB, a, b string, d time.Duration) {
 	}
 }
 
-// Slice cuts what flows between a and b into writes of at most n bytes; 0 ends
-// that.
+// Slice splits the traffic between a and b into writes of at most n bytes. Zero disables it.
 func (r *Regions) Slice(t testing.TB, a, b string, n int) {
 	t.Helper()
 	r.path(t, a, b).Slice(n)
 	r.path(t, b, a).Slice(n)
 }
 
-// Rate lets at most n bytes per second through each connection between a and b in
-// each direction; 0 ends that.
+// Rate limits each connection between a and b to n bytes per second in each direction. Zero removes the limit.
 func (r *Regions) Rate(t testing.TB, a, b string, n int) {
 	t.Helper()
 	r.path(t, a, b).Rate(n)
 	r.path(t, b, a).Rate(n)
 }
 
-// isolate cuts a region off from all others, silently, until rejoin.
+// isolate black-holes all paths of a region until rejoin is called.
 func (r *Regions) isolate(t testing.TB, region string) {
 	t.Helper()
 	for _, other := range r.All() {

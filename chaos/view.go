@@ -15,7 +15,7 @@ import (
 	"geomq/geotest"
 )
 
-// Links are region's links, as `geomq link ls` shows them there.
+// Links returns the links into region, as reported by `geomq link ls`.
 func (r *Regions) Links(t testing.TB, region string) ([]admin.Link, error) {
 	t.Helper()
 	var answer struct {
@@ -31,7 +31,7 @@ func (r *Regions) Links(t testing.TB, region string) ([]admin.Link, error) {
 	return own, err
 }
 
-// Link is the link by which region pulls the log of origin.
+// Link returns the link over which region replicates the log of origin.
 func (r *Regions) Link(t testing.TB, region, origin string) (admin.Link, error) {
 	t.Helper()
 	links, err := r.Links(t, region)
@@ -40,11 +40,10 @@ func (r *Regions) Link(t testing.TB, region, origin string) (admin.Link, error) 
 			return l, nil
 		}
 	}
-	return admin.Link{}, errors.Join(err, fmt.Errorf("%s knows of no link that pulls the log of %s", region, origin))
+	return admin.Link{}, errors.Join(err, fmt.Errorf("%s has no link for the log of %s", region, origin))
 }
 
-// ledgers are the keys of the entries in all nodes' ledgers, by origin and offset.
-// Nodes that don't answer add nothing.
+// ledgers returns the keys in all nodes' ledgers by origin and offset. It skips unreachable nodes.
 func (r *Regions) ledgers(t testing.TB) map[string]map[uint64]string {
 	t.Helper()
 	all := map[string]map[uint64]string{}
@@ -72,7 +71,7 @@ func (r *Regions) ledgers(t testing.TB) map[string]map[uint64]string {
 	return all
 }
 
-// ledger is what a node's ledger holds, as `geomq ledger ls` shows it.
+// ledger returns a node's ledger, as reported by `geomq ledger ls`.
 func (r *Regions) ledger(t testing.TB, node string) ([]admin.LedgerRecord, error) {
 	t.Helper()
 	var page admin.LedgerPage
@@ -80,8 +79,7 @@ func (r *Regions) ledger(t testing.TB, node string) ([]admin.LedgerRecord, error
 	return page.Records, err
 }
 
-// view runs a command that prints JSON, against a region's node. What it prints
-// counts even where the exit code says that not all is well.
+// view runs a command against a region and decodes its JSON output, even if the exit code is nonzero.
 func (r *Regions) view(t testing.TB, region string, to any, command ...string) error {
 	t.Helper()
 	out, code := geotest.Run(t, append(command, "--json", "--admin", r.admin(region))...)
@@ -96,8 +94,7 @@ func (r *Regions) view(t testing.TB, region string, to any, command ...string) e
 	return nil
 }
 
-// AwaitLink waits until the link by which region pulls the log of origin is as
-// wanted.
+// AwaitLink waits until the link over which region replicates the log of origin satisfies the predicate.
 func (r *Regions) AwaitLink(t testing.TB, patience time.Duration, region, origin, want string, is func(admin.Link) bool) admin.Link {
 	t.Helper()
 	var found admin.Link
@@ -107,7 +104,7 @@ func (r *Regions) AwaitLink(t testing.TB, patience time.Duration, region, origin
 			return err
 		}
 		if !is(found) {
-			return fmt.Errorf("the link from %s into %s is to be %s, and is %s from %s (%s %s), refused %v",
+			return fmt.Errorf("link from %s to %s: want %s, got %s from %s (%s %s), refused %v",
 				origin, region, want, found.State, found.From, found.Cause, found.Reason, found.Refused)
 		}
 		return nil

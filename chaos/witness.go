@@ -6,14 +6,13 @@ import (
 	"geomq/geo"
 )
 
-// witness knows what one region has shown of a log, and from when that is: what is
-// later is what the region loses first.
+// observer tracks which offsets of a log were read in one region, and when. A disk fault loses the latest ones first.
 type witness struct {
 	shown geo.Ranges
 	past  []mark // oldest first
 }
 
-// mark is how far it was at some time.
+// sample is the highest observed offset at some time.
 type mark struct {
 	at  time.Time
 	end geo.Offset
@@ -22,8 +21,8 @@ type mark struct {
 const (
 	markEvery = 100 * time.Millisecond
 	maxMarks  = 2 * int(memory/markEvery)
-	// letGo is how long readers of a region that was harmed may take to notice. Until then they note
-	// what came before. Who reads from another broker of the region goes on.
+	// readerExitTimeout is how long the readers of a failed region may take to disconnect. Until then they still record
+	// earlier messages. Readers on another broker of the region do not disconnect.
 	letGo = 2 * time.Second
 )
 
@@ -36,7 +35,7 @@ func (h *History) witness(region string) *witness {
 	return w
 }
 
-// saw takes offsets mostly in order, and again from the beginning now and then.
+// saw records an offset. Offsets mostly arrive in order, but readers sometimes restart from the beginning.
 func (w *witness) saw(offset geo.Offset, now time.Time) {
 	switch n := len(w.shown); {
 	case w.shown.Contains(offset):
@@ -57,8 +56,8 @@ func (w *witness) saw(offset geo.Offset, now time.Time) {
 	}
 }
 
-// harmed takes back what was shown after since. A mark may hold what came
-// markEvery later.
+// rollBack discards the observations after since. A sample may include offsets from up to sampleInterval after its
+// time.
 func (w *witness) harmed(since time.Time) {
 	for len(w.past) > 0 && w.past[len(w.past)-1].at.After(since.Add(-markEvery)) {
 		w.past = w.past[:len(w.past)-1]
@@ -70,9 +69,8 @@ func (w *witness) harmed(since time.Time) {
 	w.shown = w.shown.Intersect(left)
 }
 
-// Harmed notes that region's disk may have lost what came after since; the zero
-// time stands for all of it. What no other region has shown by then, and came
-// later, may be gone for good.
+// RecordDiskLoss records that a region's disk may have lost all writes after since, or everything if since is zero.
+// Later messages that were not observed in another region may be lost permanently.
 func (h *History) Harmed(region string, since time.Time) {
 	for late := time.Now().Add(letGo); h.readers(region) > 0 && time.Now().Before(late); {
 		time.Sleep(time.Millisecond)
@@ -84,8 +82,8 @@ func (h *History) Harmed(region string, since time.Time) {
 	}
 }
 
-// holder is a region that has shown offset and not been harmed since, if there is one: then
-// it must still be somewhere.
+// holder returns a region in which offset was observed and has not been lost since. If there is one, the entry must
+// still exist.
 func (h *History) holder(offset uint64) (region string, ok bool) {
 	for region, w := range h.shown {
 		if w.shown.Contains(geo.Offset(offset)) {
@@ -95,7 +93,7 @@ func (h *History) holder(offset uint64) (region string, ok bool) {
 	return "", false
 }
 
-// reads counts a reader of region until done is called.
+// reads registers a reader of region until done is called.
 func (h *History) reads(region string) (done func()) {
 	add := func(n int) {
 		h.mu.Lock()

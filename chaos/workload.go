@@ -17,8 +17,7 @@ import (
 	"geomq/geo"
 )
 
-// Workload is producers in regions and readers everywhere, all of them plain NATS
-// clients, with a History per origin.
+// Workload runs producers in some regions and readers in all, as plain NATS clients. It keeps one History per origin.
 type Workload struct {
 	Histories map[string]*History // by origin
 
@@ -26,14 +25,13 @@ type Workload struct {
 	clients  map[string]jetstream.JetStream
 	producer map[string]*producer
 	quit     context.CancelFunc    // ends the readers
-	lost     map[string]geo.Ranges // by origin, of Excuse
-	// calm has producers publish a sixteenth as much: nobody waits for entries.
+	lost     map[string]geo.Ranges // written-off offsets by origin; see AllowWrittenOff
+	// throttled reduces the publish rate to a sixteenth while the test is not waiting for messages.
 	calm atomic.Bool
 }
 
-// StartWorkload lets a producer in each of the origins, or in each region if none
-// is named, publish rate messages a second, one after the other, each again and
-// again until it is acknowledged.
+// StartWorkload starts a producer in each of the origins, or in all regions if none is given. Each publishes rate
+// messages per second sequentially, and retries every message until it is acknowledged.
 func StartWorkload(t testing.TB, r *Regions, rate int, seed uint64, origins ...string) *Workload {
 	t.Helper()
 	w := idleWorkload(t, r, origins...)
@@ -56,7 +54,7 @@ func StartWorkload(t testing.TB, r *Regions, rate int, seed uint64, origins ...s
 	return w
 }
 
-// Include has copies of further brokers judged like those of regions.
+// Include adds the copies on more brokers to those that are checked.
 func (w *Workload) Include(t testing.TB, brokers ...Region) {
 	t.Helper()
 	for _, broker := range brokers {
@@ -65,7 +63,7 @@ func (w *Workload) Include(t testing.TB, brokers ...Region) {
 	}
 }
 
-// idleWorkload has neither producers nor readers: for tests with their own.
+// idleWorkload returns a Workload without producers or readers, for tests that run their own.
 func idleWorkload(t testing.TB, r *Regions, origins ...string) *Workload {
 	t.Helper()
 	w := &Workload{
@@ -99,8 +97,7 @@ func connect(t testing.TB, region Region) jetstream.JetStream {
 
 func stream(origin string) string { return Log + "@" + origin }
 
-// Finish lets every producer bring its last message home; the test fails where
-// that takes longer than patience.
+// Finish stops the producers and waits until their last messages are acknowledged. The test fails after timeout.
 func (w *Workload) Finish(t testing.TB, patience time.Duration) {
 	t.Helper()
 	for _, p := range w.producer {
@@ -125,7 +122,7 @@ func (w *Workload) AckCount() int {
 	return n
 }
 
-// Ends are the last offsets of all logs at their origins.
+// Ends returns the last offset of each log at its origin.
 func (w *Workload) Ends(ctx context.Context) (map[string]uint64, error) {
 	ends := map[string]uint64{}
 	for origin := range w.Histories {
@@ -148,7 +145,7 @@ func (w *Workload) end(ctx context.Context, region, origin string) (uint64, erro
 	return s.CachedInfo().State.LastSeq, nil
 }
 
-// Reached says which replicas have not come to the given ends.
+// Reached returns an error if a replica has not reached the given offsets.
 func (w *Workload) Reached(ctx context.Context, ends map[string]uint64) error {
 	for _, region := range w.regions {
 		for origin, want := range ends {
@@ -164,15 +161,15 @@ func (w *Workload) Reached(ctx context.Context, ends map[string]uint64) error {
 	return nil
 }
 
-// Harmed notes that a region's disk may have lost what came after since. It is to
-// be called before the region starts again, when readers have let go of it.
+// RecordDiskLoss records that a region's disk may have lost all writes after since. Call it after the region's readers
+// have disconnected and before the region restarts.
 func (w *Workload) Harmed(region string, since time.Time) {
 	for _, h := range w.Histories {
 		h.Harmed(region, since)
 	}
 }
 
-// Found notes what a harmed region still holds (Autopsy): just that is not lost.
+// RecordSurvivors records the result of Autopsy. Everything else on the region's disk counts as lost.
 func (w *Workload) Found(region string, holdings map[string]Holding) {
 	w.Harmed(region, time.Time{})
 	for origin, holding := range holdings {
@@ -182,18 +179,17 @@ func (w *Workload) Found(region string, holdings map[string]Holding) {
 	}
 }
 
-// Check reads what the regions hold in the end and compares it with all that was
-// seen and acknowledged.
+// Check compares the final state of the regions with all reads and acknowledgements.
 func (w *Workload) Check(ctx context.Context) error {
 	account, err := w.Judge(ctx, nil)
 	if err == nil && account.Nowhere.Len() > 0 {
-		err = fmt.Errorf("I1: %d acknowledged entries are nowhere", account.Nowhere.Len())
+		err = fmt.Errorf("I1: %d acknowledged messages were lost", account.Nowhere.Len())
 	}
 	return err
 }
 
-// Judge does so where disks may have been harmed, and tells what became of what
-// was acknowledged. Ledger are the ids, by origin and offset, that some ledger holds.
+// Evaluate is like Check, but tolerates disk faults and returns the fate of the acknowledged messages. ledger holds the
+// message IDs in any ledger, by origin and offset.
 func (w *Workload) Judge(ctx context.Context, ledger map[string]map[uint64]string) (Account, error) {
 	w.quit()
 	var sum Account
@@ -217,10 +213,10 @@ func (w *Workload) hold(ctx context.Context, origin string) ([]Holding, error) {
 	for _, region := range w.regions {
 		var holding Holding
 		err := children.Until(ctx, time.Minute, func(ctx context.Context) (err error) {
-			trying, cancel := context.WithTimeout(ctx, 20*time.Second) // a reader that a busy broker has forgotten waits for ever
+			trying, cancel := context.WithTimeout(ctx, 20*time.Second) // a busy broker may drop the consumer, which would block forever
 			defer cancel()
 			if holding, err = w.Histories[origin].Hold(trying, region, stream(origin)); err != nil {
-				err = fmt.Errorf("read %s in %s, of which %d entries came: %w", stream(origin), region.Name, len(holding.Entries), err)
+				err = fmt.Errorf("read %s in %s (got %d entries): %w", stream(origin), region.Name, len(holding.Entries), err)
 			}
 			return err
 		})

@@ -14,7 +14,7 @@ import (
 	"geomq/geotest"
 )
 
-// world is three regions that all take part, with a producer in each, and a group.
+// threeRegions starts three regions with a producer in each and a group, and waits until all have joined.
 func world(t *testing.T, configure func(*configs.Config)) (*Regions, *Workload, *labour, []string) {
 	t.Helper()
 	r := StartRegions(t, Options{Configure: configure})
@@ -25,7 +25,7 @@ func world(t *testing.T, configure func(*configs.Config)) (*Regions, *Workload, 
 	return r, load, work, all
 }
 
-// goesHome orders a region's work home until that is done.
+// failBack retries a region's failback until it succeeds.
 func (r *Regions) goesHome(t *testing.T, region string, all ...string) {
 	t.Helper()
 	geotest.Await(t, 30*time.Second, func(context.Context) error {
@@ -37,7 +37,7 @@ func (r *Regions) goesHome(t *testing.T, region string, all ...string) {
 	r.AwaitStanding(t, 30*time.Second, region, region, all...)
 }
 
-// says waits until a region says that about another one.
+// awaitState waits until region at reports one of the states for region about.
 func (r *Regions) says(t *testing.T, at, about string, want ...states.State) {
 	t.Helper()
 	geotest.Await(t, 30*time.Second, func(ctx context.Context) error {
@@ -52,14 +52,13 @@ func (r *Regions) says(t *testing.T, at, about string, want ...states.State) {
 	})
 }
 
-// byOrder leaves it to people who does whose work.
+// manualFailover leaves failover and failback to the operator.
 func byOrder(c *configs.Config) {
 	c.Failover.Takeover, c.Failover.Failback = configs.TakeoverManual, configs.FailbackManual
 }
 
-// Two people mean the same region: one drains it, the other gives it up. Where it can't be
-// reached the majority's word counts, and the drain ends with that; where it answers nothing
-// is given up, and the drain goes through. All regions say the same afterwards.
+// One operator drains a region while another declares it down. If it is unreachable, the majority's decision wins and
+// the drain fails. If it is reachable, the failover is refused and the drain completes. All regions agree afterwards.
 func TestSlowARegionIsDrainedAndGivenUpAtOnce(t *testing.T) {
 	t.Parallel()
 	r, load, work, all := world(t, byOrder)
@@ -77,9 +76,9 @@ func TestSlowARegionIsDrainedAndGivenUpAtOnce(t *testing.T) {
 			t.Errorf("exit code %d, want %d", p.ExitCode(), code)
 		}
 	}
-	apart := justNow() // members of us-east go on, beside those of eu-west
+	apart := justNow() // members in us-east and eu-west both keep consuming
 	r.isolate(t, "us-east")
-	drain := drains() // us-east would refuse it as soon as it notices that it hears nobody
+	drain := drains() // must start before us-east notices its isolation and refuses
 	r.says(t, "eu-west", "us-east", states.Suspect)
 	ends(givesUp(), 0)
 	r.says(t, "ap-south", "us-east", states.Down)
@@ -99,8 +98,8 @@ func TestSlowARegionIsDrainedAndGivenUpAtOnce(t *testing.T) {
 	work.judge(t, apart)
 }
 
-// The region that stands in for a lost one is lost, too. The last one of three is no
-// majority and gives nobody up; as soon as either of the others is back, two decide.
+// The failover region fails too. The last of three regions has no majority and declares nothing down. Decisions resume
+// when either of the others returns.
 func TestSlowTheStandInIsLostAsWell(t *testing.T) {
 	t.Parallel()
 	r, load, work, all := world(t, soonHome)
@@ -122,8 +121,8 @@ func TestSlowTheStandInIsLostAsWell(t *testing.T) {
 	work.judge(t, first, second)
 }
 
-// A region that is back dies again at the moment at which its work is brought home. Whatever
-// was decided by then, others go on for it, and it comes home the next time.
+// A returning region dies during its failback. Whatever was decided by then, it fails over again, and the next failback
+// succeeds.
 func TestSlowAReturningRegionDiesDuringItsFailback(t *testing.T) {
 	t.Parallel()
 	r, load, work, all := world(t, func(c *configs.Config) { c.Failover.Failback = configs.FailbackManual })
@@ -147,7 +146,7 @@ func TestSlowAReturningRegionDiesDuringItsFailback(t *testing.T) {
 			}
 		})
 		if died {
-			t.Logf("the order ends with: %v", err)
+			t.Logf("the operation returned: %v", err)
 			return nil
 		}
 		return fmt.Errorf("the failback has not begun: %w", err)

@@ -10,12 +10,12 @@ import (
 	"geomq/geotest"
 )
 
-// writtenOff matches the event by which an origin tells that entries in the middle of
-// its log are lost everywhere.
-var writtenOff = regexp.MustCompile(`acknowledged entries of ` + Log + `@(\S+), offsets ([0-9…, ]+), are nowhere`)
+// writtenOff matches the event in which an origin reports that messages in the middle of its log are lost in all
+// regions. It also accepts the wording of older releases, which upgrade tests run.
+var writtenOff = regexp.MustCompile(`acknowledged (?:messages|entries) of ` + Log + `@(\S+), offsets ([0-9…, ]+), are (?:lost|nowhere)`)
 
-// Excuse takes note of the offsets that origins have written off, as `geomq events`
-// tells them: Judge takes them for holes, and counts what was acknowledged there.
+// AllowWrittenOff reads the written-off offsets from `geomq events`. Evaluate treats them as holes and counts their
+// acknowledged messages as lost.
 func (w *Workload) Excuse(t testing.TB, r *Regions) {
 	t.Helper()
 	for _, s := range r.sites {

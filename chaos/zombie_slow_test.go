@@ -9,8 +9,7 @@ import (
 	"geomq/geotest"
 )
 
-// A whole region stands still for 20 seconds and goes on as if nothing had been:
-// first as a source, in the middle of its sessions, then as a sink.
+// A region is paused for 20 seconds and resumes unaware: first as a source with open sessions, then as a sink.
 func TestSlowZombie(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{CutGossip: true})

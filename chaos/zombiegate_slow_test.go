@@ -15,9 +15,8 @@ import (
 	"geomq/geotest"
 )
 
-// TestSlowGatewaysLeaveAMasterBeforeItWakes: a master stands still until another one is elected.
-// By then gateways have closed their clients' connections to it, since its lease has ended. So
-// what waits in its sockets is acknowledged to nobody when it wakes.
+// A master is paused until another one is elected. By then its lease has expired and the gateways have closed their
+// connections to it, so no client receives an acknowledgement for the messages in its sockets.
 func TestSlowGatewaysLeaveAMasterBeforeItWakes(t *testing.T) {
 	p := startPair(t, true)
 	p.gates["alone"] = "nats://" + gatewayOf(t, "us-east", p.nodes[names[0]], p.nodes[names[1]])
@@ -35,7 +34,7 @@ func TestSlowGatewaysLeaveAMasterBeforeItWakes(t *testing.T) {
 		late := p.send(p.js, 1000)
 		geotest.Await(t, time.Minute, func(ctx context.Context) error { return p.ready(ctx, slave) })
 		if client.IsConnected() && client.Stats().Reconnects == before {
-			t.Errorf("gateway %s keeps clients at a master that stands still, while %s is master", gate, slave)
+			t.Errorf("gateway %s keeps clients on a paused master while %s is master", gate, slave)
 		}
 		p.nodes[master].process.Resume()
 		answered, cancel := context.WithTimeout(t.Context(), 5*time.Second)
@@ -57,7 +56,7 @@ func TestSlowGatewaysLeaveAMasterBeforeItWakes(t *testing.T) {
 	}
 }
 
-// caughtUp wants a slave to have all that its master has.
+// caughtUp returns an error until the slave has caught up with the master.
 func (p *pair) caughtUp(ctx context.Context, master, slave string) error {
 	last, err := p.end(ctx, master)
 	if err != nil {
@@ -70,7 +69,7 @@ func (p *pair) caughtUp(ctx context.Context, master, slave string) error {
 	return err
 }
 
-// send publishes n messages and waits for nothing.
+// send publishes n messages asynchronously.
 func (p *pair) send(js jetstream.JetStream, n int) (futures []jetstream.PubAckFuture) {
 	p.t.Helper()
 	for range n {

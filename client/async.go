@@ -7,21 +7,21 @@ import (
 	"time"
 )
 
-// underWay is how many messages ProduceAsync has under way by default.
+// defaultMaxInFlight is the default of ProducerConfig.UnderWay.
 const underWay = 4000
 
-// ProduceAsync produces m as Produce does, without waiting for its acknowledgement: done is told of it, or of the error
-// that Produce would return. Only while ProducerConfig.UnderWay messages are under way does it wait until one of them is
-// done. An error of its own says that m was not taken, and done is not called: it wraps ErrSubject, ErrHeader, ErrClosed, or
-// ctx's where there was no room before ctx ended. m is given up when ctx ends, and its body must not change before done is
+// ProduceAsync is like Produce but does not wait for the acknowledgement. It calls done with the Ack, or with the error
+// that Produce would return. It blocks only while ProducerConfig.UnderWay messages are in flight. If it returns an
+// error, m was not accepted and done is not called; the error wraps ErrSubject, ErrHeader, ErrClosed, or ctx's error if
+// ctx ended while it was blocked. Delivery of m is abandoned when ctx ends. The body must not be modified until done is
 // called.
 //
-// What one goroutine produces comes to stand in a log in that order, also when a region is lost. A log that refuses some
-// messages for a moment, as when its broker changes, may take those first that were under way behind them; not so among
-// messages with one Key, of which each waits until the one before it is acknowledged.
+// Messages from one goroutine are stored in order, even across a failover. If a log briefly rejects some messages, for
+// example during a leader change, later messages that are already in flight may be stored first. Messages with the same
+// Key are never reordered, because each waits until the previous one is acknowledged.
 //
-// done is called from one goroutine, for one message at a time, and must not wait for the Producer. It may be nil: Flush
-// returns the error then.
+// Calls to done are made sequentially from one goroutine and must not wait for the Producer. If done is nil, Flush
+// returns the error.
 func (p *Producer) ProduceAsync(ctx context.Context, m Message, done func(Ack, error)) error {
 	x := &parcel{ctx: ctx, done: done, hook: p.cfg.Hooks.produce(ctx, &m)}
 	var err error
@@ -34,10 +34,10 @@ func (p *Producer) ProduceAsync(ctx context.Context, m Message, done func(Ack, e
 	return err
 }
 
-// ProduceAll produces many messages as ProduceAsync does, and returns when each is acknowledged or has failed. The Acks are
-// in the order of the messages. It is no transaction: the error is that of the first message that failed, and those
-// that have an Offset are in a log. The others may be produced again, each with the MsgID of its Ack, if that has one.
-// The error also wraps ErrNoAck if the outcome of any message is unknown.
+// ProduceAll sends messages as ProduceAsync does and blocks until each is acknowledged or has failed. The Acks are in
+// the order of the messages. The batch is not atomic: the error is that of the first failed message, and messages whose
+// Ack has an Offset are stored. The others may be retried, each with the MsgID of its Ack if that is set. The error
+// also wraps ErrNoAck if the outcome of any message is unknown.
 func (p *Producer) ProduceAll(ctx context.Context, messages []Message) ([]Ack, error) {
 	acks, errs := make([]Ack, len(messages)), make([]error, len(messages))
 	var all sync.WaitGroup
@@ -61,14 +61,14 @@ func (p *Producer) ProduceAll(ctx context.Context, messages []Message) ([]Ack, e
 	return acks, failed
 }
 
-// admit takes a message when there is room for it.
+// admit blocks until an in-flight slot is free and then enqueues x.
 func (f *flow) admit(ctx context.Context, x *parcel) error {
 	select {
 	case f.room <- struct{}{}:
 	case <-f.ending.Done():
 		return ErrClosed
 	case <-ctx.Done():
-		return fmt.Errorf("%d messages are under way, and none was done in time: %w", cap(f.room), ctx.Err())
+		return fmt.Errorf("%d messages are in flight, and none completed in time: %w", cap(f.room), ctx.Err())
 	}
 	if f.ending.Err() != nil {
 		f.leave()
@@ -78,15 +78,15 @@ func (f *flow) admit(ctx context.Context, x *parcel) error {
 	return nil
 }
 
-// Flush waits until no message of ProduceAsync is under way, and done has returned for each. The error is ctx's, or that of
-// the first message that failed since the last Flush and had no done. It also wraps ErrNoAck if the outcome of any such
-// message is unknown.
+// Flush blocks until no message of ProduceAsync is in flight and all callbacks have returned. It returns ctx's error,
+// or the error of the first message without a callback that failed since the last Flush. The error also wraps ErrNoAck
+// if the outcome of any such message is unknown.
 func (p *Producer) Flush(ctx context.Context) error {
 	return p.flow.flush(ctx)
 }
 
-// Close ends the Producer: what ProduceAsync has under way is waited for, for 25 s at most; a Produce that waits returns an
-// error. Calling it again does nothing.
+// Close waits up to 25 s for in-flight messages of ProduceAsync and closes the Producer. Blocked calls to Produce
+// return an error. Close is idempotent.
 func (p *Producer) Close() {
 	f := &p.flow
 	f.end()
@@ -94,10 +94,10 @@ func (p *Producer) Close() {
 	for _, d := range p.doors {
 		d.close()
 	}
-	f.idle(ackTimeout) // all that is left is told
+	f.idle(ackTimeout) // wait for the callbacks of the remaining messages
 }
 
-// idle is flush without its error.
+// drain is flush with a timeout, ignoring the error.
 func (f *flow) idle(patience time.Duration) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()

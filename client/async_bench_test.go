@@ -16,12 +16,12 @@ import (
 	"geomq/geo/entry"
 )
 
-// BenchmarkBesideNatsGo produces the same events (real ones: GEOMQ_EVENTS names a file) with a Producer and with nats.go, in turn, and says how fast each is
-// (the median of its rounds) and what part of nats.go's speed a Producer reaches:
+// BenchmarkProducerVersusNatsGo publishes the same events alternately with a Producer and with nats.go, and reports the
+// median throughput of each and their ratio. GEOMQ_EVENTS may name a file of real events.
 //
-//	go test ./client -run '^$' -bench BesideNatsGo -benchtime 5x
+//	go test ./client -run '^$' -bench VersusNatsGo -benchtime 5x
 //
-// An idempotency key is what a Producer gives each message; nats.go is measured with one, and without.
+// A Producer gives each message an idempotency key, so nats.go is measured with and without one.
 func BenchmarkBesideNatsGo(b *testing.B) {
 	var bodies [][]byte
 	for e, err := range events.From(os.Getenv("GEOMQ_EVENTS"), 50_000) {
@@ -34,7 +34,7 @@ func BenchmarkBesideNatsGo(b *testing.B) {
 		name       string
 		goroutines int
 		wait       bool // for each acknowledgement
-		key        bool // nats.go's messages have one
+		key        bool // nats.go sends an idempotency key
 		messages   int
 	}{
 		{"async/1", 1, false, true, 50_000},

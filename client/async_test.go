@@ -17,7 +17,7 @@ import (
 	"geomq/geo/confirm"
 )
 
-// bodies are what a log holds, by offset.
+// bodies returns the message bodies of a log by offset.
 func (r *region) bodies(stream string) map[geo.Offset]string {
 	r.t.Helper()
 	s, err := r.js.Stream(r.t.Context(), stream)
@@ -35,14 +35,14 @@ func (r *region) bodies(stream string) map[geo.Offset]string {
 	return all
 }
 
-// TestRegionsAreLostWithMessagesUnderWay, one after the other: each message is acknowledged where it stands, and no log has
-// one twice, or in front of an older one.
+// Both regions fail in turn. Each message must be stored at its acknowledged offset, and no log may have duplicates or
+// reordered messages.
 func TestRegionsAreLostWithMessagesUnderWay(t *testing.T) {
 	t.Parallel()
 	home, away := twoRegions(t)
 	p := producer(t, ProducerConfig{URL: home.url() + "," + away.url(), UnderWay: 500})
 	const messages = 12_000
-	acks := map[string]Ack{} // belongs to the callbacks until Flush
+	acks := map[string]Ack{} // owned by the callbacks until Flush returns
 	var done atomic.Int64
 	for n := range messages {
 		switch n {
@@ -56,7 +56,7 @@ func TestRegionsAreLostWithMessagesUnderWay(t *testing.T) {
 		err := p.ProduceAsync(t.Context(), Message{Subject: "orders.x", Body: []byte(body)}, func(ack Ack, err error) {
 			done.Add(1)
 			if _, twice := acks[body]; err != nil || twice {
-				t.Errorf("message %s: %+v, %v, told before: %t", body, ack, err, twice)
+				t.Errorf("message %s: %+v, %v, repeated callback: %t", body, ack, err, twice)
 			}
 			acks[body] = ack
 		})
@@ -73,13 +73,13 @@ func TestRegionsAreLostWithMessagesUnderWay(t *testing.T) {
 	}
 	for body, ack := range acks {
 		if got := logs[ack.Stream][ack.Offset]; got != body {
-			t.Fatalf("message %s is said to be at %s/%d, where %q is", body, ack.Stream, ack.Offset, got)
+			t.Fatalf("message %s was acknowledged at %s/%d, which holds %q", body, ack.Stream, ack.Offset, got)
 		}
 	}
 	for stream, log := range logs {
 		for o := geo.Offset(2); int(o) <= len(log); o++ {
 			if log[o] <= log[o-1] {
-				t.Errorf("%s has %s behind %s", stream, log[o], log[o-1])
+				t.Errorf("%s has %s after %s", stream, log[o], log[o-1])
 			}
 		}
 		if len(log) < messages/4 {
@@ -88,7 +88,7 @@ func TestRegionsAreLostWithMessagesUnderWay(t *testing.T) {
 	}
 }
 
-// A region that stands still costs five seconds at most here, too, though nobody waits for an answer.
+// A stalled region delays asynchronous messages by at most five seconds.
 func TestARegionStandsStillWithMessagesUnderWay(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		f := newFrozen(t, "ORDERS@us-east", "ORDERS@eu-west")
@@ -115,8 +115,8 @@ func TestARegionStandsStillWithMessagesUnderWay(t *testing.T) {
 	})
 }
 
-// Messages that a log refuses for a moment go again, and those with the same key wait behind them. What no log takes
-// keeps nothing else from going.
+// Temporarily rejected messages are retried, and messages with the same key wait for them. Undeliverable messages do
+// not block others.
 func TestRefusedMessagesKeepNobodyElse(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		f := newFrozen(t, "ORDERS@us-east")
@@ -126,7 +126,7 @@ func TestRefusedMessagesKeepNobodyElse(t *testing.T) {
 }
 
 func refusedKeepNobodyElse(t *testing.T, r *region, p *Producer) {
-	r.refusing("busy.7", busy, busy) // the first try again is at once
+	r.refusing("busy.7", busy, busy) // the first retry is immediate
 	r.refusing("soon.x", busy, inProcess, busy)
 	r.refusing("never.x", headerful)
 	var told []string
@@ -153,7 +153,7 @@ func refusedKeepNobodyElse(t *testing.T, r *region, p *Producer) {
 			t.Fatal(err)
 		}
 	}
-	deaf, err := r.nc.SubscribeSync("deaf.x") // takes messages and never answers
+	deaf, err := r.nc.SubscribeSync("deaf.x") // receives messages and never replies
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -189,7 +189,7 @@ func refusedKeepNobodyElse(t *testing.T, r *region, p *Producer) {
 	}
 }
 
-// TestWhatALostConnectionHadIsSentFirst, also what went there by a outlet that another one has replaced since.
+// This includes messages sent on a route that has since been replaced.
 func TestWhatALostConnectionHadIsSentFirst(t *testing.T) {
 	l := &line{}
 	l.gone, l.lost = context.WithCancel(t.Context())
@@ -198,12 +198,11 @@ func TestWhatALostConnectionHadIsSentFirst(t *testing.T) {
 	l.lost()
 	f.resend()
 	if !slices.IsSortedFunc(f.waiting, byNumber) || len(f.waiting) != 3 || len(f.sent) > 0 {
-		t.Errorf("%d messages wait, %d are said to be under way", len(f.waiting), len(f.sent))
+		t.Errorf("%d messages are waiting, %d are in flight", len(f.waiting), len(f.sent))
 	}
 }
 
-// TestOrderIsKeptBehindARefusedMessage, though the connection is lost while that is tried elsewhere, and until there is
-// another one.
+// The connection is lost while the rejected message is retried. The order must hold with and without a new connection.
 func TestOrderIsKeptBehindARefusedMessage(t *testing.T) {
 	l := &line{}
 	l.gone, l.lost = context.WithCancel(t.Context())
@@ -226,7 +225,6 @@ func TestOrderIsKeptBehindARefusedMessage(t *testing.T) {
 	}
 }
 
-// TestWhoProducesTooMuchWaits until there is room, or its time is over.
 func TestWhoProducesTooMuchWaits(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		f := newFrozen(t, "ORDERS@us-east")
@@ -247,16 +245,16 @@ func TestWhoProducesTooMuchWaits(t *testing.T) {
 			t.Errorf("the fourth waited for %v: %v", time.Since(began), err)
 		}
 		if err := p.Flush(t.Context()); !errors.Is(err, ErrNoAck) {
-			t.Errorf("messages that nobody answered: %v", err)
+			t.Errorf("unacknowledged messages: %v", err)
 		}
 		f.stand(1, false)
 		if err := p.Flush(t.Context()); err != nil {
-			t.Errorf("an error is told twice: %v", err)
+			t.Errorf("an error was reported twice: %v", err)
 		}
 	})
 }
 
-// TestAClosedProducerHasToldAll that became of its messages: it waits for them, but not for ever.
+// Close waits for in-flight messages, up to a timeout.
 func TestAClosedProducerHasToldAll(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		f := newFrozen(t, "ORDERS@us-east")
@@ -289,12 +287,11 @@ func TestAClosedProducerHasToldAll(t *testing.T) {
 	})
 }
 
-// TestManyMessagesAreConfirmedByOneQuestion for each log, about its newest.
 func TestManyMessagesAreConfirmedByOneQuestion(t *testing.T) {
 	t.Parallel()
 	b := newBroker(t)
 	r := b.region()
-	var asked []string // belongs to the answers until ConfirmAll has returned
+	var asked []string // owned by the handler until ConfirmAll returns
 	_, err := r.nc.Subscribe(confirm.Subject("*"), func(m *nats.Msg) {
 		question, _, err := confirm.ParseRequest(m.Data)
 		asked = append(asked, fmt.Sprintf("%s %d %d %v", strings.TrimPrefix(m.Subject, confirm.Subject("")), question.Offset, question.Regions, err))
@@ -313,7 +310,7 @@ func TestManyMessagesAreConfirmedByOneQuestion(t *testing.T) {
 	}
 	slices.Sort(asked)
 	if want := []string{"ORDERS@eu-west 3 2 <nil>", "ORDERS@us-east 9 2 <nil>"}; !slices.Equal(asked, want) {
-		t.Errorf("the questions were %q, not %q", asked, want)
+		t.Errorf("the requests were %q, want %q", asked, want)
 	}
 	if err := p.ConfirmAll(t.Context(), append(acks, Ack{}), 2); !errors.Is(err, ErrUnconfirmed) {
 		t.Errorf("one message was not acknowledged: %v", err)

@@ -7,8 +7,7 @@ import (
 	"time"
 )
 
-// TestAConsumerMovesToARegionThatHasLess: what a lost region alone had is not waited for, under
-// ids without a time either.
+// The consumer must not wait for messages that only the failed region had, even if their IDs have no timestamp.
 func TestAConsumerMovesToARegionThatHasLess(t *testing.T) {
 	home, away := newBroker(t), newBroker(t)
 	here, there := home.region(), away.region()

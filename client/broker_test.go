@@ -23,7 +23,7 @@ type testBroker struct {
 	dir    string
 	port   int
 	server *server.Server
-	// own are the test's own connections, outside of what is tested.
+	// own are the connections of the test itself.
 	own []*nats.Conn
 }
 
@@ -31,7 +31,7 @@ func newBroker(t testing.TB) *testBroker {
 	t.Helper()
 	b := &testBroker{t: t, dir: filepath.Join(t.TempDir(), "store")}
 	var err error
-	if b.port, err = ports.Any(); err != nil { // a drawn one could be lost while it is down
+	if b.port, err = ports.Any(); err != nil { // an ephemeral port could be taken while the broker is down
 		t.Fatal(err)
 	}
 	b.start()
@@ -64,7 +64,7 @@ func (b *testBroker) stop() {
 
 func (b *testBroker) url() string { return b.server.ClientURL() }
 
-// region is what a test sees of a broker's streams.
+// region gives a test access to a broker's streams.
 type region struct {
 	t  testing.TB
 	nc *nats.Conn
@@ -86,7 +86,7 @@ func (b *testBroker) region() *region {
 	return &region{b.t, nc, js}
 }
 
-// origin creates a log as the region's own.
+// origin creates an origin log.
 func (r *region) origin(name string, subjects ...string) {
 	r.t.Helper()
 	_, err := r.js.CreateStream(r.t.Context(), jetstream.StreamConfig{Name: name, Subjects: subjects})

@@ -13,16 +13,16 @@ import (
 	"geomq/geo/sleep"
 )
 
-// Confirm waits until at least k regions besides the one whose log acknowledged a
-// message have it, so that it survives the loss of that region, and says which they
-// are. Any region that has the log can tell; the addresses are asked in turn. The
-// error wraps ErrUnconfirmed where ctx ended before: the answer is the last that came
-// then, and asking again is all there is to do, since the message is in the log; or at
-// once where the log is in fewer regions, or ack is empty.
+// Confirm blocks until a message is replicated to at least k regions besides its origin, so that it survives the loss
+// of the origin, and returns those regions. Any region that holds the log can answer; the addresses are tried in turn.
+//
+// If ctx ends first, Confirm returns the last answer and an error that wraps ErrUnconfirmed. The message is stored, so
+// call Confirm again instead of resending it. ErrUnconfirmed is returned immediately if too few regions hold the log or
+// ack is empty.
 func (p *Producer) Confirm(ctx context.Context, ack Ack, k int) (confirm.Answer, error) {
 	var known confirm.Answer
 	if ack.Stream == "" || ack.Offset == 0 {
-		return known, fmt.Errorf("%w: the Ack is that of no message; was the error of Produce looked at?", ErrUnconfirmed)
+		return known, fmt.Errorf("%w: the Ack is empty; check the error returned by Produce", ErrUnconfirmed)
 	}
 	for at := p.first.Load(); ; at++ {
 		answer, err := p.doors[int(at)%len(p.doors)].confirm(ctx, ack, k)
@@ -31,7 +31,7 @@ func (p *Producer) Confirm(ctx context.Context, ack Ack, k int) (confirm.Answer,
 				return answer, nil
 			}
 			err = fmt.Errorf("%d of %d regions have it", answer.Count(), k)
-			at-- // this one answers
+			at-- // stay with the address that responds
 		}
 		if errors.Is(err, ErrClosed) || answer.Mistaken || !sleep.For(ctx, confirmPause) {
 			return known, fmt.Errorf("%w: offset %d of %s: %w", ErrUnconfirmed, ack.Offset, ack.Stream, err)
@@ -39,7 +39,8 @@ func (p *Producer) Confirm(ctx context.Context, ack Ack, k int) (confirm.Answer,
 	}
 }
 
-// ConfirmAll is Confirm for many messages, with one question for each log: a region that has an entry has all before it.
+// ConfirmAll is like Confirm for several messages. It needs only one request per log, because a region that has an
+// offset has all earlier ones.
 func (p *Producer) ConfirmAll(ctx context.Context, acks []Ack, k int) error {
 	last := map[string]Ack{}
 	for _, ack := range acks {
@@ -55,7 +56,7 @@ func (p *Producer) ConfirmAll(ctx context.Context, acks []Ack, k int) error {
 	return nil
 }
 
-// confirmOne waits for the confirmation of one message, over one connection.
+// confirmOne waits on one connection for the confirmation of one message.
 func confirmOne(ctx context.Context, nc *nats.Conn, ack *Ack, cfg *PublishConfig) error {
 	timeout := cfg.ConfirmTimeout
 	if timeout <= 0 {
@@ -73,21 +74,21 @@ func confirmOne(ctx context.Context, nc *nats.Conn, ack *Ack, cfg *PublishConfig
 			err = fmt.Errorf("%d of %d regions have it", answer.Count(), cfg.Confirm)
 		}
 		if answer.Mistaken || !sleep.For(ctx, confirmPause) {
-			return fmt.Errorf("%w: offset %d of %s, which has the message: %w", ErrUnconfirmed, ack.Offset, ack.Stream, err)
+			return fmt.Errorf("%w: the message is stored at offset %d of %s: %w", ErrUnconfirmed, ack.Offset, ack.Stream, err)
 		}
 	}
 }
 
 const (
-	// confirmPause parts two questions.
+	// confirmRetryDelay is the time between two requests.
 	confirmPause = 10 * time.Millisecond
-	// confirmWait is how long a region may wait for others before it answers, and
-	// confirmPatience how much longer the answer may take.
+	// confirmWait is how long a region may wait for replication before it replies. confirmReplyTimeout is the
+	// additional time allowed for the reply.
 	confirmWait     = 2 * time.Second
 	confirmPatience = 2 * time.Second
 )
 
-// confirm asks once.
+// confirm sends one request.
 func (d *door) confirm(ctx context.Context, ack Ack, k int) (confirm.Answer, error) {
 	l, err := d.open(ctx, addressPatience)
 	if err != nil {
@@ -96,7 +97,7 @@ func (d *door) confirm(ctx context.Context, ack Ack, k int) (confirm.Answer, err
 	return ask(ctx, l.nc, ack, k)
 }
 
-// ask lets the region answer before ctx ends.
+// requestConfirmation sends a request whose timeout lets the region reply before ctx ends.
 func ask(ctx context.Context, nc *nats.Conn, ack Ack, k int) (answer confirm.Answer, err error) {
 	wait := confirmWait
 	if end, ok := ctx.Deadline(); ok {
@@ -110,10 +111,10 @@ func ask(ctx context.Context, nc *nats.Conn, ack Ack, k int) (answer confirm.Ans
 	defer cancel()
 	reply, err := nc.RequestWithContext(ctx, confirm.Subject(ack.Stream), request)
 	if err != nil {
-		return answer, fmt.Errorf("ask who has offset %d of %s: %w", ack.Offset, ack.Stream, err)
+		return answer, fmt.Errorf("query the replicas of offset %d of %s: %w", ack.Offset, ack.Stream, err)
 	}
 	if err := json.Unmarshal(reply.Data, &answer); err != nil {
-		return answer, fmt.Errorf("ask who has offset %d of %s: %w", ack.Offset, ack.Stream, err)
+		return answer, fmt.Errorf("query the replicas of offset %d of %s: %w", ack.Offset, ack.Stream, err)
 	}
 	if answer.Error != "" {
 		return answer, errors.New(answer.Error)

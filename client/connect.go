@@ -17,21 +17,19 @@ import (
 
 const (
 	dialTimeout = 5 * time.Second
-	// A default NATS client notices a dead path after four minutes; with these
-	// it takes half a minute.
+	// With these settings a dead connection is detected in 30 s. The nats.go defaults take four minutes.
 	pingInterval  = 10 * time.Second
 	maxPingsOut   = 2
 	reconnectWait = 100 * time.Millisecond
-	// addressPatience is how long an address may take to answer before the next one is
-	// tried as well.
+	// fallbackDelay is how long an address may take to respond before the next one is tried in parallel.
 	addressPatience = time.Second
 )
 
-// Options are how connections are made.
+// Options are NATS connection options.
 type Options = []nats.Option
 
-// Secure are the options by which connections speak TLS; none where cfg is nil, since those
-// to servers that want it do so by themselves, and trust the system's authorities.
+// Secure returns the options that enable TLS. It returns none if cfg is nil: connections then use TLS with the system's
+// CAs if the server requires it.
 func Secure(cfg *tls.Config) []nats.Option {
 	if cfg == nil {
 		return nil
@@ -39,8 +37,7 @@ func Secure(cfg *tls.Config) []nats.Option {
 	return []nats.Option{nats.Secure(cfg)}
 }
 
-// Login are the options by which connections log in as a user with a password; none where name is empty. A
-// URL's own user comes first.
+// Login returns the options for password authentication, or none if name is empty. A user in the URL takes precedence.
 func Login(name, password string) []nats.Option {
 	if name == "" {
 		return nil
@@ -48,10 +45,9 @@ func Login(name, password string) []nats.Option {
 	return []nats.Option{nats.UserInfo(name, password)}
 }
 
-// Connect opens a connection the way geomq's tools use them: it comes back for
-// ever after an outage, and nothing is buffered during one, so that a publish
-// fails at once instead of arriving at some later time. name is what the broker
-// shows for it; options come last and win. The error wraps ErrUnreachable.
+// Connect opens a connection with the settings of geomq's tools. It reconnects indefinitely and does not buffer during
+// an outage, so a publish fails immediately instead of arriving late. name is the connection name that the broker
+// shows. options override the defaults. The error wraps ErrUnreachable.
 func Connect(url, name string, options ...nats.Option) (*nats.Conn, error) {
 	all := append([]nats.Option{
 		nats.Name(name + entry.PlainReader),
@@ -62,8 +58,8 @@ func Connect(url, name string, options ...nats.Option) (*nats.Conn, error) {
 		nats.ReconnectWait(reconnectWait),
 		nats.ReconnectJitter(reconnectWait, reconnectWait),
 		nats.ReconnectBufSize(-1),
-		// A broker that has just started may let nobody in until its logs are
-		// open; nats.go would give up at the second refusal.
+		// A broker that has just started may reject all clients until its logs are open. By default, nats.go stops
+		// reconnecting after the second rejection.
 		nats.IgnoreAuthErrorAbort(),
 	}, options...)
 	nc, err := nats.Connect(url, all...)
@@ -76,32 +72,33 @@ func Connect(url, name string, options ...nats.Option) (*nats.Conn, error) {
 	return nc, nil
 }
 
-// refusedLogin is nats.ErrAuthorization with the reason that a broker has given, which nats.go doesn't take for one.
+// refusedLogin is an authorization error with a reason from the broker. nats.go does not recognize it as
+// nats.ErrAuthorization.
 type refusedLogin struct{ error }
 
-// Refused tells whether a broker did not let in who connected as that user, or as none.
+// Refused reports whether err means that the broker rejected the user, or an anonymous connection.
 func Refused(err error) bool { return errors.Is(err, nats.ErrAuthorization) }
 
 // Is matches nats.ErrAuthorization.
 func (refusedLogin) Is(target error) bool { return target == nats.ErrAuthorization }
 
-// SpeaksNoTLS tells whether a broker has no certificate, and the program insists on one.
+// SpeaksNoTLS reports whether err means that the client requires TLS and the broker does not offer it.
 func SpeaksNoTLS(err error) bool { return errors.Is(err, nats.ErrSecureConnWanted) }
 
-// whyNot is what to look at where nobody answers, or nobody lets the program in.
+// connectHint returns troubleshooting advice for a connection error.
 func whyNot(err error) string {
 	switch {
 	case SpeaksNoTLS(err):
-		return "the broker speaks no TLS: connect without a certificate and an authority"
+		return "the broker does not use TLS: connect without a certificate and a CA"
 	case certs.Refused(err), errors.Is(err, nats.ErrSecureConnRequired):
-		return "broker and program don't trust each other: check the certificate and the authority that the program was given"
+		return "TLS verification failed: check the client's certificate and CA"
 	case errors.Is(err, nats.ErrAuthorization), errors.Is(err, nats.ErrAuthExpired), errors.Is(err, nats.ErrAuthRevoked), errors.Is(err, nats.ErrAccountAuthExpired):
 		return "check the user and the password, or the credentials"
 	}
 	return "is the region up?"
 }
 
-// reach is Connect that ends with ctx.
+// connectContext is like Connect but returns when ctx ends.
 func reach(ctx context.Context, url, name string, options ...nats.Option) (*nats.Conn, error) {
 	done := make(chan struct{})
 	var nc *nats.Conn
@@ -115,7 +112,7 @@ func reach(ctx context.Context, url, name string, options ...nats.Option) (*nats
 		return nc, err
 	case <-ctx.Done():
 	}
-	go func() { // nats.go can't be interrupted, and gives up by itself
+	go func() { // nats.Connect cannot be cancelled, but it times out
 		if <-done; nc != nil {
 			nc.Close()
 		}
@@ -123,12 +120,12 @@ func reach(ctx context.Context, url, name string, options ...nats.Option) (*nats
 	return nil, notYet(ctx, url)
 }
 
-// notYet says that ctx ended before anybody answered.
+// connectTimeoutError returns the error for a ctx that ended before any broker responded.
 func notYet(ctx context.Context, url string) error {
 	return fmt.Errorf("%w at %s yet: %w", ErrUnreachable, shown(url), ctx.Err())
 }
 
-// lostFrom is errLost with what is known of why.
+// connectionLostError wraps errLost and the connection's last error.
 func lostFrom(nc *nats.Conn) error {
 	err := fmt.Errorf("%w: %s", errLost, addressOf(nc))
 	if last := nc.LastError(); last != nil {
@@ -137,27 +134,27 @@ func lostFrom(nc *nats.Conn) error {
 	return err
 }
 
-// logging is a Logger that isn't nil, and options by which it hears what nats.go would write to the standard error.
+// withLogger returns a non-nil logger, and options that send it the errors that nats.go would write to standard error.
 func logging(logger *slog.Logger, options []nats.Option) (*slog.Logger, []nats.Option) {
 	if logger == nil {
 		logger = slog.New(slog.DiscardHandler)
 	}
 	heard := nats.ErrorHandler(func(nc *nats.Conn, _ *nats.Subscription, err error) {
-		logger.Warn("a connection has trouble", "address", addressOf(nc), "error", err)
+		logger.Warn("connection error", "address", addressOf(nc), "error", err)
 	})
 	return logger, append([]nats.Option{heard}, options...)
 }
 
-// noteLoss logs why another connection is opened: once as a loss, and not each try.
+// logReconnect logs the reason for a reconnect: a lost connection as a warning, and each retry at debug level.
 func noteLoss(logger *slog.Logger, err error, key, name string) {
 	level := slog.LevelDebug
 	if errors.Is(err, errLost) || errors.Is(err, nats.ErrConnectionClosed) {
 		level = slog.LevelWarn
 	}
-	logger.Log(context.Background(), level, "a region is lost, opening a connection again", key, name, "error", err)
+	logger.Log(context.Background(), level, "connection to the region lost, reconnecting", key, name, "error", err)
 }
 
-// addresses are those of a URL that names several.
+// addresses splits a comma-separated URL.
 func addresses(url string) (all []string) {
 	for address := range strings.SplitSeq(url, ",") {
 		all = append(all, strings.TrimSpace(address))
@@ -165,10 +162,10 @@ func addresses(url string) (all []string) {
 	return all
 }
 
-// addressOf is where a connection leads, or led.
+// addressOf returns the redacted address of nc, even after it is closed.
 func addressOf(nc *nats.Conn) string { return shown(strings.Join(nc.Opts.Servers, ",")) }
 
-// shown is url without users and passwords.
+// redactURL removes users and passwords from url.
 func shown(url string) string {
 	all := addresses(url)
 	for i, address := range all {
@@ -182,8 +179,8 @@ func shown(url string) string {
 	return strings.Join(all, ",")
 }
 
-// reachAny connects to the first address of url that answers, in their order. The
-// connection is never opened again by itself, and ends when the broker stands still.
+// connectAny tries the addresses of url in order and connects to the first that responds. The connection does not
+// reconnect, and it closes if the broker stalls.
 func reachAny(ctx context.Context, url, name string, options []nats.Option) (nc *nats.Conn, address string, err error) {
 	type answer struct {
 		nc      *nats.Conn
@@ -198,7 +195,7 @@ func reachAny(ctx context.Context, url, name string, options []nats.Option) (nc 
 		nc, err := reach(trying, address, name, new(pulse).pulsing(own)...)
 		select {
 		case answers <- answer{nc, address, err}:
-		case <-trying.Done(): // another one was faster
+		case <-trying.Done(): // another address was faster
 			if nc != nil {
 				nc.Close()
 			}

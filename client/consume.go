@@ -15,49 +15,44 @@ import (
 )
 
 const (
-	// rediscover is how often Follow looks for new CommitLogs by default.
+	// defaultRediscoverInterval is the default of FollowConfig.Rediscover.
 	rediscover = 2 * time.Second
-	// clockMargin is how far apart the clocks of two regions may be for a
-	// start by time to miss nothing: a replica is searched by its own broker's
-	// time, then filtered by the origin's.
+	// clockMargin is the clock skew between regions that a start by time tolerates. A replica is searched by its own
+	// broker's timestamps and then filtered by the origin's.
 	clockMargin = time.Minute
 	followBatch = 256
-	// sessionPause is the time between two tries to reach a region.
+	// reconnectDelay is the time between connection attempts.
 	sessionPause = 200 * time.Millisecond
 )
 
-// FollowConfig says what to follow.
+// FollowConfig configures Follow and Consume.
 type FollowConfig struct {
-	// URL is the address of a broker or gateway, or several parted by commas: of
-	// one region or of many. They are tried in their order whenever a connection
-	// has to be opened; offsets mean the same everywhere.
+	// URL is a comma-separated list of broker or gateway addresses, in one or more regions. They are tried in order for
+	// each new connection. Offsets are the same in every region.
 	URL string
-	// Log is followed with every origin's CommitLog that the region holds, or
-	// those of Origins alone where that is set.
+	// Log is the log to read, from all origins that the region holds, or only from Origins if that is set.
 	Log     geo.LogName
 	Origins []geo.Region
-	// Streams are followed besides, or alone where Log is empty, by their exact
-	// names.
+	// Streams are the exact names of additional streams to read. Log may be empty if they are set.
 	Streams []string
 	From    Start
-	// Cursor goes on where Received.Cursor was taken. CommitLogs that have appeared
-	// since are read from their beginning.
+	// Cursor resumes from a Received.Cursor. CommitLogs created since then are read from the beginning.
 	Cursor Cursor
-	// Once leaves out entries whose key was read before, in whatever CommitLog.
+	// Once skips messages whose idempotency key was already read from any CommitLog.
 	Once bool
 	// Filter is a subject, wildcards allowed; empty means every subject.
 	Filter string
-	// Max ends the following after so many entries; 0 never does.
+	// Max is the number of messages after which reading stops; unlimited if 0.
 	Max int
 	// Rediscover is how often to look for new CommitLogs, 2 s if 0.
 	Rediscover time.Duration
-	// Logger is told when a region is lost and where reading goes on; nil is silent.
+	// Logger receives messages about lost connections and failovers. If nil, they are discarded.
 	Logger *slog.Logger
 	Hooks  Hooks
-	// Options are added to the connection's.
+	// Options are additional connection options.
 	Options []nats.Option
 
-	// rest, if it isn't nil, is called before anything is waited for. Its error ends the following.
+	// onIdle, if not nil, is called before the reader blocks. An error stops the reader.
 	rest func() error
 }
 
@@ -73,58 +68,51 @@ type source struct {
 	epochs  geo.Epochs
 }
 
-// follower is what one Follow knows over all of its connections. It belongs to
-// the goroutine that called Follow.
+// follower is the state of one Follow call across connections. It is owned by the calling goroutine.
 type follower struct {
 	cfg FollowConfig
-	// places says for each stream where to go on.
+	// positions holds the resume position of each stream.
 	places   map[string]place
-	began    bool // a region was reached and holds what is wanted
+	began    bool // a region with the requested log was reached
 	at       Broker
 	picker   addressPicker
 	keyRules keyRules
 	count    int
-	// horizon is nil where everything is wanted.
+	// horizon is nil if deduplication is off.
 	horizon *dedupe.Horizon
-	unsure  time.Time // when it was last said that there is too little room
-	// unread are CommitLogs of which a Cursor says how far they were read, and
-	// not what was in them.
+	unsure  time.Time // when the horizon was last reported to be too small
+	// unread are CommitLogs for which the Cursor has a position but no record of the keys that were read.
 	unread map[geo.CommitLog]dedupe.Trail
 
-	served   atomic.Bool // a broker gave entries out since it was looked at last
-	waits    bool        // one has done so before
-	refusals int         // how many did not, one after the other
+	served   atomic.Bool // a broker has delivered messages since the last check
+	waits    bool        // a broker has delivered messages at some time
+	refusals int         // consecutive brokers that refused to deliver
 }
 
-// place is where the reading of one stream goes on.
+// readPosition is the resume position in one stream.
 type place struct {
-	since   time.Time  // what was stored before is of no interest
-	read    geo.Offset // the last offset that was read, or the one in front of the first to be read
+	since   time.Time  // messages stored earlier are skipped
+	read    geo.Offset // the last offset read, or the offset before the first one to read
 	epoch   uint64     // the epoch of read; 0 if no entry was read there
 	exact   bool       // see Position.Exact
 	epochs  geo.Epochs // the table as it was last fetched
 	checked geo.Offset // the last offset that was read on this connection; epochs covers it
 }
 
-// Consume is how a program takes in a log: as Follow does, every key once. The
-// entries of one origin and queue come in their order. A producer that lost its
-// acknowledgement may have sent a message again in another region; whichever copy
-// comes first is the one that is handed over.
+// Consume is like Follow but delivers each idempotency key once. Messages of one origin and queue arrive in order. If a
+// producer resent a message in another region after a lost acknowledgement, only the first copy to arrive is delivered.
 //
-// Whoever saves Received.Cursor together with what it has done with the entry,
-// and gives it back as FollowConfig.Cursor, works on each key exactly once,
-// through crashes and moves to another region. Package dedupe says what can't be
-// recognised.
+// For exactly-once processing across crashes and failovers, store Received.Cursor atomically with the result of
+// processing, and pass it back as FollowConfig.Cursor. Package dedupe describes the limits of deduplication.
 func Consume(ctx context.Context, cfg FollowConfig, each func(Received) error) error {
 	cfg.Once = true
 	return Follow(ctx, cfg, each)
 }
 
-// Follow hands each entry to each, in the order of offsets within a CommitLog,
-// and goes on as entries come, through outages of the broker. CommitLogs that
-// appear later are followed from their beginning. It returns nil after Max
-// entries, the error of each as it is, ctx's error when ctx ends, or one that
-// wraps ErrSubject (for the filter), ErrCursor, ErrUnreachable, ErrNoLog or ErrWithheld.
+// Follow calls each for every message, in offset order within a CommitLog, and waits for new messages, reconnecting
+// after outages. CommitLogs created later are read from the beginning. It returns nil after Max messages, the unwrapped
+// error of each, ctx's error when ctx ends, or an error that wraps ErrSubject (for the filter), ErrCursor,
+// ErrUnreachable, ErrNoLog or ErrWithheld.
 func Follow(ctx context.Context, cfg FollowConfig, each func(Received) error) error {
 	if err := checkFilter(cfg.Filter); err != nil {
 		return err
@@ -178,7 +166,7 @@ func newFollower(cfg FollowConfig) (*follower, error) {
 	return f, f.resume(cfg.Cursor)
 }
 
-// rest tells the caller that something is waited for.
+// onIdle notifies the caller that the reader is about to block.
 func (f *follower) rest() error {
 	if f.cfg.rest == nil {
 		return nil
@@ -186,11 +174,11 @@ func (f *follower) rest() error {
 	return f.cfg.rest()
 }
 
-// start is where to begin with a stream that nothing was read of yet.
+// start returns the initial position in a stream that has not been read yet.
 func (f *follower) start(s source) place {
 	from := f.cfg.From
 	switch {
-	case f.began: // it has appeared since
+	case f.began: // created after reading started
 		return place{}
 	case !from.since.IsZero():
 		return place{since: from.since}
@@ -202,7 +190,7 @@ func (f *follower) start(s source) place {
 	return place{read: max(from.offset, 1) - 1}
 }
 
-// readConfig settles where the reading of s goes on.
+// readConfig returns the configuration that resumes reading s.
 func readConfig(s source, at place, filter string) ordered.Config {
 	cfg := ordered.Config{Stream: s.stream, Filter: filter, Batch: followBatch}
 	switch {

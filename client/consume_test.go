@@ -19,7 +19,7 @@ var (
 	south = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "ap-south"}
 )
 
-// longAgo is an origin's time that no clock of a test can be mistaken for.
+// longAgo is an origin timestamp that cannot be confused with the current time.
 var longAgo = time.Date(2020, 1, 2, 3, 4, 5, 678, time.UTC)
 
 func westEntry(offset geo.Offset, header string) entry.Entry {
@@ -150,7 +150,7 @@ func TestFollowGoesOnAfterARestartOfTheBroker(t *testing.T) {
 	}
 }
 
-// What comes while a reader that has seen nothing yet is cut off is new too.
+// With FromNew, messages published while the reader is disconnected count as new, even if it has not received any yet.
 func TestFollowNewSurvivesARestartBeforeTheFirstEntry(t *testing.T) {
 	b, r := twoOrigins(t)
 	got := make(chan Received, 2)
@@ -184,7 +184,7 @@ func until(t testing.TB, what string, met func() bool) {
 	t.Helper()
 	for end := time.Now().Add(deadline); !met(); runtime.Gosched() {
 		if time.Now().After(end) {
-			t.Fatalf("waited in vain for %s", what)
+			t.Fatalf("timed out waiting for %s", what)
 		}
 	}
 }
@@ -193,8 +193,7 @@ func TestEntriesThatAReplicaKeepsInOtherForms(t *testing.T) {
 	b := newBroker(t)
 	r := b.region()
 	r.replica(west)
-	// Escaping so many lines would take too much room: the header travels in
-	// front of the body.
+	// Escaping this many lines would be too large, so the header is stored before the body.
 	wide := strings.Repeat("Nats-A: 1\r\n", 1000)
 	r.apply(west, westEntry(1, wide))
 	r.apply(west, westEntry(2, ""))
@@ -250,7 +249,6 @@ func TestWhatEndsAFollow(t *testing.T) {
 	cancel()
 }
 
-// A broker that is gone must not hold up the end.
 func TestAFollowEndsWhileTheBrokerIsAway(t *testing.T) {
 	b, _ := twoOrigins(t)
 	ctx, cancel := context.WithCancel(t.Context())

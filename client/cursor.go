@@ -13,18 +13,17 @@ import (
 	"geomq/geo"
 )
 
-// Cursor says how far each CommitLog was read, by the name of its stream. As JSON
-// it can be kept anywhere, best where the work is that it stands for. Since offsets
-// mean the same everywhere, it can be used in any region.
+// Cursor holds the read position in each CommitLog, by stream name. It can be stored as JSON, ideally in the same
+// transaction as the results of processing. It is valid in every region, because offsets are the same everywhere.
 type Cursor map[string]Position
 
-// Position is a place in one CommitLog.
+// Position is a read position in one CommitLog.
 type Position struct {
 	// Epoch is the epoch of Offset, or an earlier one if a new one has just begun.
 	Epoch  uint64     `json:"epoch"`
 	Offset geo.Offset `json:"offset"`
-	// Times tells roughly where keys of which times stand (dedupe.Trail). Without
-	// it the log's keys are read once more before anything else.
+	// Times is a coarse index from key timestamps to offsets (dedupe.Trail). Without it, the log's keys are reread
+	// before delivery starts.
 	Times string `json:"times,omitempty"`
 	// Exact means that no epoch after Epoch had skipped offsets up to Offset when the entry was read. Reuse of
 	// Offset after a data loss can then be detected.
@@ -34,12 +33,12 @@ type Position struct {
 // minEpochGap is the least number of offsets that a log skips when it starts an epoch after a possible data loss.
 const minEpochGap = 10_000
 
-// cursor is how far everything was read.
+// cursor returns the current read positions.
 func (f *follower) cursor() Cursor {
 	c := Cursor{}
 	for stream, at := range f.places {
 		if at.read == 0 && !at.since.IsZero() {
-			continue // it is searched by time once more
+			continue // it will be searched by time again
 		}
 		p := Position{Epoch: at.epoch, Offset: at.read, Exact: at.exact}
 		if !at.exact {
@@ -53,7 +52,7 @@ func (f *follower) cursor() Cursor {
 	return c
 }
 
-// resume goes on where c was taken. The error wraps ErrCursor.
+// resume restores the positions in c. The error wraps ErrCursor.
 func (f *follower) resume(c Cursor) error {
 	for stream, p := range c {
 		f.places[stream] = place{read: p.Offset, epoch: p.Epoch, exact: p.Exact}
@@ -63,7 +62,7 @@ func (f *follower) resume(c Cursor) error {
 		}
 		trail, err := dedupe.ParseTrail(p.Times)
 		if err != nil || trail.End() > p.Offset {
-			return fmt.Errorf("%w: the times of %s don't belong to offset %d", ErrCursor, stream, p.Offset)
+			return fmt.Errorf("%w: the time index of %s does not match offset %d", ErrCursor, stream, p.Offset)
 		}
 		f.horizon.Resume(id, trail)
 		if trail.End() < p.Offset {
@@ -73,15 +72,14 @@ func (f *follower) resume(c Cursor) error {
 	return nil
 }
 
-// fits tells whether a stream can be what was read before. An epoch table only
-// grows, and so does the epoch of an offset where the table that was known was
-// old.
+// checkEpoch returns an error if s cannot be the stream that p was read from. Epoch tables are append-only, so the
+// epoch of an offset may be higher than the one recorded from a stale table, but never lower.
 func (p place) fits(s source) error {
 	here := s.epochs.At(p.read)
 	if p.read == 0 || p.read > s.last || here == 0 || here >= p.epoch {
 		return nil
 	}
-	return fmt.Errorf("%w: offset %d of %s is of epoch %d, the cursor has it in epoch %d", ErrCursor, p.read, s.stream, here, p.epoch)
+	return fmt.Errorf("%w: offset %d of %s is in epoch %d, but the cursor has it in epoch %d", ErrCursor, p.read, s.stream, here, p.epoch)
 }
 
 // adopt replaces the epoch table of p. It logs a warning if the last entry that was read has since been lost. The

@@ -16,15 +16,15 @@ import (
 	"geomq/geo/sleep"
 )
 
-// listPatience is how long a broker may take to list its streams. Where another broker of its region has just been
-// lost, it waits 4 s for that one, or says nothing until the others have elected: so it is asked listTries times.
+// Listing streams is retried: after another broker of the region fails, a broker waits 4 s for it, or does not reply
+// until a new leader is elected.
 const (
 	listPatience = 5 * time.Second
 	listPause    = time.Second
 	listTries    = 3
 )
 
-// listStreams returns those of a region.
+// listStreams returns the streams of a region.
 func listStreams(ctx context.Context, js jetstream.JetStream) ([]*jetstream.StreamInfo, error) {
 	for try := 1; ; try++ {
 		soon, cancel := context.WithTimeout(ctx, listPatience)
@@ -45,7 +45,7 @@ func listStreams(ctx context.Context, js jetstream.JetStream) ([]*jetstream.Stre
 	}
 }
 
-// discover lists the streams of the region that s wants.
+// discover returns the region's streams that match the configuration.
 func (s *session) discover(ctx context.Context) (found []source, err error) {
 	all, err := listStreams(ctx, s.js)
 	s.keyRules.update(all)
@@ -76,7 +76,7 @@ func (s *session) match(info *jetstream.StreamInfo) (source, bool) {
 	return one, err == nil && s.wantsAll(c)
 }
 
-// wantsAll tells whether all queues are followed of the log and origin that c is of.
+// wantsAll reports whether all queues of c's log and origin are followed.
 func (s *session) wantsAll(c geo.CommitLog) bool {
 	return s.cfg.Log != "" && c.Log == s.cfg.Log && (len(s.cfg.Origins) == 0 || slices.Contains(s.cfg.Origins, c.Origin))
 }
@@ -95,8 +95,8 @@ func listLogNames(ctx context.Context, js jetstream.JetStream) (logs []geo.Commi
 	return logs, nil
 }
 
-// nothingHere explains why discover found nothing. The error wraps ErrNoLog only if none of the
-// requested logs exists.
+// notFoundError explains why discover found nothing. The error wraps ErrNoLog only if none of the requested logs
+// exists.
 func (s *session) nothingHere(ctx context.Context) error {
 	wanted := s.cfg.Streams
 	if s.cfg.Log != "" {

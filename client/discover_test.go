@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// electing is a broker whose region has just lost another one: asked for its streams it first says
-// nothing, then that it has no leader, and then that it has none of them.
+// electingServer simulates a broker during a leader election. Requests to list streams get no reply, then an error,
+// then an empty list.
 func electing(t *testing.T) (url string) {
 	return scriptedServer(t, map[string][]string{
 		"$JS.API.STREAM.LIST":  {"", `{"error":{"code":503,"err_code":10008,"description":"JetStream system temporarily unavailable"}}`, `{"streams":[]}`},
@@ -19,7 +19,7 @@ func TestAReaderThatBeginsDuringAnElectionWaitsForTheAnswer(t *testing.T) {
 	t.Parallel()
 	err := Follow(t.Context(), FollowConfig{URL: electing(t), Log: "ORDERS"}, func(Received) error { return nil })
 	if !errors.Is(err, ErrNoLog) {
-		t.Errorf("it ends with %v", err)
+		t.Errorf("returned %v", err)
 	}
 }
 
@@ -27,6 +27,6 @@ func TestAMemberThatBeginsDuringAnElectionWaitsForTheAnswer(t *testing.T) {
 	t.Parallel()
 	err := Work(t.Context(), WorkConfig{URL: electing(t), Group: "billing"}, func(context.Context, Received) error { return nil })
 	if !errors.Is(err, ErrNoGroup) {
-		t.Errorf("it ends with %v", err)
+		t.Errorf("returned %v", err)
 	}
 }

@@ -1,5 +1,5 @@
-// Package client is how programs and geomq's own commands talk to regions as
-// ordinary NATS clients. This sends an order and receives one, in whatever region answers:
+// Package client is the Go client for geomq. It uses the standard NATS protocol and fails over between regions. This
+// example publishes an order and receives one:
 //
 //	producer, err := client.NewProducer(ctx, client.ProducerConfig{URL: urls})
 //	if err != nil {
@@ -12,69 +12,62 @@
 //	return client.Consume(ctx, client.FollowConfig{URL: urls, Log: "ORDERS", Max: 1},
 //		func(order client.Received) error { return eat(order.Body) })
 //
-// # Which one to take
+// # Choosing an API
 //
-//	Producer.Produce       sends a message and returns when a log has it, in another region if need be
-//	Producer.ProduceAsync  the same without waiting for each message; Flush waits for all of them
+//	Producer.Produce       sends a message and waits until it is stored, failing over if necessary
+//	Producer.ProduceAsync  the same without waiting; Flush waits for all messages
 //	Producer.ProduceAll    the same for a batch, with an Ack for each message
-//	Publish                sends to one region, and tries once: for tools such as geomq pub
+//	Publish                sends to one region without retries, for tools such as geomq pub
 //
-//	Consume                reads what all regions have written, each key once; who reads keeps a Cursor
-//	Entries, Batches       the same for a loop: for order, err := range client.Entries(ctx, cfg)
-//	Follow                 the same with every copy that a producer sent again: for tools such as geomq sub
-//	Work                   shares the entries with other members of a consumer group, which geomq remembers
-//	WorkBatches            the same with many entries in one transaction, on all processors
+//	Consume                reads the messages of all regions, deduplicated; the caller stores a Cursor
+//	Entries, Batches       the same as iterators: for order, err := range client.Entries(ctx, cfg)
+//	Follow                 the same without deduplication, for tools such as geomq sub
+//	Work                   processes messages as a member of a consumer group; geomq stores the offsets
+//	WorkBatches            the same in batches, in parallel
 //
-//	Producer.Confirm       waits until other regions have a message; ConfirmAll until they have many
-//	Producer.Commit        lets a message come that waits for its producer's word (Terms); Drop has it never come
+//	Producer.Confirm       waits until a message is replicated to other regions; ConfirmAll for several
+//	Producer.Commit        commits a transactional message (see Terms); Drop cancels it
 //
-// Hooks tell metrics and traces what happens. Files are imported by package importer.
+// Use Hooks for metrics and tracing, and package importer to import files.
 //
 // # Guarantees
 //
-// A Producer gives each message a UUIDv7 as its Nats-Msg-Id and returns once a log
-// has acknowledged it. While none does, it sends the message again under the same
-// key, to one address after the other; inside a log's duplicate window the log
-// recognises it, and Consume does in any case. Publish is the same for one address
-// and one try. ProduceAsync is Produce for who doesn't wait; Flush and Close wait until all is acknowledged or has failed.
+// A Producer gives each message a UUIDv7 as its Nats-Msg-Id and returns once a log has acknowledged it. Until then it
+// retries with the same key at each address in turn. A log discards duplicates within its duplicate window, and Consume
+// discards them in any case. Publish makes one attempt at one address. ProduceAsync does not block; Flush and Close
+// wait until every message is acknowledged or has failed.
 //
-// A message may wait for its time, or for Commit, before it comes into its log (Terms). Drop recalls it, in any
-// region. Answer tells regions that ask what is to become of messages whose producer has died.
+// A message can be delayed, or held until Commit, before it enters its log (see Terms). Drop cancels it from any
+// region. Answer responds to transaction checks, which regions send for messages whose producer has crashed.
 //
-// Consume delivers each key once, over all origins and queues. Its Cursor, saved
-// with the work, makes that hold through crashes, and is good in every region.
+// Consume delivers each key once across all origins and queues. If its Cursor is stored with the results of processing,
+// this holds across crashes. A Cursor is valid in every region.
 //
-// Work makes a program a member of a consumer group: each entry of all origins is worked
-// on by one member, in whatever region, and again only if its acknowledgement was lost
-// with a region. RetryAfter and DeadLetter say what becomes of one that fails. WorkConfig.Create
-// creates the group, and WorkConfig.Filter selects messages by their headers.
+// Work joins a consumer group. Each message of every origin is processed by one member in any region, and is repeated
+// only if its acknowledgement was lost with a region. RetryAfter and DeadLetter control what happens to a message that
+// fails. WorkConfig.Create creates the group, and WorkConfig.Filter selects messages by their headers.
 //
-// Follow delivers the entries of each CommitLog in the order of their offsets,
-// each once, whatever happens to the connection meanwhile. Between two
-// CommitLogs there is no order. Entries of replicas, and those that an
-// origin had lost and got back from another region, are shown as their producers
-// sent them: subject, headers and body unescaped, the origin's time.
+// Follow delivers the messages of each CommitLog once and in offset order, across reconnects. There is no order between
+// CommitLogs. Replicated messages, and messages that an origin restored from another region, appear as their producers
+// sent them, with the original subject, headers and body and the origin's timestamp.
 //
-// Token turns any text into one token of a subject, and no two texts into the
-// same one.
+// Token encodes any text as a single subject token, without collisions.
 //
 // # Concurrency
 //
-// Each call opens its own connection and closes it again, a Producer keeps one per
-// address; callbacks run on the goroutine that made the call, one at a time, but for
-// those of Work, of which each CommitLog has its own, and of ProduceAsync, of which a Producer has one. Every
-// function may be called from any number of goroutines.
+// All functions are safe for concurrent use. Each call opens and closes its own connection; a Producer keeps one per
+// address. Callbacks run sequentially on the calling goroutine, except that Work uses one goroutine per CommitLog and
+// ProduceAsync one per Producer.
 //
 // # Failure
 //
-// A broker that can't be reached at the beginning is an error at once
-// (ErrUnreachable); one that goes away later is waited for, until ctx ends. Who has
-// several addresses goes on at the next one, within 5 s also where a region stands
-// still: one that gives no sign of life for 3 s counts as lost (nats.PingInterval and
-// nats.MaxPingsOutstanding among the Options change that). A Producer comes back to an earlier address 2 to 4 s after
-// that one's region has recovered, and a member of a group after 3 to 5 s; readers stay where they are.
+// If no broker is reachable at the start, a call fails immediately with ErrUnreachable. After that it reconnects until
+// ctx ends. With several addresses, a client fails over to the next one within 5 s, even if the region hangs: a
+// connection is considered lost after 3 s without a response (configurable with nats.PingInterval and
+// nats.MaxPingsOutstanding in the Options). A Producer fails back to an earlier address 2 to 4 s after its region has
+// recovered, and a group member after 3 to 5 s. Readers do not fail back.
 //
-// # Testing against it
+// # Testing
 //
-// Package clienttest runs regions in the process of a test, and loses one of them.
+// Package clienttest runs regions inside a test process and simulates their failure.
 package client

@@ -11,28 +11,26 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// large is what a message has whose way to the broker may take longer than a broker that
-// works is silent for.
+// largeMessageSize is the size above which sending a message may take longer than the liveness timeout.
 const large = 64 << 10
 
-// door is one address of a Producer, with a connection while that serves.
+// endpoint is one address of a Producer and its current connection.
 type door struct {
 	address string
 	options []nats.Option
 	logger  *slog.Logger
-	// passBy is called when the address is lost, or takes its time to connect, or fails to.
+	// failOver is called when the connection is lost, or when connecting is slow or fails.
 	passBy func()
-	// closing ends when the Producer does.
+	// closing is cancelled when the Producer is closed.
 	closing context.Context
 	close   context.CancelFunc
 
 	mu     sync.Mutex
-	newest *line // nil before the first
+	newest *line // nil before the first attempt
 }
 
-// line is one connection, or the try to open it, for all who want to publish. It is never
-// opened again by itself, so that whoever waits for an answer hears at once that none will
-// come.
+// connection is a connection, or a connection attempt, shared by all publishers. It never reconnects, so that callers
+// waiting for a reply learn immediately that none will come.
 type line struct {
 	tried  chan struct{} // closed once err, or nc and js, are set
 	err    error
@@ -40,7 +38,7 @@ type line struct {
 	js     jetstream.JetStream
 	broker Broker
 	pulse  pulse
-	// gone ends when another line is due.
+	// gone is cancelled when the connection must be replaced.
 	gone context.Context
 	lost context.CancelFunc
 }
@@ -51,8 +49,7 @@ func newDoor(address string, cfg *ProducerConfig, passBy func()) *door {
 	return d
 }
 
-// open waits for the connection, but not for longer than patience. The try to open it goes
-// on behind that.
+// open waits up to timeout for the connection. The attempt continues in the background after that.
 func (d *door) open(ctx context.Context, patience time.Duration) (*line, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -69,7 +66,7 @@ func (d *door) open(ctx context.Context, patience time.Duration) (*line, error) 
 	return l, l.err
 }
 
-// line is the newest one.
+// connection returns the current connection, and dials a new one if necessary.
 func (d *door) line() *line {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -87,7 +84,7 @@ func (d *door) dial(l *line) {
 	options := append([]nats.Option{nats.NoReconnect()}, d.options...)
 	options = append(l.pulse.pulsing(options), nats.ClosedHandler(func(nc *nats.Conn) {
 		if d.closing.Err() == nil {
-			d.logger.Warn("a region is lost", "error", lostFrom(nc))
+			d.logger.Warn("connection to the region lost", "error", lostFrom(nc))
 		}
 		l.lost()
 		d.passBy()
@@ -108,7 +105,7 @@ func (d *door) dial(l *line) {
 	}
 }
 
-// publish sends a message once, and tells by which line. An address that takes its time to connect is passed by.
+// publish makes one attempt to send a message and returns the connection that it used. It fails if connecting is slow.
 func (d *door) publish(ctx context.Context, subject string, cfg *PublishConfig) (Ack, *line, error) {
 	l, err := d.open(ctx, addressPatience)
 	if err != nil {

@@ -6,10 +6,10 @@ import (
 	"iter"
 )
 
-// errLeft ends reading when the program has left its loop.
-var errLeft = errors.New("the loop was left")
+// errStopped ends reading when the caller breaks out of its loop.
+var errLeft = errors.New("iteration stopped")
 
-// unlessLeft is err, and nil where nothing went wrong but that the program has left its loop.
+// ignoreStopped returns err unless it is errStopped.
 func unlessLeft(err error) error {
 	if errors.Is(err, errLeft) {
 		return nil
@@ -17,7 +17,7 @@ func unlessLeft(err error) error {
 	return err
 }
 
-// Entries is Consume as an iterator. The error with which Consume would end comes last, without an entry.
+// Entries is Consume as an iterator. If Consume fails, the last iteration yields the error and no message.
 func Entries(ctx context.Context, cfg FollowConfig) iter.Seq2[Received, error] {
 	return func(yield func(Received, error) bool) {
 		err := Consume(ctx, cfg, func(r Received) error {
@@ -32,13 +32,14 @@ func Entries(ctx context.Context, cfg FollowConfig) iter.Seq2[Received, error] {
 	}
 }
 
-// Batches is Entries for who has a transaction for many: what has come while the last batch was worked on, most entries at
-// most, and nothing is waited for to fill one. Every Received.Cursor of a batch is the one behind all of it.
+// Batches is like Entries but yields up to limit messages at a time, for callers that process many in one transaction.
+// A batch holds the messages that arrived while the previous one was processed; Batches does not wait to fill it. Every
+// Received.Cursor in a batch is the position after the whole batch.
 func Batches(ctx context.Context, cfg FollowConfig, most int) iter.Seq2[[]Received, error] {
 	return func(yield func([]Received, error) bool) {
 		var batch []Received
 		cfg, hooks := cfg, cfg.Hooks
-		cfg.Hooks.Receive = nil // it is for when the program has them
+		cfg.Hooks.Receive = nil // called below, when the batch is yielded
 		cfg.rest = func() error {
 			whole := batch
 			batch = nil

@@ -11,8 +11,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// TestBatchesGoOnBehindTheirCursor, so that a program which leaves its loop gets each entry in one batch. What comes alone
-// isn't kept waiting, also after the region stood still.
+// Each message appears in exactly one batch, even if the loop is restarted. A single message is delivered without
+// delay, even after the region has stalled.
 func TestBatchesGoOnBehindTheirCursor(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		f := newFrozen(t, "ORDERS@us-east")
@@ -48,7 +48,7 @@ func TestBatchesGoOnBehindTheirCursor(t *testing.T) {
 				if read >= until {
 					return
 				}
-				time.Sleep(time.Second) // more comes meanwhile
+				time.Sleep(time.Second) // let a backlog build up
 			}
 		}
 		work(100)
@@ -69,7 +69,7 @@ func TestBatchesGoOnBehindTheirCursor(t *testing.T) {
 	})
 }
 
-// TestALoopEndsWithTheError that Consume would return, and with none when it is left.
+// Breaking out of the loop yields no error.
 func TestALoopEndsWithTheError(t *testing.T) {
 	b := newBroker(t)
 	r := b.region()

@@ -39,7 +39,6 @@ func Example() {
 	// <nil>
 }
 
-// TestThePageBeginsWithWhatRuns holds the first lines of code in doc.go against Example.
 func TestThePageBeginsWithWhatRuns(t *testing.T) {
 	page, err := os.ReadFile("doc.go")
 	must(err)
@@ -52,8 +51,8 @@ func TestThePageBeginsWithWhatRuns(t *testing.T) {
 	}
 }
 
-// An order is published with a key of its own. If the first region doesn't answer,
-// the same message goes to the second.
+// This example publishes an order with a generated idempotency key. If the first region does not respond, the same
+// message is sent to the second.
 func ExampleProducer() {
 	d := deploy()
 	defer d.Close()
@@ -79,7 +78,7 @@ func ExampleProducer() {
 	// Output: ORDERS@us-east 1
 }
 
-// Many orders are published without waiting for each; then all of them are known to be in a log, or why not.
+// This example publishes many orders without blocking, and then waits for all results.
 func ExampleProducer_ProduceAsync() {
 	d := deploy()
 	defer d.Close()
@@ -101,7 +100,7 @@ func ExampleProducer_ProduceAsync() {
 				fmt.Println("order", n, "has failed:", err)
 				return
 			}
-			acks = append(acks, ack) // from one goroutine
+			acks = append(acks, ack) // callbacks are sequential
 		})
 		if err != nil {
 			fmt.Println(err)
@@ -114,8 +113,7 @@ func ExampleProducer_ProduceAsync() {
 	// Output: 1000 orders, the last at 1000
 }
 
-// Each order is worked on once, though the program ends in between: the cursor is
-// saved together with the work.
+// This example processes each order exactly once across a restart, by storing the cursor with the results.
 func ExampleConsume() {
 	d := deploy()
 	defer d.Close()
@@ -138,7 +136,7 @@ func ExampleConsume() {
 			if err != nil {
 				return err
 			}
-			// With a real database, these two are one transaction.
+			// With a real database, write both in one transaction.
 			database.orders = append(database.orders, string(order.Body))
 			database.cursor = next
 			return nil
@@ -153,7 +151,7 @@ func ExampleConsume() {
 	// Output: [one two three four]
 }
 
-// Orders go into the database by the hundred: each transaction has them and the cursor behind the last one.
+// This example stores up to 100 orders per transaction, together with the cursor after the last one.
 func ExampleBatches() {
 	d := deploy()
 	defer d.Close()
@@ -169,14 +167,14 @@ func ExampleBatches() {
 		for _, order := range batch {
 			orders = append(orders, string(order.Body))
 		}
-		cfg.Cursor = batch[len(batch)-1].Cursor() // saved with the orders, it goes on behind them
+		cfg.Cursor = batch[len(batch)-1].Cursor() // store it with the orders to resume after them
 	}
 	fmt.Println(orders, cfg.Cursor["ORDERS@us-east"].Offset)
 	// Output: [one two three four] 4
 }
 
-// A member of the group BILLING works on orders until it is told to stop. Another one,
-// started elsewhere, goes on with what is left.
+// This example processes orders as a member of the group BILLING until it is cancelled. Other members, in any region,
+// share the work.
 func ExampleWork() {
 	d := deploy()
 	defer d.Close()
@@ -189,7 +187,7 @@ func ExampleWork() {
 			if order.Offset == 3 {
 				cancel()
 			}
-			return nil // it is done; after an error it would come again
+			return nil // acknowledges the order; an error would redeliver it
 		})
 	fmt.Println(err)
 	// Output:
@@ -199,7 +197,7 @@ func ExampleWork() {
 	// context canceled
 }
 
-// Errors say what becomes of an order: it comes again after a while, or never.
+// This example retries one order after a delay and dead-letters another.
 func ExampleRetryAfter() {
 	d := deploy(clienttest.Group{Name: "BILLING", Topic: "orders.>", MaxDeliver: 5})
 	defer d.Close()

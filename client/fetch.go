@@ -12,24 +12,24 @@ import (
 )
 
 const (
-	// waitForWork is how long one request for an entry waits at the broker, and so how long an idle member takes to end.
+	// fetchWait is how long a pull request waits at the broker, and therefore how long an idle member takes to stop.
 	waitForWork = 2 * time.Second
-	// answerPatience is how much longer its answer may take.
+	// fetchReplyTimeout is the additional time allowed for the reply.
 	answerPatience = 3 * time.Second
 )
 
-// fetcher asks a group's consumer for entries, and hears each request out. nats.go's own Fetch drops what is on its way when its
-// context ends: that would count as delivered, and wait for the ack wait.
+// fetcher pulls messages from a group's consumer and always waits for a request to finish. Fetch in nats.go drops
+// in-flight messages when its context ends; they would count as delivered and be redelivered only after the ack wait.
 type fetcher struct {
 	nc      *nats.Conn
 	stream  string
-	subject string // of requests
-	inbox   string // with a request's number behind it
+	subject string // for pull requests
+	inbox   string // reply prefix, followed by the request number
 	answers *nats.Subscription
 	asked   int
 }
 
-// delivery is an entry that a member was given.
+// delivery is a message delivered to a member.
 type delivery struct {
 	msg  *nats.Msg
 	meta *nats.MsgMetadata
@@ -41,16 +41,17 @@ func (d *delivery) Subject() string      { return d.msg.Subject }
 func (d *delivery) Headers() nats.Header { return d.msg.Header }
 func (d *delivery) Data() []byte         { return d.msg.Data }
 
-// newFetcher listens for as long as the connection lasts.
+// newFetcher subscribes for the lifetime of the connection.
 func newFetcher(nc *nats.Conn, stream, name string) (f *fetcher, err error) {
 	f = &fetcher{nc: nc, stream: stream, subject: "$JS.API.CONSUMER.MSG.NEXT." + stream + "." + name, inbox: nc.NewInbox() + "."}
 	if f.answers, err = nc.SubscribeSync(f.inbox + "*"); err != nil {
 		return nil, err
 	}
-	return f, f.answers.SetPendingLimits(-1, -1) // no more comes than was asked for
+	return f, f.answers.SetPendingLimits(-1, -1) // bounded by the batch size
 }
 
-// fetch waits for an entry, and takes those along that wait behind it. There may be none, and some beside an error.
+// fetch waits for one message and adds any others that are immediately available. It may return no messages, or both
+// messages and an error.
 func (f *fetcher) fetch(most int) ([]*delivery, error) {
 	batch, err := f.ask(1, fmt.Sprintf(`"expires": %d`, waitForWork), waitForWork)
 	if len(batch) == 0 || most == 1 {
@@ -60,7 +61,7 @@ func (f *fetcher) fetch(most int) ([]*delivery, error) {
 	return append(batch, more...), err
 }
 
-// ask sends one request, and returns when that has ended.
+// request sends one pull request and blocks until it finishes.
 func (f *fetcher) ask(count int, terms string, wait time.Duration) (batch []*delivery, err error) {
 	f.asked++
 	reply := fmt.Sprint(f.inbox, f.asked)
@@ -71,7 +72,7 @@ func (f *fetcher) ask(count int, terms string, wait time.Duration) (batch []*del
 		ctx, cancel := context.WithTimeout(context.Background(), wait+answerPatience)
 		m, err := f.answers.NextMsgWithContext(ctx)
 		if cancel(); errors.Is(err, context.DeadlineExceeded) {
-			break // the request is lost
+			break // the request was lost
 		}
 		if err != nil {
 			return batch, err
@@ -81,11 +82,11 @@ func (f *fetcher) ask(count int, terms string, wait time.Duration) (batch []*del
 			continue
 		}
 		switch status := m.Header.Get("Status"); {
-		case m.Subject != reply: // the late end of an earlier request
-		case status == "404" || status == "408": // there are no more
+		case m.Subject != reply: // a late status of an earlier request
+		case status == "404" || status == "408": // no more messages
 			return batch, nil
 		default:
-			return batch, fmt.Errorf("the consumer answers %s %s", status, m.Header.Get("Description"))
+			return batch, fmt.Errorf("the consumer returned status %s %s", status, m.Header.Get("Description"))
 		}
 	}
 	return batch, nil

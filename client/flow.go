@@ -9,59 +9,59 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// flow is what a Producer has under way without anybody waiting. All of it is sent over one connection, in its order. When
-// that is lost, what was not acknowledged is sent over the next one, before anything newer. A message that is refused, or
-// not answered, is left to deliver, and what has its subject waits behind it.
+// pipeline holds the asynchronous messages of a Producer and sends them in order over one connection. If the connection
+// is lost, unacknowledged messages are resent on the next one before any newer message. A message that is rejected or
+// times out is retried by deliver, and later messages with the same subject wait for it.
 type flow struct {
 	p *Producer
-	// ending ends when nothing more is taken.
+	// ending is cancelled when no more messages are accepted.
 	ending context.Context
 	end    context.CancelFunc
 
-	room     chan struct{} // holds a place for each message until done has returned, so that no other channel is ever full
+	room     chan struct{} // one slot per message until its callback has returned, so that no other channel can fill up
 	taken    chan *parcel  // from ProduceAsync
 	answers  chan *nats.Msg
 	opened   chan *outlet
-	stir     chan struct{} // has run look whether an outlet is lost, or all is done
-	tried    chan *parcel  // by deliver
+	stir     chan struct{} // makes run check for lost routes and for completion
+	tried    chan *parcel  // from deliver
 	finished chan *parcel
 
 	mu     sync.Mutex
-	empty  chan struct{} // closed when no message is under way; nil while nobody waits for that
-	failed error         // of the first message since the last Flush that had nobody to tell
+	empty  chan struct{} // closed when no message is in flight; nil if there is no waiter
+	failed error         // first error since the last Flush of a message without a callback
 
-	// What follows belongs to run.
+	// The remaining fields are owned by run.
 	newest  uint64
 	waiting []*parcel // to be sent, in this order
 	sent    map[uint64]*parcel
-	bytes   int // of what was sent
-	// queues are subjects of which one message goes alone, with those that wait behind it.
+	bytes   int // total body size of sent
+	// queues has a key for each subject with an exclusive message in flight, and holds the messages that wait for it.
 	queues  map[string][]*parcel
 	outlets []*outlet // by address
 	opening bool
 }
 
-// parcel is a message of ProduceAsync.
+// asyncMessage is a message submitted with ProduceAsync.
 type parcel struct {
 	ctx    context.Context
 	cfg    PublishConfig
 	done   func(Ack, error)
 	hook   func(Ack, error) // of Hooks.Produce
 	number uint64           // in the order of ProduceAsync
-	outlet *outlet          // by which it was sent last
+	outlet *outlet          // of the last attempt
 	sent   time.Time
-	alone  bool // others wait behind it
-	doubt  bool // it may be in a log
+	alone  bool // later messages with the same subject wait for this one
+	doubt  bool // may have been stored
 	ack    Ack
 	err    error
 }
 
-// outlet is a connection by which messages are sent, with the subject for their answers.
+// route is a connection and the inbox for its acknowledgements.
 type outlet struct {
 	*line
-	at    int // the address
+	at    int // index of the address
 	inbox string
-	// heard is when the last answer came, and reached when the newest message was sent that has one.
+	// lastReply is the time of the last reply. newestAcked is the send time of the newest message that has a reply.
 	heard, reached time.Time
 }
 
@@ -76,15 +76,14 @@ func (f *flow) start(p *Producer) {
 	go f.tell()
 }
 
-// look wakes run.
 func (f *flow) look() {
 	select {
 	case f.stir <- struct{}{}:
-	default: // it will look
+	default: // a wakeup is already pending
 	}
 }
 
-// leave gives a place back.
+// release frees an in-flight slot.
 func (f *flow) leave() {
 	<-f.room
 	if len(f.room) > 0 {
@@ -120,7 +119,6 @@ func (f *flow) flush(ctx context.Context) error {
 	}
 }
 
-// tell calls back.
 func (f *flow) tell() {
 	for x := range f.finished {
 		if x.hook != nil {

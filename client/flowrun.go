@@ -20,9 +20,9 @@ import (
 )
 
 const (
-	// mostBytes are sent without an acknowledgement. A stream refuses messages once 128 MB wait for it.
+	// maxBytesInFlight limits unacknowledged bytes. A stream rejects messages once 128 MB are queued for it.
 	mostBytes = 32 << 20
-	// flowCheck is how often it is looked for messages whose time is over.
+	// expiryInterval is how often messages are checked for timeouts.
 	flowCheck = 100 * time.Millisecond
 )
 
@@ -45,7 +45,7 @@ func (f *flow) run() {
 		case x := <-f.tried:
 			f.finish(x, x.err)
 		case w := <-f.opened:
-			f.resend() // the outlet that this one replaces may be lost, and nobody has looked
+			f.resend() // the route being replaced may have been lost unnoticed
 			f.opening, f.outlets[w.at] = false, w
 		case <-f.stir:
 		case <-tick:
@@ -55,7 +55,7 @@ func (f *flow) run() {
 		case <-closed:
 			closed = nil
 		}
-		// Whatever else has come is dealt with at once: choosing among many channels costs more than a message.
+		// Drain the busy channels here: a select over many channels costs more than handling a message.
 		for range len(f.answers) {
 			f.answered(<-f.answers)
 		}
@@ -78,7 +78,7 @@ func (f *flow) take(x *parcel) {
 	f.waiting = append(f.waiting, x)
 }
 
-// send sends what waits, as far as there is a connection.
+// send sends waiting messages while a connection is available.
 func (f *flow) send() {
 	f.resend()
 	for len(f.waiting) > 0 && f.bytes < mostBytes {
@@ -100,10 +100,10 @@ func (f *flow) send() {
 	}
 }
 
-// outlet is the connection to the address that all begin with; nil while it is being opened.
+// route returns the route to the active address, or nil while it is connecting.
 func (f *flow) outlet() *outlet {
 	at := int(f.p.first.Load())
-	f.resend() // only now: where a loss has changed the address, what went to the lost one comes first
+	f.resend() // after loading at: if a failure changed the address, messages sent to the old one must go first
 	if w := f.outlets[at]; w != nil {
 		return w
 	}
@@ -114,7 +114,7 @@ func (f *flow) outlet() *outlet {
 	return nil
 }
 
-// open opens a connection to the address, or the next one that answers.
+// open connects to the given address, or to the next one that responds.
 func (f *flow) open(at int) {
 	doors := f.p.doors
 	for tries := 1; ; at, tries = (at+1)%len(doors), tries+1 {
@@ -134,21 +134,21 @@ func (f *flow) open(at int) {
 	}
 }
 
-// resend has what was under way on lost connections sent before anything newer.
+// resend requeues the messages that were in flight on lost connections, ahead of newer ones.
 func (f *flow) resend() {
 	for at, w := range f.outlets {
 		if w == nil || w.gone.Err() == nil {
 			continue
 		}
 		f.outlets[at] = nil
-		for range len(f.answers) { // they came before the end
+		for range len(f.answers) { // replies that arrived before the connection was lost
 			f.answered(<-f.answers)
 		}
 		f.again(func(x *parcel) bool { return x.outlet.gone.Err() != nil })
 	}
 }
 
-// again takes back what was sent and is meant, in its order.
+// requeue moves matching messages from sent back to waiting, in order.
 func (f *flow) again(meant func(*parcel) bool) {
 	for _, x := range f.sent {
 		if meant(x) {
@@ -159,7 +159,7 @@ func (f *flow) again(meant func(*parcel) bool) {
 	}
 }
 
-// insert has a message wait among others that are in their order.
+// insert adds x to a slice that is sorted by number.
 func insert(all []*parcel, x *parcel) []*parcel {
 	at, _ := slices.BinarySearchFunc(all, x, byNumber)
 	return slices.Insert(all, at, x)
@@ -183,24 +183,22 @@ func (f *flow) publish(x *parcel, w *outlet) {
 	err := w.nc.PublishMsg(&nats.Msg{
 		Subject: x.ack.Subject, Reply: w.inbox + strconv.FormatUint(x.number, 36), Header: x.cfg.Header, Data: x.cfg.Body,
 	})
-	if err != nil && refusalOf(err) == refusals.Final { // else the connection is lost, which is heard of
+	if err != nil && refusalOf(err) == refusals.Final { // other errors mean a lost connection, which resend handles
 		f.back(x)
 		f.finish(x, doubtful(explainPublish(x.ctx, w.nc, err, x.ack), x.ack, x.doubt))
 	}
 }
 
-// back takes a message from those that were sent.
 func (f *flow) back(x *parcel) {
 	delete(f.sent, x.number)
 	f.bytes -= len(x.cfg.Body)
 }
 
-// answered deals with a log's answer to a message.
 func (f *flow) answered(m *nats.Msg) {
 	number, _ := strconv.ParseUint(m.Subject[strings.LastIndexByte(m.Subject, '.')+1:], 36, 64)
 	x := f.sent[number]
 	if x == nil {
-		return // it was given up, or sent again
+		return // abandoned or already resent
 	}
 	f.back(x)
 	w := x.outlet
@@ -231,7 +229,7 @@ func (f *flow) answered(m *nats.Msg) {
 	f.finish(x, nil)
 }
 
-// refused deals with a message that no log has taken, or of which nobody knows.
+// handleFailure retries or fails a message that was rejected or whose outcome is unknown.
 func (f *flow) refused(x *parcel, err error) {
 	err = explainPublish(x.ctx, x.outlet.nc, err, x.ack)
 	x.doubt = x.doubt || errors.Is(err, ErrNoAck)
@@ -253,7 +251,7 @@ func (f *flow) refused(x *parcel, err error) {
 	}()
 }
 
-// finish has the program told, and lets those go on that waited behind the message: one at a time where they have a key.
+// finish queues the callback of x and releases the messages that waited for it, one at a time if they have a key.
 func (f *flow) finish(x *parcel, err error) {
 	x.err = err
 	f.finished <- x
@@ -272,7 +270,7 @@ func (f *flow) finish(x *parcel, err error) {
 	}
 }
 
-// expire gives up messages whose context has ended, and tries those elsewhere that are not answered.
+// expire fails messages whose context has ended, and retries those whose acknowledgement is overdue.
 func (f *flow) expire(now time.Time) {
 	var late []*parcel
 	for _, x := range f.sent {
@@ -287,7 +285,7 @@ func (f *flow) expire(now time.Time) {
 	f.giveUp(f.unsent)
 }
 
-// unsent is why a message that waits is given up, nil while it has time.
+// expiryError returns the error for a waiting message whose context has ended, and nil otherwise.
 func (f *flow) unsent(x *parcel) error {
 	switch {
 	case x.ctx.Err() == nil:
@@ -297,10 +295,10 @@ func (f *flow) unsent(x *parcel) error {
 	case f.opening:
 		return notYet(x.ctx, f.p.cfg.URL)
 	}
-	return fmt.Errorf("a message to %s waited behind others: %w", x.ack.Subject, x.ctx.Err())
+	return fmt.Errorf("a message to %s was still queued: %w", x.ack.Subject, x.ctx.Err())
 }
 
-// giveUp finishes messages that wait for which why has an error, and tells whether there were any.
+// failWaiting fails each waiting message for which why returns an error, and reports whether there were any.
 func (f *flow) giveUp(why func(*parcel) error) bool {
 	var all []*parcel
 	meant := func(x *parcel) bool {
@@ -321,8 +319,8 @@ func (f *flow) giveUp(why func(*parcel) error) bool {
 	return len(all) > 0
 }
 
-// overdue tells whether an answer should have come: what was sent long after has one, or nothing has. On a narrow path a
-// message stands behind many others.
+// overdue reports whether the acknowledgement of x has timed out: either a much later message was acknowledged, or no
+// reply has arrived at all. Age alone is not enough, because on a slow network a message queues after many others.
 func (x *parcel) overdue(now time.Time) bool {
 	patience := x.cfg.AckTimeout
 	return now.Sub(x.sent) > patience && (x.outlet.reached.Sub(x.sent) > patience || now.Sub(x.outlet.heard) > patience)

@@ -11,16 +11,12 @@ import (
 	"geomq/geo"
 )
 
-// Text writes r as one line for people, without a line end:
+// Text formats r as one human-readable line, without a newline:
 //
 //	us-east  12,345  orders.created.Foo  age 3.1 ms  {"page":"Foo"}
 //
-// Where the log has several queues, the origin has the queue's number behind it:
-// us-east/3.
-//
-// A body that is no text is described by its size. Characters that a terminal
-// would act on are escaped. A width above 0 is the most characters of body that
-// are shown.
+// If the log has several queues, the queue number follows the origin: us-east/3. A binary body is shown as its size,
+// and control characters are escaped. A positive width truncates the body to that many characters.
 func (r Received) Text(width int) string {
 	from := string(r.Origin)
 	if from == "" {
@@ -82,8 +78,8 @@ type receivedJSON struct {
 	Damage  string              `json:"damage,omitempty"`
 }
 
-// JSON writes r as one JSON object on one line, without a line end. The body
-// stands in "body", or in "body_base64" where it is not UTF-8.
+// JSON encodes r as a JSON object on one line, without a newline. The body is in "body", or in "body_base64" if it is
+// not valid UTF-8.
 func (r Received) JSON() ([]byte, error) {
 	out := receivedJSON{
 		Origin: r.Origin, Stream: r.Stream, Offset: r.Offset, Time: r.Time.UTC(), Age: r.Age().Seconds(),
@@ -110,8 +106,8 @@ func Thousands(n uint64) string {
 	return digits
 }
 
-// Short writes a duration with two digits that matter and a space before the
-// unit, e.g. "3.1 ms", "42 s", "5 min", "3 h", "2 d".
+// Short formats a duration with two significant digits and a space before the unit, e.g. "3.1 ms", "42 s", "5 min", "3
+// h", "2 d".
 func Short(d time.Duration) string {
 	if d < 0 {
 		return "-" + Short(-d)

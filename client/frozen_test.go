@@ -32,18 +32,17 @@ func TestMain(m *testing.M) {
 
 func TestExamples(t *testing.T) { sidebyside.Examples(t) }
 
-// frozen are regions in fake time, by the port under which they are dialled, any of which
-// can be made to stand still: connections stay open, new ones are taken, nobody answers.
+// stallableRegions are regions in fake time, keyed by the port that is dialled. A stalled region keeps and accepts
+// connections but does not respond.
 type frozen struct {
 	t       *testing.T
 	regions map[string]*server.Server
-	// full says that a region which stands still takes no bytes either, as is so once
-	// the buffers on the way are full.
+	// full makes writes to a stalled region block, as they do once the network buffers are full.
 	full bool
 
 	mu    sync.Mutex
 	still map[string]bool
-	moved chan struct{} // closed when still changes
+	moved chan struct{} // closed when stalled changes
 }
 
 func newFrozen(t *testing.T, logs ...string) *frozen {
@@ -68,7 +67,7 @@ func newFrozen(t *testing.T, logs ...string) *frozen {
 	return f
 }
 
-// js lets a test speak with a region whatever that does.
+// js connects directly to a region, even if it is stalled.
 func (f *frozen) js(region int, do func(jetstream.JetStream)) {
 	f.t.Helper()
 	nc, err := nats.Connect("", nats.InProcessServer(f.regions[fmt.Sprint(region)]))
@@ -93,7 +92,6 @@ func (f *frozen) stand(region int, still bool) {
 	f.moved = make(chan struct{})
 }
 
-// pass waits while a region stands still.
 func (f *frozen) pass(port string) {
 	for {
 		f.mu.Lock()
@@ -106,7 +104,7 @@ func (f *frozen) pass(port string) {
 	}
 }
 
-// Dial is for nats.SetCustomDialer.
+// Dial implements nats.CustomDialer.
 func (f *frozen) Dial(_, address string) (net.Conn, error) {
 	_, port, _ := net.SplitHostPort(address)
 	broker, err := f.regions[port].InProcessConn()
@@ -146,13 +144,12 @@ func (f *frozen) carry(port string, from, to net.Conn, out bool) {
 	}
 }
 
-// A region that stands still costs those who produce there five seconds at most.
+// A stalled region delays producers by at most five seconds.
 func TestARegionStandsStillWhileManyProduce(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) { produceThrough(newFrozen(t, "ORDERS@us-east", "ORDERS@eu-west"), 2000) })
 }
 
-// So does one whose buffers are full, so that even writing to it stands still. Fake time
-// would wait for the mutex that nats.go holds then.
+// This test runs in real time, because fake time would block on the mutex that nats.go holds during a write.
 func TestARegionStandsStillAndTakesNothing(t *testing.T) {
 	t.Parallel()
 	f := newFrozen(t, "ORDERS@us-east", "ORDERS@eu-west")
@@ -160,7 +157,7 @@ func TestARegionStandsStillAndTakesNothing(t *testing.T) {
 	produceThrough(f, 300)
 }
 
-// produceThrough produces 200 messages a second, while the first region ceases to move.
+// produceDuringStall produces 200 messages per second and stalls the first region partway.
 func produceThrough(f *frozen, messages int) {
 	t := f.t
 	p := producer(t, ProducerConfig{URL: frozenRegions, Options: []nats.Option{nats.SetCustomDialer(f)}})
@@ -184,8 +181,7 @@ func produceThrough(f *frozen, messages int) {
 	f.stand(1, false)
 }
 
-// Nor do deadlines that are shorter than it takes to notice, or than an address may take to
-// connect, though nobody waits between two messages.
+// The deadlines are shorter than failure detection and than connecting, and no call is waiting between messages.
 func TestARegionStandsStillWhileLittleIsProduced(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		f := newFrozen(t, "ORDERS@us-east", "ORDERS@us-west", "ORDERS@eu-west")
@@ -210,13 +206,13 @@ func TestARegionStandsStillWhileLittleIsProduced(t *testing.T) {
 		}
 		f.stand(1, false)
 		f.stand(2, false)
-		if strings.Count(log.String(), "producing goes on at another address") != 1 {
+		if strings.Count(log.String(), "producer switched to another address") != 1 {
 			t.Errorf("the log says:\n%s", &log)
 		}
 	})
 }
 
-// What is read, and worked on, goes on as soon.
+// Readers and group members fail over within five seconds too.
 func TestARegionStandsStillWhileManyRead(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		f := newFrozen(t, "ORDERS@us-east", "ORDERS@eu-west")
@@ -270,7 +266,6 @@ func TestARegionStandsStillWhileManyRead(t *testing.T) {
 	})
 }
 
-// A deadline holds while a region that stands still is connected to.
 func TestADeadlineHoldsWhileConnecting(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		f := newFrozen(t, "ORDERS@us-east")
@@ -304,7 +299,7 @@ func TestADeadlineHoldsWhileConnecting(t *testing.T) {
 	})
 }
 
-// A message that takes long on a narrow path isn't taken for a region that stands still.
+// A large message on a slow network must not be mistaken for a stalled region.
 func TestALargeMessageOnANarrowPath(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		f := newFrozen(t, "ORDERS@us-east", "ORDERS@eu-west")
@@ -318,8 +313,8 @@ func TestALargeMessageOnANarrowPath(t *testing.T) {
 	})
 }
 
-// Work that is under way when its program is deployed anew is finished, so that no number of
-// deployments makes a dead letter of it; what takes too long is broken off.
+// A running handler may finish during shutdown, so that redeployments never dead-letter its message. One that exceeds
+// the grace period is cancelled.
 func TestADeploymentLetsWorkFinish(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		f := newFrozen(t, "ORDERS@us-east")
@@ -367,8 +362,8 @@ func TestADeploymentLetsWorkFinish(t *testing.T) {
 	})
 }
 
-// Long work doesn't keep a member from going on when its region is lost; and an entry that
-// comes again meanwhile, by another connection, isn't begun twice.
+// A long handler does not delay reconnecting, and its message is not processed again if it is redelivered on the new
+// connection.
 func TestLongWorkGoesOnWithoutItsConnection(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		f := newFrozen(t, "ORDERS@us-east")
@@ -423,8 +418,8 @@ func TestLongWorkGoesOnWithoutItsConnection(t *testing.T) {
 	})
 }
 
-// inFakeTime is synctest.Test. It empties nats.go's pool of timers afterwards, which takes two
-// collections: one of fake time ends the process where a later test gets it.
+// inFakeTime is synctest.Test, followed by the two collections that empty the timer pool of nats.go. A pooled fake-time
+// timer would crash a later test.
 func inFakeTime(t *testing.T, test func(*testing.T)) {
 	t.Helper()
 	defer runtime.GC()

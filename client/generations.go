@@ -13,26 +13,25 @@ import (
 	"geomq/geo/sleep"
 )
 
-// Where the number of a log's queues was changed, a key may have gone to another
-// queue. Each queue records in its epochs from which offset on the new number, a
-// generation, counts for it, and which queues there were before. So an entry of a
-// generation waits until all those have been read up to where that begins, also one that
-// has yet to appear in this region.
+// When the number of a log's queues changes, a key may move to another queue. Each such change starts a generation. A
+// queue's epochs record the offset at which each generation begins, and the queues that existed before it. To preserve
+// the order of a key, an entry is held back until all those queues have been read up to the start of its generation,
+// including queues that this region does not have yet.
 
-// turnPause is how often a reader that waits looks how far the others are.
+// generationPollInterval is how often a blocked reader checks the progress of the others.
 const turnPause = 20 * time.Millisecond
 
-// reading is how far one stream is read.
+// streamReader is the state of reading one stream.
 type reading struct {
 	source
-	log geo.CommitLog // zero for a stream that isn't named like one
-	at  place         // where the reading began
-	// position is behind everything that was handed over, or passed by.
+	log geo.CommitLog // zero if the stream is not a CommitLog
+	at  place         // the start position
+	// position is the last offset that was delivered or skipped.
 	position atomic.Uint64
 
-	// table is the epochs as they were when the stream ended at known. They, turn, which is
-	// the generation whose turn it is, and shown, the last entry since the reading began or
-	// went on, belong to the goroutine that reads.
+	// table is the epoch table as of offset known. generation is the newest generation that may be delivered, and
+	// lastDelivered the last offset delivered since the reader started or resumed. These fields are owned by the
+	// reading goroutine.
 	table geo.Epochs
 	known geo.Offset
 	turn  uint64
@@ -47,7 +46,7 @@ func newReading(one source, at place) *reading {
 	return r
 }
 
-// siblings are the readers of the other queues of a log that have the same origin.
+// siblings returns the readers of the other queues of the same log and origin.
 func (s *session) siblings(r *reading) []*reading {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -60,8 +59,8 @@ func (s *session) siblings(r *reading) []*reading {
 	return all
 }
 
-// inTurn returns when an entry may be shown. In front of each generation there is a hole,
-// so what follows the entry before at once is of the same one.
+// awaitGeneration blocks until the entry at offset may be delivered. Each generation starts after a hole, so
+// consecutive offsets are always in the same generation.
 func (s *session) inTurn(ctx context.Context, r *reading, offset geo.Offset) error {
 	if r.shown > 0 && offset == r.shown+1 || s.cfg.Filter != "" && len(s.siblings(r)) == 0 {
 		return nil
@@ -93,11 +92,11 @@ func (s *session) inTurn(ctx context.Context, r *reading, offset geo.Offset) err
 	return nil
 }
 
-// errNotLed says that the brokers that keep a stream have yet to agree who leads it.
-var errNotLed = errors.New("no broker leads the stream")
+// errNoLeader means that a stream has no elected leader.
+var errNotLed = errors.New("the stream has no leader")
 
-// led is a stream as the broker that leads it knows it. Other copies may be behind: they
-// answer while there is no leader, and whenever a message is got directly.
+// leaderStream returns a stream as its leader sees it. Followers may lag, and they reply while there is no leader and
+// to direct gets.
 func (s *session) led(ctx context.Context, name string) (jetstream.Stream, error) {
 	stream, err := s.js.Stream(ctx, name)
 	if err != nil {
@@ -110,12 +109,12 @@ func (s *session) led(ctx context.Context, name string) (jetstream.Stream, error
 	if info.Cluster == nil || info.Cluster.LeaderSince == nil {
 		return nil, errNotLed
 	}
-	info.Config.AllowDirect = false // what GetMsg goes by
+	info.Config.AllowDirect = false // makes GetMsg query the leader
 	return stream, nil
 }
 
-// learn asks for the end before it asks for the epochs: in one answer, the end may be
-// newer.
+// fetchEpochs fetches the last offset before the epochs, because in a single response the offset may be newer than the
+// epochs.
 func (s *session) learn(ctx context.Context, r *reading) error {
 	before, err := s.led(ctx, r.stream)
 	if err == nil {
@@ -126,14 +125,13 @@ func (s *session) learn(ctx context.Context, r *reading) error {
 			return nil
 		}
 	}
-	if !sleep.For(ctx, turnPause) { // the broker is away, and will be back
+	if !sleep.For(ctx, turnPause) { // the broker is temporarily unavailable
 		return ctx.Err()
 	}
 	return nil
 }
 
-// passed tells whether everything of a stream that belongs to generations before this
-// one was handed over.
+// passed reports whether all entries of a stream from earlier generations were delivered.
 func (s *session) passed(ctx context.Context, r *reading, generation uint64) bool {
 	if !s.hasReader(r.stream) {
 		return true
@@ -142,7 +140,7 @@ func (s *session) passed(ctx context.Context, r *reading, generation uint64) boo
 	if err != nil {
 		return errors.Is(err, jetstream.ErrStreamNotFound)
 	}
-	// A replica knows of the generation before it has all that is in front of it.
+	// A replica learns of a generation before it has all the preceding entries.
 	begin, ok := form.Epochs(&stream.CachedInfo().Config).Begin(generation)
 	if !ok || geo.Offset(stream.CachedInfo().State.LastSeq)+1 < begin {
 		return false

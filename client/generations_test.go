@@ -11,8 +11,7 @@ import (
 	"geomq/geo"
 )
 
-// queue creates one queue of a log as geomq keeps it; its epochs tell the log's
-// generations.
+// queue creates one queue of a log. Its epochs define the log's generations.
 func (r *region) queue(stream, subject, epochs string) {
 	r.t.Helper()
 	_, err := r.js.CreateOrUpdateStream(r.t.Context(), jetstream.StreamConfig{
@@ -23,7 +22,7 @@ func (r *region) queue(stream, subject, epochs string) {
 	}
 }
 
-// skip makes a hole behind the end of a stream, as in front of a generation.
+// skip appends a hole to a stream, as precedes a generation.
 func (r *region) skip(stream string) {
 	r.t.Helper()
 	ack, err := r.js.Publish(r.t.Context(), "geomq.hole."+stream, nil)
@@ -39,10 +38,8 @@ func (r *region) skip(stream string) {
 	}
 }
 
-// TestGenerationsAreReadOneAfterTheOther has a log go from one queue to two, and to
-// three, and a key go from queue to queue. Whoever reads them all gets the key's
-// entries in the order in which they were published, from wherever it begins, also
-// where a queue has nothing to show.
+// The log grows from one queue to two and then three, and a key moves between them. Its messages must arrive in
+// publishing order from any start position, even if a queue is empty.
 func TestGenerationsAreReadOneAfterTheOther(t *testing.T) {
 	t.Parallel()
 	b := newBroker(t)
@@ -90,8 +87,7 @@ func TestGenerationsAreReadOneAfterTheOther(t *testing.T) {
 	check("without the first queue", FollowConfig{Max: 500, Streams: []string{"ORDERS-0@us-east", "ORDERS-1@us-east"}, Origins: []geo.Region{"none"}}, 401)
 }
 
-// TestAReaderWaitsForAQueueThatIsBehind: a replica that has yet to get the end of a
-// generation holds the next one up, though it knows where that ends.
+// A replica that knows where a generation ends, but does not have all of it yet, blocks the next one.
 func TestAReaderWaitsForAQueueThatIsBehind(t *testing.T) {
 	b := newBroker(t)
 	r := b.region()
@@ -103,7 +99,7 @@ func TestAReaderWaitsForAQueueThatIsBehind(t *testing.T) {
 	r.publish("zero.a", "old")
 	var got []string
 	err := Follow(t.Context(), FollowConfig{URL: b.url(), Log: "ORDERS", Max: 4}, func(next Received) error {
-		if got = append(got, string(next.Body)); len(got) == 2 { // all that may be shown
+		if got = append(got, string(next.Body)); len(got) == 2 { // everything that may be delivered so far
 			r.publish("zero.a", "old")
 			r.skip("ORDERS-0@us-east")
 		}
@@ -114,8 +110,7 @@ func TestAReaderWaitsForAQueueThatIsBehind(t *testing.T) {
 	}
 }
 
-// TestAReaderWaitsForAQueueThatHasYetToAppear, as the replica of one that its log had for
-// a moment only.
+// This happens with the replica of a queue that existed only briefly.
 func TestAReaderWaitsForAQueueThatHasYetToAppear(t *testing.T) {
 	b := newBroker(t)
 	r := b.region()
@@ -138,8 +133,7 @@ func TestAReaderWaitsForAQueueThatHasYetToAppear(t *testing.T) {
 	}
 }
 
-// TestAHoleThatIsBeingMadeIsNoEntry: what is read in front of a generation for a moment
-// does not belong to it.
+// The placeholder that briefly precedes a generation is not part of it.
 func TestAHoleThatIsBeingMadeIsNoEntry(t *testing.T) {
 	b := newBroker(t)
 	r := b.region()

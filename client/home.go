@@ -10,17 +10,19 @@ import (
 )
 
 const (
-	// homePause parts two looks at the addresses in front of the one in use.
+	// failbackInterval is the time between health checks of the addresses that precede the active one.
 	homePause = 500 * time.Millisecond
-	// An address has to be well for fewestLooks in a row, or up to twice as many, so that producers don't come all at once. The
-	// long wait is the regions' own (failover.home_after): producers come when the work of groups does, which keeps its order.
+	// An address must pass minHealthChecks consecutive checks, or up to twice as many so that producers do not all fail
+	// back at once. The long delay is the regions' own (failover.home_after). Producers fail back together with
+	// consumer groups, which preserves order.
 	fewestLooks = 3
-	// mostLooks is the longest wait of a Producer that had to leave again and again, as from a region that lacks its log.
+	// maxHealthChecks caps the backoff of a Producer that repeatedly has to leave an address again, for example because
+	// the region lacks its log.
 	mostLooks = 600
 )
 
-// comeHome has new messages go to an address in front of the one in use when that is well again, until the Producer is
-// closed. No connection ends for it: what is under way is acknowledged where it was sent, and stored once.
+// runFailback switches new messages to an earlier address once it is healthy, until the Producer is closed. It closes
+// no connection, so messages in flight are acknowledged where they were sent and are stored once.
 func (p *Producer) comeHome() {
 	least := fewestLooks + rand.IntN(fewestLooks+1)
 	want, well := least, make([]int, len(p.doors))
@@ -41,8 +43,8 @@ func (p *Producer) comeHome() {
 	}
 }
 
-// isWell asks an address about its region, and the one in use, too: a region that comes back doesn't know at first what
-// the others have decided about it.
+// isHealthy queries both the candidate address and the active one, because a region that has restarted does not know at
+// first that it was declared down.
 func (p *Producer) isWell(at, now int) bool {
 	ctx, cancel := context.WithTimeout(p.doors[at].closing, 2*addressPatience)
 	defer cancel()

@@ -9,22 +9,24 @@ import (
 	"geomq/geo"
 )
 
-// Hooks tell metrics and traces what happens. One value serves all configurations; what is nil isn't called. Hooks are called
-// from many goroutines, and whoever calls one waits for it: they must be quick, and not use a Producer.
+// Hooks are callbacks for metrics and tracing. One value can be shared by all configurations, and nil hooks are
+// skipped. Hooks are called synchronously from many goroutines, so they must be fast and must not use a Producer.
 type Hooks struct {
-	// Produce is called once for each message, however often that is sent, with the context of its producer and
-	// its Message.Subject. What it puts into header goes with the message, such as a W3C traceparent. done, which may be nil, is told how it ended.
+	// Produce is called once for each message, regardless of retries, with the caller's context and Message.Subject.
+	// Values that it adds to header, such as a W3C traceparent, are sent with the message. done, if not nil, receives
+	// the result.
 	Produce func(ctx context.Context, subject string, header nats.Header) (done func(Ack, error))
-	// Receive is called before the program gets an entry. The context that it returns becomes Received.Context, and
-	// that of Work's do. done, which may be nil, is told the program's error.
+	// Receive is called before a message is passed to the program. The context that it returns becomes Received.Context
+	// and the context of Work's handler. done, if not nil, receives the handler's error.
 	Receive func(ctx context.Context, r Received) (_ context.Context, done func(error))
-	// Move is called when producing, reading or work goes on at another address, or in another region behind the same.
+	// Move is called when a producer, reader or group member switches to another address, or to another region behind
+	// the same address.
 	Move func(from, to Broker)
 }
 
-// Broker is where a connection leads.
+// Broker identifies the remote end of a connection.
 type Broker struct {
-	// Address is the one of the URL, without user and password.
+	// Address is the address from the URL, without user and password.
 	Address string
 	Region  geo.Region
 }
@@ -33,7 +35,7 @@ func brokerOf(nc *nats.Conn) Broker {
 	return Broker{Address: addressOf(nc), Region: geo.Region(nc.ConnectedDomain())}
 }
 
-// produce gives m the headers of the hook. The result may be nil.
+// produce calls the Produce hook with a copy of m's headers. The result may be nil.
 func (h *Hooks) produce(ctx context.Context, m *Message) (done func(Ack, error)) {
 	if h.Produce == nil {
 		return nil
@@ -46,7 +48,7 @@ func (h *Hooks) produce(ctx context.Context, m *Message) (done func(Ack, error))
 	return h.Produce(ctx, m.Subject, header)
 }
 
-// receive gives r its context.
+// receive calls the Receive hook and sets r's context.
 func (h *Hooks) receive(ctx context.Context, r *Received) (done func(error)) {
 	if r.ctx = ctx; h.Receive != nil {
 		r.ctx, done = h.Receive(ctx, *r)
@@ -57,7 +59,7 @@ func (h *Hooks) receive(ctx context.Context, r *Received) (done func(error)) {
 	return done
 }
 
-// move returns to. The first Broker of all is no move.
+// move calls the Move hook, unless this is the first connection, and returns to.
 func (h *Hooks) move(from, to Broker) Broker {
 	if h.Move != nil && from != to && from != (Broker{}) {
 		h.Move(from, to)

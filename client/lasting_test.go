@@ -17,7 +17,7 @@ import (
 	"geomq/geo/confirm"
 )
 
-// guarded is a broker with a user who may publish to orders.> alone.
+// restrictedBroker starts a broker with one user, who may publish only to orders.>.
 func guarded(t *testing.T, secure *tls.Config) string {
 	t.Helper()
 	rights := &server.Permissions{Publish: &server.SubjectPermission{Allow: []string{"orders.>"}}}
@@ -36,7 +36,7 @@ func guarded(t *testing.T, secure *tls.Config) string {
 	return s.Addr().String()
 }
 
-// What lasts ends at once, or as soon as it is known, and says what to do.
+// The errors must also say what to do.
 func TestErrorsThatLast(t *testing.T) {
 	t.Parallel()
 	address := guarded(t, nil)
@@ -62,10 +62,10 @@ func TestErrorsThatLast(t *testing.T) {
 		"no right to publish": {func() error {
 			_, err := p.Produce(ctx, Message{Subject: "invoices.x"})
 			return err
-		}, ErrDenied, "connect as a user with that right"},
+		}, ErrDenied, "connect as a user with that permission"},
 		"no right to read": {func() error {
 			return Follow(ctx, FollowConfig{URL: "ann:secret@" + address, Log: "ORDERS"}, nil)
-		}, ErrDenied, "connect as a user with that right"},
+		}, ErrDenied, "connect as a user with that permission"},
 		"another password": {func() error {
 			_, err := NewProducer(ctx, ProducerConfig{URL: "nats://ann:wrong@" + address})
 			return err
@@ -73,7 +73,7 @@ func TestErrorsThatLast(t *testing.T) {
 		"a stranger's certificate": {func() error {
 			_, err := NewProducer(ctx, ProducerConfig{URL: "tls://ann:secret@" + stranger})
 			return err
-		}, ErrUnreachable, "check the certificate"},
+		}, ErrUnreachable, "check the client's certificate"},
 	} {
 		if err := c.err(); !errors.Is(err, c.want) || !strings.Contains(err.Error(), c.text) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%s: %v", name, err)
@@ -84,8 +84,7 @@ func TestErrorsThatLast(t *testing.T) {
 	}
 }
 
-// A producer that is closed says so to those who wait, and an entry that too few regions
-// can have isn't asked for again and again.
+// Close unblocks waiting calls, and Confirm does not retry if too few regions hold the log.
 func TestWhatAProducerDoesNotWaitFor(t *testing.T) {
 	t.Parallel()
 	b := newBroker(t)
@@ -111,6 +110,6 @@ func TestWhatAProducerDoesNotWaitFor(t *testing.T) {
 		t.Error(err)
 	}
 	if log.Len() > 0 {
-		t.Errorf("an orderly end is no loss: %s", &log)
+		t.Errorf("a clean shutdown logged: %s", &log)
 	}
 }

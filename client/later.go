@@ -15,16 +15,18 @@ import (
 	"geomq/geo/sleep"
 )
 
-// Terms say until when a message waits; the zero Terms have it come at once. Its log needs the option later.
+// Terms make a message delayed or transactional. With the zero value it is delivered immediately. Other values require
+// the log option "later".
 type Terms struct {
-	// At is when it comes, After how long it waits. At most one of these and Producer is given.
+	// At is the delivery time, and After the delay. At most one of At, After and Producer may be set.
 	At    time.Time
 	After time.Duration
-	// Producer has it wait for Commit or Drop. Who is called so is asked if neither comes: see Answer.
+	// Producer makes the message transactional: it is held until Commit or Drop. If neither arrives, a transaction
+	// check is sent to the producer with this name; see Answer.
 	Producer string
 }
 
-// of is a subject and headers of a message with these terms.
+// of returns the subject and headers of a message with these terms.
 func (t Terms) of(subject string, header map[string][]string) (string, map[string][]string) {
 	if t == (Terms{}) {
 		return subject, header
@@ -104,7 +106,7 @@ func (p *Producer) say(ctx context.Context, ack Ack, word string, want later.Wor
 	}
 }
 
-// say asks once.
+// sendOutcome makes one attempt.
 func (d *door) say(ctx context.Context, subject, word, place string) (answer later.Answer, err error) {
 	l, err := d.open(ctx, addressPatience)
 	if err != nil {
@@ -121,22 +123,22 @@ func (d *door) say(ctx context.Context, subject, word, place string) (answer lat
 	return answer, denied(l.nc, `"`+subject+`"`, err)
 }
 
-// Question is about a message that waits for its producer's word.
+// Question is a transaction check: a region's request for the outcome of a pending message.
 type Question = later.Question
 
-// Word answers a Question.
+// Word is the reply to a Question.
 type Word = later.Word
 
-// The Words.
+// The outcomes of a transaction.
 const (
 	Commit = later.Commit
 	Drop   = later.Drop
 )
 
-// Answer answers, until ctx ends, whenever a region asks what is to become of messages that wait for a producer of this
-// name: decide looks whether what belongs to the message was done, e.g. in a database. It returns Commit, Drop, or
-// nothing if that isn't known yet; then it is asked again. It is called from one goroutine. Every program that is called
-// so may answer, in any region. cfg is that of a Producer.
+// Answer replies to transaction checks for the producer with the given name, until ctx ends. decide looks up the
+// outcome of the local transaction, for example in a database. It returns Commit, Drop, or "" if the outcome is not
+// known yet, in which case the check is repeated. It is called from one goroutine. Any number of programs may answer
+// for one name, in any region. cfg is as for NewProducer.
 func Answer(ctx context.Context, cfg ProducerConfig, name string, decide func(context.Context, Question) Word) error {
 	if err := later.CheckProducer(name); err != nil {
 		return fmt.Errorf("%w: %w", ErrHeader, err)
@@ -149,7 +151,7 @@ func Answer(ctx context.Context, cfg ProducerConfig, name string, decide func(co
 	defer nc.Close()
 	asked := make(chan *nats.Msg, 64)
 	if _, err := nc.ChanQueueSubscribe(later.AskSubject(name), "geomq", asked); err != nil {
-		return fmt.Errorf("listen for questions about messages of %s: %w", name, err)
+		return fmt.Errorf("subscribe to transaction checks for %s: %w", name, err)
 	}
 	for {
 		select {
@@ -158,11 +160,11 @@ func Answer(ctx context.Context, cfg ProducerConfig, name string, decide func(co
 		case m := <-asked:
 			var q Question
 			if json.Unmarshal(m.Data, &q) != nil {
-				continue // of somebody else
+				continue // not a transaction check
 			}
 			if word := decide(ctx, q); word != "" {
-				logger.Info("a region has asked about a message that waits", "message", q.Message, "answer", word)
-				_ = m.Respond([]byte(word)) // else it is asked again
+				logger.Info("answered a transaction check", "message", q.Message, "answer", word)
+				_ = m.Respond([]byte(word)) // on error, the check is repeated
 			}
 		}
 	}

@@ -19,7 +19,7 @@ import (
 	"geomq/geo/sleep"
 )
 
-// member works on one batch of a CommitLog after the other.
+// member processes the batches of one CommitLog sequentially.
 type member struct {
 	*shift
 	consumer jetstream.ConsumerConfig
@@ -29,11 +29,11 @@ type member struct {
 func (m *member) run(ctx context.Context) {
 	f, err := newFetcher(m.js.Conn(), m.from.stream, m.cfg.Group)
 	if err != nil {
-		return // the connection is gone, and so is the shift
+		return // the connection is closed, which ends the session
 	}
 	for ctx.Err() == nil && !m.draining.Load() {
 		batch, err := f.fetch(m.most)
-		if ctx.Err() != nil { // they were on their way
+		if ctx.Err() != nil { // these were already in flight
 			for _, d := range batch {
 				err = errors.Join(err, m.breakOff(d))
 			}
@@ -41,14 +41,14 @@ func (m *member) run(ctx context.Context) {
 			err = m.work(batch)
 		}
 		if err != nil && ctx.Err() == nil {
-			m.cfg.Logger.Debug("an entry is not done", "group", m.cfg.Group, "log", m.from.stream, "error", err)
+			m.cfg.Logger.Debug("could not process a message", "group", m.cfg.Group, "log", m.from.stream, "error", err)
 			sleep.For(ctx, sessionPause)
 		}
 	}
 }
 
-// work has a batch worked on, and tells the broker what has become of each entry. The error is that of one for which the
-// program had no verdict.
+// work processes a batch and reports the outcome of each message to the broker. It returns the errors of messages that
+// failed without RetryAfter or DeadLetter.
 func (m *member) work(batch []*delivery) error {
 	release := m.keep(batch)
 	var mine []*delivery
@@ -78,7 +78,7 @@ func (m *member) work(batch []*delivery) error {
 	return err
 }
 
-// once hands entries to the program, and notes in their deeds how that ended.
+// runHandler passes messages to the handler and records the results in their tasks.
 func (m *member) once(all []*delivery) {
 	var batch []Received
 	var deeds []*deed
@@ -104,7 +104,7 @@ func (m *member) once(all []*delivery) {
 	if len(batch) == 0 {
 		return
 	}
-	err := m.do(m.working, slices.Clone(batch)) // which the program may sort, or keep
+	err := m.do(m.working, slices.Clone(batch)) // the handler may sort or retain it
 	_, putOff := delayOf(err)
 	for i, d := range deeds {
 		switch {
@@ -125,8 +125,8 @@ func (w *worker) matches(header nats.Header) bool {
 	})
 }
 
-// acknowledge does so even if Work has ended meanwhile. The consumer hears acknowledgements in their order, so that its answer
-// to the last one is for all; one that is lost all the same has its entry come again.
+// acknowledge acknowledges messages, even if Work's context has ended. The consumer processes acknowledgements in
+// order, so its reply to the last one covers all. If one is lost anyway, its message is redelivered.
 func (m *member) acknowledge(done []*delivery) error {
 	acking, cancel := context.WithTimeout(context.Background(), ackPatience)
 	defer cancel()
@@ -136,7 +136,7 @@ func (m *member) acknowledge(done []*delivery) error {
 			answered = append(answered, nats.Context(acking))
 		}
 		if err := d.msg.Ack(answered...); err != nil {
-			return fmt.Errorf("done, but not acknowledged: %w", err)
+			return fmt.Errorf("processed, but not acknowledged: %w", err)
 		}
 	}
 	for _, d := range done {
@@ -149,7 +149,7 @@ func (m *member) acknowledge(done []*delivery) error {
 	return nil
 }
 
-// handBack says when an entry that has failed is to come again, unless that is left to the group.
+// nak schedules the redelivery of a failed message, unless that is left to the group's backoff.
 func (m *member) handBack(d *delivery) error {
 	if delay, ok := delayOf(d.deed.err); ok {
 		// JetStream counts a delay from the end of the ack wait, and then waits for the step of the back-off instead.
@@ -164,7 +164,8 @@ func (m *member) handBack(d *delivery) error {
 	return errors.Join(d.deed.err, m.breakOff(d))
 }
 
-// breakOff lets somebody else have an entry at once, and asks the region not to count this delivery. Plain NATS does.
+// release returns a message for immediate redelivery, and asks the region not to count this delivery, which plain NATS
+// would.
 func (m *member) breakOff(d *delivery) error {
 	if m.consumer.MaxDeliver > 0 {
 		_, _ = m.js.Conn().Request(group.BrokenOff(d.at.stream, m.cfg.Group), fmt.Append(nil, d.at.offset), ackPatience)
@@ -172,11 +173,11 @@ func (m *member) breakOff(d *delivery) error {
 	return d.msg.Nak()
 }
 
-// giveUp has the region make a dead letter of an entry, and tells whether that is stored.
+// deadLetter asks the region to dead-letter a message, and reports whether it was stored.
 func (m *member) giveUp(d *delivery) bool {
 	told := group.GivenUp{Offset: d.at.offset, Deliveries: int(d.meta.NumDelivered), Reason: d.deed.err.Error()}
 	told.Reason = told.Why()
-	request, _ := json.Marshal(told) // text and numbers: can't fail
+	request, _ := json.Marshal(told) // strings and numbers cannot fail
 	answer, err := m.js.Conn().Request(group.GiveUp(d.at.stream, m.cfg.Group), request, ackPatience)
 	if err == nil && len(answer.Data) > 0 {
 		err = errors.New(string(answer.Data))
@@ -187,7 +188,7 @@ func (m *member) giveUp(d *delivery) bool {
 	return err == nil
 }
 
-// keep tells the broker that entries are being worked on, until release is called.
+// keepAlive sends progress acknowledgements for a batch until release is called.
 func (m *member) keep(batch []*delivery) (release func()) {
 	stop := make(chan struct{})
 	var telling sync.WaitGroup
@@ -201,14 +202,14 @@ func (m *member) keep(batch []*delivery) (release func()) {
 			case <-ticker.C:
 			}
 			for _, d := range batch {
-				_ = d.msg.InProgress() // fails on a connection that is gone, and so does the acknowledgement
+				_ = d.msg.InProgress() // on a lost connection the final acknowledgement fails too
 			}
 		}
 	})
 	return func() { close(stop); telling.Wait() }
 }
 
-// patience is how long the broker waits for a word on an entry.
+// minAckWait returns the shortest time after which the broker redelivers a message.
 func (m *member) patience() time.Duration {
 	wait := m.consumer.AckWait
 	for _, step := range m.consumer.BackOff {
@@ -217,7 +218,7 @@ func (m *member) patience() time.Duration {
 	return max(wait, 30*time.Millisecond)
 }
 
-// begin gives d the work on its entry, which is the caller's if nobody has begun it.
+// begin attaches d to the task for its message, and reports whether the caller created the task and must run it.
 func (w *worker) begin(d *delivery) (mine bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -229,7 +230,7 @@ func (w *worker) begin(d *delivery) (mine bool) {
 	return true
 }
 
-// forget has the entry worked on again if it comes again.
+// forget removes the task of d, so that a redelivery is processed again.
 func (w *worker) forget(d *delivery) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -13,11 +13,10 @@ import (
 	"geomq/geo"
 )
 
-// recallBatch is how many keys are asked for at a time.
+// recallBatch is the number of keys fetched per request.
 const recallBatch = 5000
 
-// first tells whether r is the first copy of its key that is read. What is in no
-// CommitLog counts as such.
+// isFirstCopy reports whether r is the first message read with its key. Messages outside of CommitLogs always are.
 func (s *session) first(ctx context.Context, r *Received) (bool, error) {
 	id, err := geo.ParseCommitLog(r.Stream)
 	if err != nil {
@@ -30,7 +29,7 @@ func (s *session) first(ctx context.Context, r *Received) (bool, error) {
 		case dedupe.Fresh:
 			if found.Unsure && time.Since(s.unsure) > time.Minute {
 				s.unsure = time.Now()
-				s.cfg.Logger.Warn("more keys in a few minutes than there is room for; a repeat may pass", "log", r.Stream, "offset", r.Offset)
+				s.cfg.Logger.Warn("too many recent keys for the deduplication cache; a duplicate may be delivered", "log", r.Stream, "offset", r.Offset)
 			}
 			return true, nil
 		case dedupe.Forgotten:
@@ -50,7 +49,7 @@ func (s *session) first(ctx context.Context, r *Received) (bool, error) {
 	}
 }
 
-// fill reads again what a Cursor says was read without saying what it was.
+// fill rereads the keys of ranges that a Cursor covers but has no time index for.
 func (s *session) fill(ctx context.Context) error {
 	for id, trail := range s.unread {
 		end := s.places[id.Stream()].read
@@ -65,8 +64,7 @@ func (s *session) fill(ctx context.Context) error {
 	return nil
 }
 
-// keys hands each entry of a stretch that is still there to each. A region that
-// has not come as far is waited for.
+// keys calls each for every remaining entry of a range. It waits until the region has replicated the range.
 func (s *session) keys(ctx context.Context, stretch dedupe.Stretch, each func(dedupe.Copy)) error {
 	info, err := s.awaitEnd(ctx, stretch)
 	if err != nil {
@@ -75,7 +73,7 @@ func (s *session) keys(ctx context.Context, stretch dedupe.Stretch, each func(de
 	return s.scan(ctx, info, stretch, each)
 }
 
-// sample is keys without waiting: the region may never get what was read elsewhere.
+// sample is like keys but does not wait, because the region may never receive entries that were read elsewhere.
 func (s *session) sample(ctx context.Context, stretch dedupe.Stretch, each func(dedupe.Copy)) error {
 	stream, err := s.js.Stream(ctx, stretch.Log.Stream())
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
@@ -99,7 +97,7 @@ func (s *session) scan(ctx context.Context, info *jetstream.StreamInfo, stretch 
 	})
 }
 
-// awaitEnd waits until the region has all of a stretch.
+// awaitEnd blocks until the region has the whole range.
 func (s *session) awaitEnd(ctx context.Context, stretch dedupe.Stretch) (*jetstream.StreamInfo, error) {
 	for told := false; ; told = true {
 		stream, err := s.js.Stream(ctx, stretch.Log.Stream())
@@ -110,7 +108,7 @@ func (s *session) awaitEnd(ctx context.Context, stretch dedupe.Stretch) (*jetstr
 			return stream.CachedInfo(), nil
 		}
 		if !told {
-			s.cfg.Logger.Warn("waiting until the region has what was read elsewhere before", "log", stretch.Log.Stream(), "offset", stretch.Last)
+			s.cfg.Logger.Warn("waiting for the region to replicate messages that were already read elsewhere", "log", stretch.Log.Stream(), "offset", stretch.Last)
 		}
 		select {
 		case <-ctx.Done():

@@ -58,8 +58,7 @@ func twoReplicas(t *testing.T) (*testBroker, *region, map[string]bool) {
 	return b, r, keys
 }
 
-// TestConsumeThroughCrashes ends the consumer at random and lets the next one go on
-// with what was saved together with the work.
+// The consumer crashes at random, and the next one resumes from the cursor that was stored with the results.
 func TestConsumeThroughCrashes(t *testing.T) {
 	b, _, keys := twoReplicas(t)
 	random := rand.New(rand.NewPCG(geotest.Seed(t), 0))
@@ -87,7 +86,7 @@ func TestConsumeThroughCrashes(t *testing.T) {
 				t.Errorf("%s came twice, the second time at %s %d", r.MsgID, r.Stream, r.Offset)
 			}
 			if r.Offset <= last[r.Stream] {
-				t.Errorf("%s: %d behind %d", r.Stream, r.Offset, last[r.Stream])
+				t.Errorf("%s: %d after %d", r.Stream, r.Offset, last[r.Stream])
 			}
 			worked[r.MsgID], last[r.Stream] = true, r.Offset
 			var err error
@@ -95,10 +94,10 @@ func TestConsumeThroughCrashes(t *testing.T) {
 			return err
 		})
 		if err != nil && !errors.Is(err, crash) {
-			t.Fatalf("begin %d: %v", begins, err)
+			t.Fatalf("run %d: %v", begins, err)
 		}
 		if t.Failed() || begins > 1000 {
-			t.Fatalf("%d of %d keys after %d begins", len(worked), len(keys), begins)
+			t.Fatalf("%d of %d keys after %d runs", len(worked), len(keys), begins)
 		}
 	}
 	for key := range keys {
@@ -108,10 +107,8 @@ func TestConsumeThroughCrashes(t *testing.T) {
 	}
 }
 
-// TestAFirstCopyThatSurfacesLate: a region returns with a message that its
-// producer has sent again elsewhere, when a reader has long been past that, and has
-// been started again since. The copy that was read has a header that travels in
-// front of its body.
+// A region returns with a message that its producer had resent elsewhere, long after a reader processed that copy and
+// restarted. The processed copy has its header stored in the body.
 func TestAFirstCopyThatSurfacesLate(t *testing.T) {
 	b, r, keys := twoReplicas(t)
 	var cursor Cursor
@@ -141,7 +138,7 @@ func TestAFirstCopyThatSurfacesLate(t *testing.T) {
 	}
 }
 
-// TestAFollowerMovesToAnotherRegion where what was an origin is a replica.
+// In the second region, origin and replica have swapped roles.
 func TestAFollowerMovesToAnotherRegion(t *testing.T) {
 	t.Parallel()
 	home, _ := twoOrigins(t)
@@ -174,7 +171,6 @@ func TestAFollowerMovesToAnotherRegion(t *testing.T) {
 	home.start()
 }
 
-// TestACursorOfSomebodyWhoWantedNewEntries names logs that nothing came from.
 func TestACursorOfSomebodyWhoWantedNewEntries(t *testing.T) {
 	b, r := twoOrigins(t)
 	r.replica(south)
@@ -187,7 +183,7 @@ func TestACursorOfSomebodyWhoWantedNewEntries(t *testing.T) {
 	if err := Consume(t.Context(), cfg, func(r Received) error { cursor = r.Cursor(); return nil }); err != nil {
 		t.Fatal(err)
 	}
-	r.apply(west, westEntry(6, "Nats-Msg-Id: id\r\n")) // its key was there before, but nobody has had it
+	r.apply(west, westEntry(6, "Nats-Msg-Id: id\r\n")) // its key existed before, but was never delivered
 	r.apply(south, replicaEntry(1, "x", longAgo))
 	cfg.Cursor, cfg.Max, cfg.Once = cursor, 2, true
 	got := follow(t, cfg)

@@ -20,60 +20,58 @@ import (
 )
 
 const (
-	// ackTimeout is how long an acknowledgement is waited for by default.
+	// ackTimeout is the default acknowledgement timeout.
 	ackTimeout = 5 * time.Second
-	// passingPause parts two tries of what is refused for a moment.
+	// transientRetryDelay is the time before a transiently rejected message is retried.
 	passingPause = 50 * time.Millisecond
 )
 
-// PublishConfig says what to publish.
+// PublishConfig configures Publish.
 type PublishConfig struct {
 	URL string
 	// Subject is the topic; with Key the message goes to Subject.Token(Key).
 	Subject string
 	Key     *string
 	Body    []byte
-	// Header holds further headers. A Nats-Msg-Id among them is kept, which
-	// makes sense for one message only.
+	// Header holds additional headers. A Nats-Msg-Id is used as given, so set one only for a single message.
 	Header map[string][]string
-	// Terms have the messages come later.
+	// Terms make the messages delayed or transactional.
 	Terms Terms
-	// Count is how many messages to publish, 1 if 0; Interval is the time from
-	// the beginning of one to the beginning of the next.
+	// Count is the number of messages, 1 if 0. Interval is the time between the starts of consecutive messages.
 	Count    int
 	Interval time.Duration
 	// AckTimeout is how long to wait for each acknowledgement, 5 s if 0.
 	AckTimeout time.Duration
-	// Confirm waits behind each acknowledgement until so many other regions have the
-	// message, too, for at most ConfirmTimeout, 30 s if 0.
+	// Confirm is the number of other regions that must have each message before the next is sent. ConfirmTimeout bounds
+	// that wait, 30 s if 0.
 	Confirm        int
 	ConfirmTimeout time.Duration
-	// Options are added to the connection's.
+	// Options are additional connection options.
 	Options []nats.Option
 }
 
-// Ack is a log's word that it holds a message.
+// Ack is a log's acknowledgement that it has stored a message.
 type Ack struct {
 	Stream  string
 	Offset  geo.Offset
 	Subject string
 	MsgID   string
-	// Duplicate says that the log already held a message with this id; Offset
-	// is that one's.
+	// Duplicate is true if the log already had a message with this ID. Offset is then that message's offset.
 	Duplicate bool
 	// RTT is the time from sending to the acknowledgement.
 	RTT time.Duration
-	// Held are the regions that have confirmed the message, and Confirming is how
-	// long that took behind the acknowledgement; where it was asked for.
+	// Held lists the regions that confirmed the message, and Confirming is the time from the acknowledgement to the
+	// confirmation. They are set only if a confirmation was requested.
 	Held       []geo.Region
 	Confirming time.Duration
 }
 
-// Publish publishes one message, or Count of them one after the other, and hands
-// each acknowledgement to each, if that isn't nil, whose error ends it. Errors wrap ErrSubject, ErrHeader,
-// ErrDenied, ErrUnreachable, ErrNoLog (no log captures the subject) or ErrNoAck (nobody
-// knows whether the log has the message; sending it again with the id that the
-// error names is safe) or ErrUnconfirmed, or are the log's refusal.
+// Publish publishes cfg.Count messages sequentially. It passes each acknowledgement to each, if that is not nil, and
+// stops if each returns an error.
+//
+// The error is the log's rejection, or wraps ErrSubject, ErrHeader, ErrDenied, ErrUnreachable, ErrNoLog (no log stores
+// the subject), ErrUnconfirmed or ErrNoAck. After ErrNoAck the message may have been stored, and it is safe to resend
+// it with the ID that the error names.
 func Publish(ctx context.Context, cfg PublishConfig, each func(Ack) error) error {
 	cfg.Subject, cfg.Header = cfg.Terms.of(cfg.Subject, cfg.Header)
 	subject, err := cfg.subject()
@@ -117,14 +115,14 @@ func Publish(ctx context.Context, cfg PublishConfig, each func(Ack) error) error
 	return nil
 }
 
-// subject is where the message goes; the error says what can't be sent at all.
+// subject validates the headers and the topic, and returns the message's subject.
 func (c *PublishConfig) subject() (string, error) {
 	for name, values := range c.Header {
 		if name == "" || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r >= 127 || strings.ContainsRune(`:"(),/;<=>?@[\]{}`, r) }) {
-			return "", fmt.Errorf("%w: %q has to be of letters, digits and !#$%%&'*+-.^_`|~", ErrHeader, name)
+			return "", fmt.Errorf("%w: %q may contain only letters, digits and !#$%%&'*+-.^_`|~", ErrHeader, name)
 		}
 		if slices.ContainsFunc(values, func(v string) bool { return strings.ContainsAny(v, "\r\n") }) {
-			return "", fmt.Errorf("%w: the value of %s holds a line break; put it into the body, or escape it", ErrHeader, name)
+			return "", fmt.Errorf("%w: the value of %s contains a line break; put it into the body, or escape it", ErrHeader, name)
 		}
 	}
 	if c.Key != nil {
@@ -133,8 +131,7 @@ func (c *PublishConfig) subject() (string, error) {
 	return c.Subject, CheckTopic(c.Subject)
 }
 
-// publishOne sends a message until it is acknowledged, or refused for a reason that doesn't
-// pass by, for at most AckTimeout.
+// publishOne sends a message, retrying transient rejections for up to AckTimeout.
 func publishOne(ctx context.Context, js jetstream.JetStream, subject string, cfg *PublishConfig, options ...jetstream.PublishOpt) (Ack, error) {
 	msg, err := newMessage(subject, cfg)
 	if err != nil {
@@ -165,8 +162,7 @@ func publishOne(ctx context.Context, js jetstream.JetStream, subject string, cfg
 	return ack, nil
 }
 
-// newMessage gives every message headers of its own, since nats.go writes into
-// them.
+// newMessage copies the headers, because nats.go modifies them.
 func newMessage(subject string, cfg *PublishConfig) (*nats.Msg, error) {
 	msg := nats.NewMsg(subject)
 	msg.Data = cfg.Body
@@ -176,14 +172,14 @@ func newMessage(subject string, cfg *PublishConfig) (*nats.Msg, error) {
 	if msg.Header.Get(entry.MessageID) == "" {
 		id, err := uuid.NewV7()
 		if err != nil {
-			return nil, fmt.Errorf("make a message id: %w", err)
+			return nil, fmt.Errorf("generate a message id: %w", err)
 		}
 		msg.Header.Set(entry.MessageID, id.String())
 	}
 	return msg, nil
 }
 
-// beat keeps the time between messages.
+// pacer spaces messages by an interval.
 type beat struct{ ticker *time.Ticker }
 
 func newBeat(interval time.Duration) *beat {

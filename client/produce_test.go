@@ -63,8 +63,7 @@ func TestPublishingAgainWithTheSameIDIsRecognised(t *testing.T) {
 	}
 }
 
-// refusing answers messages with JetStream's refusals, one after the other, and then stores
-// them. An empty one is an acknowledgement.
+// rejecting replies to messages with the given JetStream errors in order, and then acknowledges them.
 func (r *region) refusing(subject string, refusals ...string) {
 	r.t.Helper()
 	_, err := r.nc.Subscribe(subject, func(m *nats.Msg) {
@@ -88,8 +87,7 @@ const (
 	headerful = `{"code":400,"err_code":10097,"description":"header size exceeds maximum allowed of 64k"}`
 )
 
-// What is refused for a moment is sent again; whoever gives up on a message that is in
-// process is told that it may be stored.
+// If the caller gives up while the ID is still in process, the error says that the message may have been stored.
 func TestRefusalsThatPassBy(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		f := newFrozen(t, "ORDERS@us-east")
@@ -111,7 +109,7 @@ func refusalsPassBy(t *testing.T, r *region, options ...nats.Option) {
 		defer cancel()
 		_, produced := p.Produce(ctx, Message{Subject: subject})
 		if subject == "never.x" && ctx.Err() != nil {
-			t.Error("a message is sent again that no log takes")
+			t.Error("a permanently rejected message was retried")
 		}
 		published := Publish(t.Context(), PublishConfig{URL: url, Subject: subject, AckTimeout: patience, Options: options}, func(Ack) error { return nil })
 		for how, err := range map[string]error{"Produce": produced, "Publish": published} {
@@ -129,7 +127,7 @@ func TestWhatIsWrongWithPublishing(t *testing.T) {
 	if _, err := r.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "SMALL@us-east", Subjects: []string{"small.>"}, MaxMsgSize: 10}); err != nil {
 		t.Fatal(err)
 	}
-	deaf, err := r.nc.SubscribeSync("deaf.>") // takes messages and never answers
+	deaf, err := r.nc.SubscribeSync("deaf.>") // receives messages and never replies
 	if err != nil {
 		t.Fatal(err)
 	}

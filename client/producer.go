@@ -17,56 +17,52 @@ import (
 	"geomq/geo/sleep"
 )
 
-// ProducerConfig says where a Producer publishes.
+// ProducerConfig configures a Producer.
 type ProducerConfig struct {
-	// URL is the address of a broker or gateway, or several parted by commas, of
-	// one region or of many. The first one that answers is used until it fails, or one
-	// in front of it is well again.
+	// URL is a comma-separated list of broker or gateway addresses, in one or more regions. The first reachable address
+	// is used until it fails or an earlier one recovers.
 	URL string
-	// Stay keeps the Producer at an address for as long as that serves.
+	// Stay disables failback: the Producer uses an address until it fails.
 	Stay bool
-	// AckTimeout is how long an address may take to acknowledge a message before
-	// that is sent again by the next one, 5 s if 0. One that gives no sign of life for
-	// 3 s is given up before.
+	// AckTimeout is how long to wait for an acknowledgement before retrying at the next address, 5 s if 0. An address
+	// that sends nothing at all for 3 s is abandoned sooner.
 	AckTimeout time.Duration
-	// UnderWay is how many messages of ProduceAsync may be under way, 4,000 if 0.
+	// UnderWay is the maximum number of ProduceAsync messages in flight, 4,000 if 0.
 	UnderWay int
-	// Logger is told when an address is lost, and where producing goes on; nil is silent.
+	// Logger receives messages about lost connections and failovers. If nil, they are discarded.
 	Logger *slog.Logger
 	Hooks  Hooks
-	// Options are added to the connections'.
+	// Options are additional connection options.
 	Options []nats.Option
 }
 
-// Message is what a program publishes.
+// Message is a message to publish.
 type Message struct {
 	// Subject is the topic; with Key the message goes to Subject.Token(Key).
 	Subject string
 	Key     *string
 	Body    []byte
-	// Header holds further headers. A Nats-Msg-Id among them is the message's
-	// idempotency key; without one it gets a UUIDv7.
+	// Header holds additional headers. Nats-Msg-Id is the idempotency key; if it is missing, a UUIDv7 is generated.
 	Header map[string][]string
-	// Terms have it come later.
+	// Terms make the message delayed or transactional.
 	Terms Terms
 }
 
-// Producer publishes messages through outages of a broker and of a region. Any
-// number of goroutines may use it; messages that one of them produces one after
-// the other keep their order within a log.
+// Producer publishes messages, and fails over when a broker or a region goes down. It is safe for concurrent use.
+// Messages that one goroutine produces keep their order within a log.
 type Producer struct {
 	cfg   ProducerConfig
 	doors []*door
-	// first is the door to begin with.
+	// active is the index of the endpoint to try first.
 	first atomic.Int64
-	// used is the line that took a message last.
+	// used is the connection that last stored a message.
 	used atomic.Pointer[line]
-	// flow is what ProduceAsync has under way.
+	// pipeline holds the messages of ProduceAsync.
 	flow flow
 }
 
-// NewProducer connects to the first address that answers. The error wraps
-// ErrUnreachable. Whoever calls it closes the Producer.
+// NewProducer connects to the first reachable address. The error wraps ErrUnreachable. The caller must close the
+// Producer.
 func NewProducer(ctx context.Context, cfg ProducerConfig) (*Producer, error) {
 	if cfg.AckTimeout <= 0 {
 		cfg.AckTimeout = ackTimeout
@@ -77,9 +73,9 @@ func NewProducer(ctx context.Context, cfg ProducerConfig) (*Producer, error) {
 		p.doors = append(p.doors, newDoor(address, &p.cfg, func() { p.passBy(i) }))
 	}
 	p.flow.start(p)
-	err := p.enter(ctx, addressPatience) // who takes longer is passed by
+	err := p.enter(ctx, addressPatience) // skip slow addresses
 	if err != nil {
-		err = p.enter(ctx, time.Hour) // nats.go gives up before
+		err = p.enter(ctx, time.Hour) // nats.go times out sooner
 	}
 	if err != nil {
 		p.Close()
@@ -91,7 +87,7 @@ func NewProducer(ctx context.Context, cfg ProducerConfig) (*Producer, error) {
 	return p, nil
 }
 
-// enter opens the first door that opens in time.
+// connectFirst activates the first endpoint that connects within timeout.
 func (p *Producer) enter(ctx context.Context, patience time.Duration) error {
 	var failed []error
 	for i, d := range p.doors {
@@ -106,8 +102,8 @@ func (p *Producer) enter(ctx context.Context, patience time.Duration) error {
 	return errors.Join(failed...)
 }
 
-// passBy has everybody begin with the next address instead of this one, and connects to it
-// whether somebody waits or not: who has short deadlines never waits long enough.
+// failOver activates the address after at. It starts connecting even if no call is waiting, because callers with short
+// deadlines would never wait long enough.
 func (p *Producer) passBy(at int) {
 	next := (at + 1) % len(p.doors)
 	if p.doors[at].closing.Err() == nil && p.first.CompareAndSwap(int64(at), int64(next)) {
@@ -115,17 +111,15 @@ func (p *Producer) passBy(at int) {
 	}
 }
 
-// Produce publishes m and returns once a log has acknowledged it. As long as none
-// has, and ctx lives, it sends m again under the same key, by one address after
-// the other: so m may come to stand in the logs of two regions, where Consume and
-// the merged view see it once. ctx should have a deadline.
+// Produce publishes m and blocks until a log has acknowledged it. Until then it retries with the same idempotency key
+// at each address in turn, so ctx should have a deadline. A retried message may be stored in two regions' logs; Consume
+// and the merged view deliver it once.
 //
-// Errors wrap ErrSubject, ErrHeader, ErrDenied or ErrClosed; ErrNoLog, where every answer
-// until ctx ended was that no log takes the subject; ErrNoAck, where m may be in a log:
-// calling Produce again with the Nats-Msg-Id of the Ack is safe; or are a log's refusal,
-// which would be the same again. An error that does not wrap ErrNoAck means that m was not stored.
-// One that does may also wrap the refusal of a later attempt, so check for ErrNoAck first.
-// To retry a message with Terms, see Drop.
+// The error is a log's permanent rejection, or wraps ErrSubject, ErrHeader, ErrDenied, ErrClosed, ErrNoLog or ErrNoAck.
+// ErrNoLog means that every reply until ctx ended was that no log stores the subject. ErrNoAck means that m may have
+// been stored, and it is safe to call Produce again with the Nats-Msg-Id of the Ack. An error that does not wrap
+// ErrNoAck means that m was not stored. One that does may also wrap the rejection of a later attempt, so check for
+// ErrNoAck first. To retry a message with Terms, see Drop.
 func (p *Producer) Produce(ctx context.Context, m Message) (Ack, error) {
 	done := p.cfg.Hooks.produce(ctx, &m)
 	cfg, ack, err := p.ready(m)
@@ -138,7 +132,8 @@ func (p *Producer) Produce(ctx context.Context, m Message) (Ack, error) {
 	return ack, err
 }
 
-// ready is a message with its key, under which it may be sent any number of times. The Ack says what is known of it so far.
+// prepare validates m and assigns its idempotency key, so that it can be resent safely. The Ack has the subject and the
+// ID.
 func (p *Producer) ready(m Message) (cfg PublishConfig, ack Ack, err error) {
 	cfg = PublishConfig{Key: m.Key, Body: m.Body, AckTimeout: p.cfg.AckTimeout}
 	cfg.Subject, cfg.Header = m.Terms.of(m.Subject, maps.Clone(m.Header))
@@ -151,7 +146,7 @@ func (p *Producer) ready(m Message) (cfg PublishConfig, ack Ack, err error) {
 	return cfg, ack, err
 }
 
-// deliver sends a message to one address after the other. doubt says that it may be in a log already.
+// deliver sends a message to each address in turn. indeterminate is true if an earlier attempt may have stored it.
 func (p *Producer) deliver(ctx context.Context, cfg *PublishConfig, ack Ack, doubt bool) (Ack, error) {
 	for at, tries := int(p.first.Load()), 1; ; at, tries = (at+1)%len(p.doors), tries+1 {
 		cfg.markRetry(doubt)
@@ -171,7 +166,7 @@ func (p *Producer) deliver(ctx context.Context, cfg *PublishConfig, ack Ack, dou
 	}
 }
 
-// doubtful is err, which says that the message may be in a log if that is so.
+// withNoAck wraps ErrNoAck around err if an earlier attempt may have stored the message.
 func doubtful(err error, ack Ack, doubt bool) error {
 	if doubt && !errors.Is(err, ErrNoAck) {
 		return fmt.Errorf("%w for message %s to %s, which an earlier attempt may have stored; the last attempt: %w", ErrNoAck, ack.MsgID, ack.Subject, err)
@@ -191,23 +186,24 @@ func firstFailure(first, next error) error {
 	return first
 }
 
-// taken notes where a message was taken. What an address still acknowledges that the Producer has left is no news.
+// recordAck records the connection that stored a message, and reports a move if it changed. It ignores late
+// acknowledgements from an address that the Producer has left.
 func (p *Producer) taken(at int, by *line, ack Ack) {
 	before := p.used.Load()
 	if before != by && int(p.first.Load()) == at && p.used.CompareAndSwap(before, by) && before.broker != by.broker {
-		p.cfg.Logger.Info("producing goes on at another address", "address", by.broker.Address, "log", ack.Stream)
+		p.cfg.Logger.Info("producer switched to another address", "address", by.broker.Address, "log", ack.Stream)
 		p.cfg.Hooks.move(before.broker, by.broker)
 	}
 }
 
-// identify gives every message of c the same id, unless it has one.
+// identify returns the message ID of c, generating one if necessary.
 func (c *PublishConfig) identify() (string, error) {
 	if ids := c.Header[entry.MessageID]; len(ids) > 0 && ids[0] != "" {
 		return ids[0], nil
 	}
 	id, err := uuid.NewV7()
 	if err != nil {
-		return "", fmt.Errorf("make a message id: %w", err)
+		return "", fmt.Errorf("generate a message id: %w", err)
 	}
 	if c.Header == nil {
 		c.Header = map[string][]string{}

@@ -35,7 +35,7 @@ func producer(t *testing.T, cfg ProducerConfig) *Producer {
 	return p
 }
 
-// TestAProducerGoesOnInAnotherRegion, and comes home when that one fails as well.
+// The producer returns to the first region when the second one fails too.
 func TestAProducerGoesOnInAnotherRegion(t *testing.T) {
 	home, away := twoRegions(t)
 	p := producer(t, ProducerConfig{URL: home.url() + ", " + away.url()})
@@ -60,7 +60,7 @@ func TestAProducerGoesOnInAnotherRegion(t *testing.T) {
 	away.start()
 }
 
-// deaf is a connection that breaks when the answer to a message comes.
+// ackDroppingConn breaks when the reply to a certain message arrives.
 type deaf struct {
 	net.Conn
 	word []byte
@@ -93,8 +93,7 @@ func (d deafDialer) Dial(network, address string) (net.Conn, error) {
 	return &deaf{c, []byte(d.word), new(atomic.Bool)}, nil
 }
 
-// TestALostAcknowledgement puts a message into two regions' logs under one key, and
-// a consumer of both sees it once.
+// The message is stored in both regions under one key, and a consumer of both receives it once.
 func TestALostAcknowledgement(t *testing.T) {
 	home, away := twoRegions(t)
 	dialer := deafDialer{port: fmt.Sprint(home.port), word: "pay 12"}
@@ -121,7 +120,7 @@ func TestALostAcknowledgement(t *testing.T) {
 
 func second[T any](_ T, err error) error { return err }
 
-// betweenTries is a time limit that ends, in fake time, while no try is under way: of that one nobody would know.
+// deadlineBetweenRetries expires, in fake time, while no attempt is in flight. Otherwise the outcome would be unknown.
 const betweenTries = 5*sessionPause + sessionPause/2
 
 func TestAProducerFindsNoLog(t *testing.T) {
@@ -160,8 +159,8 @@ func TestWhatAProducerGivesUp(t *testing.T) {
 		want string
 	}{
 		"a roll-up":        {second(p.Produce(ctx, Message{Subject: "orders.x", Header: map[string][]string{"Nats-Rollup": {"all"}}})), "rollup not permitted"},
-		"a line break":     {second(p.Produce(ctx, Message{Subject: "orders.x", Header: map[string][]string{"Note": {"a\nb"}}})), "the value of Note holds a line break"},
-		"no message's Ack": {second(p.Confirm(ctx, Ack{}, 1)), "not confirmed by other regions: the Ack is that of no message"},
+		"a line break":     {second(p.Produce(ctx, Message{Subject: "orders.x", Header: map[string][]string{"Note": {"a\nb"}}})), "the value of Note contains a line break"},
+		"no message's Ack": {second(p.Confirm(ctx, Ack{}, 1)), "not confirmed by other regions: the Ack is empty"},
 		"no group":         {Work(ctx, WorkConfig{URL: home.url()}, nil), `no consumer group can be named ""`},
 		"a blank group":    {Work(ctx, WorkConfig{URL: home.url(), Group: " "}, nil), `no consumer group can be named " "`},
 	} {
@@ -170,15 +169,15 @@ func TestWhatAProducerGivesUp(t *testing.T) {
 		}
 	}
 	if took := time.Since(began); took > deadline/2 {
-		t.Errorf("what lasts was known after %v", took)
+		t.Errorf("the permanent errors took %v", took)
 	}
 	if err := Publish(ctx, PublishConfig{URL: home.url(), Subject: "orders.x"}, nil); err != nil {
-		t.Errorf("nobody wants the acknowledgement: %v", err)
+		t.Errorf("with a nil callback: %v", err)
 	}
 	home.stop()
 	defer home.start()
 	if _, err := NewProducer(t.Context(), ProducerConfig{URL: home.url()}); !errors.Is(err, ErrUnreachable) {
-		t.Errorf("nobody there: %v", err)
+		t.Errorf("with the broker down: %v", err)
 	}
 	p.Close()
 	p.Close()

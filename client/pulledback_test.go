@@ -11,8 +11,7 @@ import (
 	"geomq/geo/entry"
 )
 
-// fence makes east's stream take nothing but what is pulled back, and announces
-// what that is; unfence gives its topics back.
+// fence makes east's stream accept only restored entries, and records their range. unfence restores its topics.
 func (r *region) fence(escaped string) {
 	r.t.Helper()
 	ingest := ingestOf(east)
@@ -44,7 +43,7 @@ func pulledBack(offset geo.Offset) entry.Entry {
 	return e
 }
 
-// imitate publishes as a producer who knows how entries are escaped.
+// imitate publishes an ordinary message that looks like an escaped entry.
 func (r *region) imitate(e entry.Entry) {
 	r.t.Helper()
 	_, block, body := e.Stored(nil)
@@ -57,9 +56,8 @@ func (r *region) imitate(e entry.Entry) {
 	}
 }
 
-// TestAnOriginThatPulledBackItsTail is read by somebody who has been there all the
-// time and by somebody who comes later: what was pulled back reads as it was sent,
-// a producer's imitation as just that, and fillers not at all.
+// For both a running reader and a new one, restored entries appear as they were sent, imitations are not unescaped, and
+// placeholders are skipped.
 func TestAnOriginThatPulledBackItsTail(t *testing.T) {
 	b := newBroker(t)
 	r := b.region()
@@ -75,7 +73,7 @@ func TestAnOriginThatPulledBackItsTail(t *testing.T) {
 		case got.Damage != nil || got.Replica || got.Origin != "us-east":
 			t.Errorf("%+v", got)
 		case escaped && (got.MsgID != "id" || len(got.Header) != 1 || got.Subject != "orders.back" || !got.Time.Equal(sent.When())):
-			t.Errorf("pulled back, and not as it was sent: %+v", got)
+			t.Errorf("a restored entry differs from the original: %+v", got)
 		case !escaped && (got.MsgID != "" || got.Time.Year() < 2024):
 			t.Errorf("a producer's entry was unescaped: %+v", got)
 		case (got.Offset == 2 || got.Offset == 7) && got.Header.Get("Geomq-Time") == "":
@@ -113,7 +111,6 @@ func TestAnOriginThatPulledBackItsTail(t *testing.T) {
 	}
 }
 
-// TestMetadataThatNobodyCanRead ends the following: nothing is guessed.
 func TestMetadataThatNobodyCanRead(t *testing.T) {
 	b := newBroker(t)
 	r := b.region()

@@ -12,27 +12,25 @@ import (
 )
 
 const (
-	// A broker is asked for a sign of life each heartbeat, and given up after three, as
-	// links do.
+	// The broker is pinged once per interval, and is considered lost after three intervals without data, as on links.
 	heartbeat   = time.Second
 	missedBeats = 2
 )
 
-// errSilent ends a connection whose broker stands still.
-var errSilent = errors.New("the broker gives no sign of life")
+// errStalled ends a connection to a broker that has stopped responding.
+var errSilent = errors.New("the broker is not responding")
 
-// pulse has a connection end when its broker stands still or can't be reached any more,
-// which TCP would not notice for minutes. Whatever comes is a sign of life: on a narrow
-// path the answer to a ping stands behind large entries.
+// liveness closes a connection whose broker has stalled or become unreachable, which TCP would take minutes to detect.
+// Any received data counts as a response, because on a slow network a pong may be queued after large messages.
 type pulse struct {
 	dialer  nats.CustomDialer
 	silence time.Duration
-	// patient is until when silence means nothing, in Unix nanoseconds.
+	// graceUntil suspends the timeout until this time, in Unix nanoseconds.
 	patient atomic.Int64
 }
 
-// pulsing are the options that a connection has for it, in front of the caller's, and the
-// last one, which goes by what the caller has set.
+// options surrounds the caller's options with the default ping settings and a final option that installs the check with
+// the effective settings.
 func (p *pulse) pulsing(options []nats.Option) []nats.Option {
 	all := append([]nats.Option{nats.PingInterval(heartbeat), nats.MaxPingsOutstanding(missedBeats)}, options...)
 	return append(all, p.watch)
@@ -51,7 +49,7 @@ func (p *pulse) watch(o *nats.Options) error {
 	return nil
 }
 
-// plainDialer is what nats.go would take by itself.
+// plainDialer returns the dialer that nats.go would use by default.
 func plainDialer(o *nats.Options) *net.Dialer {
 	// One name may have several addresses, which nats.go tries in turn.
 	tcp := net.Dialer{Timeout: o.Timeout / 2}
@@ -64,10 +62,10 @@ func plainDialer(o *nats.Options) *net.Dialer {
 	return &tcp
 }
 
-// allow has silence mean nothing for a while, as something large is on its way out.
+// extend suspends the timeout for d, while a large message is being sent.
 func (p *pulse) allow(d time.Duration) { p.patient.Store(time.Now().Add(d).UnixNano()) }
 
-// Dial is for nats.go.
+// Dial implements nats.CustomDialer.
 func (p *pulse) Dial(network, address string) (net.Conn, error) {
 	conn, err := p.dialer.Dial(network, address)
 	if err != nil {
@@ -76,22 +74,22 @@ func (p *pulse) Dial(network, address string) (net.Conn, error) {
 	return &heard{Conn: conn, pulse: p}, nil
 }
 
-// SkipTLSHandshake is for nats.go.
+// SkipTLSHandshake forwards the optional method that nats.go checks for.
 func (p *pulse) SkipTLSHandshake() bool {
 	own, ok := p.dialer.(interface{ SkipTLSHandshake() bool })
 	return ok && own.SkipTLSHandshake()
 }
 
-// heard is a connection that closes itself after too long a silence.
+// livenessConn is a connection that closes itself after the idle timeout.
 type heard struct {
 	net.Conn
 	pulse *pulse
-	// connected is set once nats.go has no deadline of its own any more.
+	// connected is set once nats.go has cleared its own connect deadline.
 	connected atomic.Bool
 }
 
-// SetDeadline is what nats.go calls when it begins to connect, and with no time at the end,
-// when its reading goroutine may be at work already.
+// SetDeadline is called by nats.go when it starts connecting, and with the zero time when it has connected. Its read
+// loop may already be running by then.
 func (h *heard) SetDeadline(t time.Time) error {
 	if err := h.Conn.SetDeadline(t); err != nil || !t.IsZero() {
 		return err
@@ -100,8 +98,8 @@ func (h *heard) SetDeadline(t time.Time) error {
 	return h.Conn.SetReadDeadline(time.Now().Add(h.pulse.silence))
 }
 
-// Read closes the connection by itself, since nats.go may be writing to a broker that takes
-// nothing, and would not get to it.
+// Read closes the connection on a timeout, because nats.go may be blocked writing to the stalled broker and unable to
+// close it.
 func (h *heard) Read(b []byte) (int, error) {
 	for {
 		if h.connected.Load() {

@@ -13,10 +13,9 @@ import (
 	"geomq/geo/entry"
 )
 
-// Received is one entry as a reader sees it, the same in every region but for
-// Replica and Arrived.
+// Received is a message as a reader receives it. Except for Replica and Arrived, it is the same in every region.
 type Received struct {
-	// Origin is empty for a stream that is not named like a CommitLog.
+	// Origin is empty if the stream is not a CommitLog.
 	Origin  geo.Region
 	Stream  string
 	Offset  geo.Offset
@@ -25,25 +24,23 @@ type Received struct {
 	// of the subject, unescaped so that it equals Message.Key. It is the whole subject if the log has no such option or only
 	// one queue. It is empty if the message lacks that header or token, or if the region only holds replicas of the log.
 	Key string
-	// Header holds the producer's headers. Names keep their spelling, the order
-	// between names is lost.
+	// Header holds the producer's headers. The case of names is preserved, but not their order.
 	Header nats.Header
-	// HeaderBlock is set instead of Header where the producer's header block is
-	// none that NATS' client can take apart.
+	// HeaderBlock is set instead of Header if nats.go cannot parse the producer's header block.
 	HeaderBlock []byte
 	Body        []byte
 	MsgID       string
-	// Time is when the origin stored the entry, Arrived when it was received
-	// here; both clocks are read, so Age may be off by their difference.
+	// Time is when the origin stored the message, and Arrived when this client received it. They come from different
+	// clocks, so Age includes their skew.
 	Time    time.Time
 	Arrived time.Time
-	// Replica says that it was read from another region's replica.
+	// Replica is true if the message was read from a replica rather than its origin.
 	Replica bool
-	// Damage is set where a replica holds something that geomq did not write
-	// there; the entry is shown as it is stored. It wraps entry.ErrStored.
+	// Damage is set if a replica holds a message that geomq did not write. The message is then delivered as stored.
+	// Damage wraps entry.ErrStored.
 	Damage error
-	// Deliveries is how often this region has handed the entry to members of the group, this time
-	// included; 0 outside of Work. The region that takes the work over counts anew, and may begin with 2.
+	// Deliveries is the number of times that this region has delivered the message to the group, including this one, or
+	// 0 outside of Work. After a failover the count restarts, possibly at 2.
 	Deliveries int
 
 	ctx    context.Context
@@ -51,16 +48,15 @@ type Received struct {
 	kept   time.Time // when the region that it was read from stored it
 }
 
-// Age is the time from the origin's storing to the arrival here.
+// Age returns the time from when the origin stored the message until it arrived here.
 func (r Received) Age() time.Duration { return r.Arrived.Sub(r.Time) }
 
-// Context is the one to work on r in: that of the call that reads it, with what Hooks.Receive has added, such as a span.
+// Context returns the context for processing r: that of the reading call, plus anything that Hooks.Receive added, such
+// as a span.
 func (r Received) Context() context.Context { return cmp.Or(r.ctx, context.Background()) }
 
-// Cursor says how far everything was read when r was handed over, r included:
-// FollowConfig.Cursor goes on behind it. It has a few kilobytes per CommitLog
-// where each key is wanted once, and is only for the function that r was handed
-// to, or the turn of the loop, while that runs.
+// Cursor returns the read position just after r, for use as FollowConfig.Cursor. With deduplication it takes a few
+// kilobytes per CommitLog. It may be called only during the callback or loop iteration that received r.
 func (r Received) Cursor() Cursor {
 	if r.cursor == nil {
 		return nil
@@ -68,7 +64,7 @@ func (r Received) Cursor() Cursor {
 	return r.cursor()
 }
 
-// receive makes a Received of what a stream delivered.
+// receive converts a stream's message to a Received.
 func receive(ctx context.Context, s source, m ordered.Message, now time.Time) (Received, error) {
 	r := Received{
 		Origin: s.origin, Stream: s.stream, Replica: s.replica,
@@ -89,7 +85,7 @@ func receive(ctx context.Context, s source, m ordered.Message, now time.Time) (R
 	return r, nil
 }
 
-// restore shows what the producer sent in place of what is stored.
+// restore replaces the stored form with the message as the producer sent it.
 func (r *Received) restore(e entry.Entry) {
 	r.Subject, r.Time, r.Body, r.Header = string(e.Subject), e.When(), e.Body, nil
 	if e.Header == nil {

@@ -14,7 +14,7 @@ import (
 	"geomq/geo/refusals"
 )
 
-// refusalOf says what it means that a message was not taken. What is no refusal is Trouble.
+// refusalOf classifies a publish error. Errors other than rejections are refusals.Trouble.
 func refusalOf(err error) refusals.Kind {
 	var answer *jetstream.APIError
 	switch {
@@ -26,23 +26,23 @@ func refusalOf(err error) refusals.Kind {
 	return refusals.Trouble
 }
 
-// whatToDo is about messages that no log takes.
+// rejectionHint returns advice for a permanently rejected message.
 func whatToDo(err error) string {
 	var answer *jetstream.APIError
 	switch {
 	case errors.Is(err, nats.ErrMaxPayload), errors.As(err, &answer) && answer.ErrorCode == refusals.TooLarge:
-		return "; publish less at a time, or have the region take more (broker.max_payload)"
+		return "; publish smaller messages, or raise broker.max_payload"
 	case answer != nil && answer.ErrorCode == refusals.LargeHeader:
-		return "; put what is large into the body"
+		return "; move large values into the body"
 	}
 	return ""
 }
 
-// denied is err, or that the broker doesn't permit what has to do with subject: it leaves
-// such requests unanswered, and says so beside.
+// denied returns ErrDenied if the broker has reported a permission violation for subject, and err otherwise. The broker
+// does not reply to forbidden requests, and reports them asynchronously.
 func denied(nc *nats.Conn, subject string, err error) error {
 	if last := nc.LastError(); err != nil && errors.Is(last, nats.ErrPermissionViolation) && strings.Contains(last.Error(), subject) {
-		return fmt.Errorf("%w: %w; connect as a user with that right, or have it granted", ErrDenied, last)
+		return fmt.Errorf("%w: %w; connect as a user with that permission, or ask for it", ErrDenied, last)
 	}
 	return err
 }
@@ -65,8 +65,8 @@ func CheckRight(ctx context.Context, nc *nats.Conn, subject string) error {
 	return fmt.Errorf("%w: %s", ErrDenied, reply.Data)
 }
 
-// explainPublish says what a failed publish means for the message. ctx is what it was
-// waited for.
+// explainPublish converts a publish error into one that says whether the message may have been stored. ctx is the
+// context of the attempt.
 func explainPublish(ctx context.Context, nc *nats.Conn, err error, ack Ack) error {
 	err = denied(nc, `"`+ack.Subject+`"`, err)
 	var answer *jetstream.APIError
@@ -74,17 +74,17 @@ func explainPublish(ctx context.Context, nc *nats.Conn, err error, ack Ack) erro
 	case errors.Is(err, jetstream.ErrNoStreamResponse), errors.Is(err, nats.ErrNoResponders):
 		return NoLogFor(ack.Subject)
 	case errors.As(err, &answer) && answer.ErrorCode != refusals.InProcess, refusalOf(err) == refusals.Final:
-		return fmt.Errorf("publish to %s: the message is not taken: %w%s", ack.Subject, err, whatToDo(err))
+		return fmt.Errorf("publish to %s: the message was rejected: %w%s", ack.Subject, err, whatToDo(err))
 	case ctx.Err() != nil && answer == nil:
 		err = context.Cause(ctx)
 	}
 	return fmt.Errorf("%w for a message to %s (%w): it may be in the log; sending it again with Nats-Msg-Id %s is safe within the log's duplicate window", ErrNoAck, ack.Subject, err, ack.MsgID)
 }
 
-// NoLogFor is the error for a subject that nothing captures; it wraps ErrNoLog.
+// NoLogFor returns the error for a subject that no log stores. It wraps ErrNoLog.
 func NoLogFor(subject string) error {
 	if topic, waits := strings.CutPrefix(subject, later.Before); waits {
-		return fmt.Errorf("%w has messages to %q wait, or the one that does is closed to producers for now: that takes the option later of the log; see topics and states with: geomq log ls", ErrNoLog, topic)
+		return fmt.Errorf("%w accepts delayed messages to %q, or the one that does is temporarily closed to producers; delayed messages need the log option \"later\"; see topics and states with: geomq log ls", ErrNoLog, topic)
 	}
-	return fmt.Errorf("%w captures subject %q, or the log that does is closed to producers for now; see topics and states with: geomq log ls", ErrNoLog, subject)
+	return fmt.Errorf("%w captures subject %q, or the log that does is temporarily closed to producers; see topics and states with: geomq log ls", ErrNoLog, subject)
 }

@@ -6,17 +6,18 @@ import (
 	"time"
 )
 
-// RetryAfter is an error for Work's do: the entry comes again after delay, in place of the group's back-off. That delivery
-// counts for --max-deliver as any other. A region that takes the work over meanwhile doesn't wait.
+// RetryAfter returns an error for Work's handler that redelivers the message after delay instead of the group's
+// backoff. The redelivery counts towards --max-deliver. After a failover, the new region does not wait for the delay.
 func RetryAfter(delay time.Duration, err error) error {
 	return &verdict{err: err, delay: max(delay, 0)}
 }
 
-// DeadLetter is an error for Work's do: the entry can never be done, and becomes a dead letter now, with err as its reason. Only
-// groups with --max-deliver have dead letters. Where none can be made, the Logger is told why, and the entry comes again.
+// DeadLetter returns an error for Work's handler that dead-letters the message immediately, with err as the reason.
+// Only groups with --max-deliver have a dead-letter log. If the dead letter cannot be stored, the reason is logged and
+// the message is redelivered.
 func DeadLetter(err error) error { return &verdict{err: err, dead: true} }
 
-// verdict is an error that says what becomes of its entry.
+// handlerError is an error that determines what happens to its message.
 type verdict struct {
 	err   error
 	delay time.Duration
@@ -28,14 +29,14 @@ func (v *verdict) Error() string {
 	case v.err != nil:
 		return v.err.Error()
 	case v.dead:
-		return "it was given up"
+		return "dead-lettered by the handler"
 	}
-	return fmt.Sprint("it is put off for ", v.delay)
+	return fmt.Sprint("retry after ", v.delay)
 }
 
 func (v *verdict) Unwrap() error { return v.err }
 
-// delayOf is that of an error of RetryAfter.
+// delayOf returns the delay of an error from RetryAfter.
 func delayOf(err error) (delay time.Duration, ok bool) {
 	v, ok := errors.AsType[*verdict](err)
 	if !ok || v.dead {
@@ -44,7 +45,7 @@ func delayOf(err error) (delay time.Duration, ok bool) {
 	return v.delay, true
 }
 
-// isDead tells whether an error is one of DeadLetter.
+// isDeadLetter reports whether err comes from DeadLetter.
 func isDead(err error) bool {
 	v, ok := errors.AsType[*verdict](err)
 	return ok && v.dead

@@ -16,29 +16,27 @@ import (
 	"geomq/geo"
 )
 
-// errLost ends a session whose connection is gone.
-var errLost = errors.New("the connection is lost")
+// errLost ends a session whose connection was lost.
+var errLost = errors.New("connection lost")
 
-// session is one connection of a follower. It is never opened again by itself:
-// behind the same address may be another region the next time, where an origin's
-// log is a replica and the other way round.
+// session is one connection of a follower. It never reconnects, because the same address may lead to another region
+// next time, where origins and replicas have swapped roles.
 type session struct {
 	*follower
 	js       jetstream.JetStream
 	received chan Received
-	// found are CommitLogs that have appeared.
+	// found receives newly discovered CommitLogs.
 	found chan source
-	// failed is why a reader can't go on.
+	// failed receives the error of a reader that cannot continue.
 	failed  chan error
 	readers sync.WaitGroup
 
 	mu       sync.Mutex
-	followed map[string]*reading // by stream, those that have a reader
-	gone     map[string]bool     // streams that were removed while they were read
+	followed map[string]*reading // active readers by stream
+	gone     map[string]bool     // streams that were deleted while being read
 }
 
-// session follows over one connection. final says that the following is over, with
-// err as its result.
+// session reads over one connection. If final is true, Follow must return err.
 func (f *follower) session(ctx context.Context, each func(Received) error) (final bool, err error) {
 	nc, err := f.picker.connect(ctx, f.cfg.URL, "geomq sub", f.cfg.Options)
 	if err != nil {
@@ -50,7 +48,7 @@ func (f *follower) session(ctx context.Context, each func(Received) error) (fina
 		return true, fmt.Errorf("follow %s: %w", f.cfg.Log, err)
 	}
 	if f.began {
-		f.cfg.Logger.Info("reading goes on", "log", f.cfg.Log, "address", addressOf(nc))
+		f.cfg.Logger.Info("reading resumed", "log", f.cfg.Log, "address", addressOf(nc))
 	}
 	f.at = f.cfg.Hooks.move(f.at, brokerOf(nc))
 	inner, cancel := context.WithCancel(ctx)
@@ -135,7 +133,7 @@ func (s *session) deliver(ctx context.Context, nc *nats.Conn, each func(Received
 	}
 }
 
-// take notes that r was read, and tells whether the caller wants it.
+// take records that r was read, and reports whether it should be delivered.
 func (s *session) take(ctx context.Context, r Received) (wanted bool, err error) {
 	if err := s.refreshEpochs(ctx, r.Stream, r.Offset); err != nil {
 		return false, err
@@ -151,7 +149,7 @@ func (s *session) take(ctx context.Context, r Received) (wanted bool, err error)
 	return wanted || s.horizon == nil, nil
 }
 
-// rediscover looks for CommitLogs that have appeared, until ctx ends.
+// rediscover polls for new CommitLogs until ctx is cancelled.
 func (s *session) rediscover(ctx context.Context) {
 	ticker := time.NewTicker(s.cfg.Rediscover)
 	defer ticker.Stop()
@@ -163,7 +161,7 @@ func (s *session) rediscover(ctx context.Context) {
 		}
 		sources, err := s.discover(ctx)
 		if err != nil {
-			s.cfg.Logger.Debug("looking for new logs failed", "log", s.cfg.Log, "error", err)
+			s.cfg.Logger.Debug("could not list new logs", "log", s.cfg.Log, "error", err)
 			continue
 		}
 		for _, one := range sources {
@@ -185,14 +183,14 @@ func (s *session) hasReader(stream string) bool {
 	return s.followed[stream] != nil
 }
 
-// isGone tells whether nobody need wait for a stream any more.
+// isGone reports whether a stream was deleted, so that no reader needs to wait for it.
 func (s *session) isGone(stream string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.gone[stream]
 }
 
-// setReader notes who reads a stream; nil is nobody any more.
+// setReader records the reader of a stream, or removes it if r is nil.
 func (s *session) setReader(stream string, r *reading) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -201,9 +199,8 @@ func (s *session) setReader(stream string, r *reading) {
 	}
 }
 
-// read starts readers for streams where the ones before have ended. All are known
-// before one begins, as they may have to wait for each other (generations.go). The
-// error wraps ErrCursor.
+// read starts readers for the sources that have none, at their saved positions. All readers are registered before any
+// starts, because they may have to wait for each other (see generations.go). The error wraps ErrCursor.
 func (s *session) read(ctx context.Context, sources ...source) error {
 	var begun []*reading
 	for _, one := range sources {
@@ -244,7 +241,7 @@ func (s *session) readOne(ctx context.Context, r *reading) {
 		r.position.Store(uint64(behind))
 	}
 	err := ordered.Read(ctx, s.js, cfg, func(m ordered.Message) error {
-		if form.IsFiller(m.Subject()) { // a hole that is being made
+		if form.IsFiller(m.Subject()) { // a placeholder for a hole that is being created
 			return nil
 		}
 		if err := s.inTurn(ctx, r, m.Offset); err != nil {
@@ -260,19 +257,19 @@ func (s *session) readOne(ctx context.Context, r *reading) {
 	s.ended(ctx, r.source, err)
 }
 
-// ended deals with a reader that came to its end before the session did.
+// readerStopped handles a reader that stopped before the session ended.
 func (s *session) ended(ctx context.Context, one source, err error) {
 	switch {
 	case ctx.Err() != nil:
 	case errors.Is(err, ordered.ErrGone):
-		s.cfg.Logger.Warn("a log is gone", "log", one.stream)
+		s.cfg.Logger.Warn("log was deleted", "log", one.stream)
 		s.mu.Lock()
 		s.gone[one.stream] = true
 		s.mu.Unlock()
 	default:
 		select {
 		case s.failed <- err:
-		default: // another one has said so
+		default: // another reader has already failed
 		}
 	}
 }

@@ -8,29 +8,27 @@ import (
 	"geomq/geo"
 )
 
-// Start says where in its CommitLogs a reader begins. The zero Start is their
-// beginning.
+// Start is the position at which a reader starts in each CommitLog. The zero value is the beginning.
 type Start struct {
 	new    bool
 	offset geo.Offset
 	since  time.Time
 }
 
-// FromBeginning starts at the oldest entry that is kept.
+// FromBeginning starts at the oldest retained message.
 func FromBeginning() Start { return Start{} }
 
-// FromNew starts behind the newest entry.
+// FromNew starts after the newest message.
 func FromNew() Start { return Start{new: true} }
 
 // FromOffset starts at offset o of every CommitLog.
 func FromOffset(o geo.Offset) Start { return Start{offset: o} }
 
-// FromTime starts at the first entry that its origin stored at t or later.
+// FromTime starts at the first message that its origin stored at or after t.
 func FromTime(t time.Time) Start { return Start{since: t} }
 
-// ParseStart reads "beginning", "new", an offset ("1234"), a time as RFC 3339
-// has it, or a duration back from now ("90s", "1h30m"). The error wraps
-// ErrStart.
+// ParseStart parses "beginning", "new", an offset ("1234"), an RFC 3339 time, or a duration before now ("90s",
+// "1h30m"). The error wraps ErrStart.
 func ParseStart(text string, now time.Time) (Start, error) {
 	switch text {
 	case "beginning", "":
@@ -40,7 +38,7 @@ func ParseStart(text string, now time.Time) (Start, error) {
 	}
 	if offset, err := strconv.ParseUint(text, 10, 64); err == nil {
 		if offset == 0 {
-			return Start{}, fmt.Errorf("%w: offsets begin with 1", ErrStart)
+			return Start{}, fmt.Errorf("%w: offsets start at 1", ErrStart)
 		}
 		return FromOffset(geo.Offset(offset)), nil
 	}
@@ -50,5 +48,5 @@ func ParseStart(text string, now time.Time) (Start, error) {
 	if back, err := time.ParseDuration(text); err == nil && back >= 0 {
 		return FromTime(now.Add(-back)), nil
 	}
-	return Start{}, fmt.Errorf("%w: %q; write beginning, new, an offset (1234), a time (2026-03-01T12:00:00Z) or how far back (90s)", ErrStart, text)
+	return Start{}, fmt.Errorf("%w: %q; use beginning, new, an offset (1234), a time (2026-03-01T12:00:00Z) or a duration before now (90s)", ErrStart, text)
 }

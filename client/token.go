@@ -10,35 +10,32 @@ import (
 )
 
 const (
-	// maxToken is the longest token in bytes. Subjects share NATS' control line
-	// of 4,096 bytes with the reply, and geomq puts names in front of them.
+	// maxToken is the maximum token length in bytes. A subject shares the 4,096-byte NATS control line with the reply
+	// subject, and geomq adds prefixes to it.
 	maxToken = 200
-	// cutMark stands between what was kept of a long text and its hash. No
-	// escape looks like it: those have two hexadecimal digits behind the '%'.
+	// truncationMarker separates the prefix of a long text from its hash. It cannot be confused with an escape, which
+	// has two hexadecimal digits after the '%'.
 	cutMark = "%~"
-	// emptyToken stands for the empty text.
+	// emptyToken encodes the empty string.
 	emptyToken = "%"
 	cutHash    = 16
 	upperHex   = "0123456789ABCDEF"
 )
 
-// Token returns text as one token of a subject. Letters of all scripts, digits
-// and most punctuation stay as they are; '%', '.', '*', '>', a '$' in front,
-// white space, control characters and bytes that are no UTF-8 become %XX, one
-// for each byte; the empty text becomes "%".
+// Token encodes text as a single subject token. Letters of any script, digits and most punctuation are unchanged. '%',
+// '.', '*', '>', a leading '$', white space, control characters and invalid UTF-8 are escaped as %XX for each byte. The
+// empty string becomes "%".
 //
-// No two texts have the same token. A text whose token would be longer than 200
-// bytes keeps its beginning, followed by "%~" and 128 bits of its SHA-256: two
-// of those differ unless the hash collides.
+// Different texts have different tokens. A token that would exceed 200 bytes is truncated and followed by "%~" and 128
+// bits of the text's SHA-256, so it is unique unless the hash collides.
 //
-// A log keeps the order of what was published to one subject by one producer,
-// so whatever becomes the token is what the order holds for.
+// A log preserves the order of one producer's messages on one subject, so the token can serve as an ordering key.
 func Token(text string) string {
 	if text == "" {
 		return emptyToken
 	}
 	var b strings.Builder
-	fits := 0 // bytes of the token that may stay if it has to be cut
+	fits := 0 // length of the prefix to keep if the token is truncated
 	for i := 0; i < len(text); {
 		r, size := utf8.DecodeRuneInString(text[i:])
 		appendRune(&b, text[i:i+size], r, i == 0)
@@ -54,7 +51,7 @@ func Token(text string) string {
 	return b.String()[:fits] + cutMark + hex.EncodeToString(sum[:cutHash])
 }
 
-// appendRune writes one character of a token, escaped where it has to be.
+// appendRune writes one character of a token, escaping it if necessary.
 func appendRune(b *strings.Builder, raw string, r rune, first bool) {
 	if plain(r, len(raw)) && (r != '$' || !first) {
 		b.WriteString(raw)
@@ -67,20 +64,19 @@ func appendRune(b *strings.Builder, raw string, r rune, first bool) {
 	}
 }
 
-// plain tells whether a character may stand in a token as it is.
+// plain reports whether a character needs no escaping.
 func plain(r rune, size int) bool {
 	switch r {
 	case '%', '.', '*', '>', ' ':
 		return false
 	case utf8.RuneError:
-		return size > 1 // written out as such, not a byte that is no UTF-8
+		return size > 1 // a literal U+FFFD, not invalid UTF-8
 	}
 	return unicode.IsPrint(r)
 }
 
-// Untoken gives back the text that Token made into token. The error wraps
-// ErrCutToken for a text that was too long to be kept whole, and ErrToken for a
-// token that Token never writes.
+// Untoken reverses Token. The error wraps ErrCutToken if the token was truncated, and ErrToken if Token cannot have
+// produced it.
 func Untoken(token string) (string, error) {
 	if token == emptyToken {
 		return "", nil
@@ -99,13 +95,13 @@ func Untoken(token string) (string, error) {
 		}
 		high, low := strings.IndexByte(upperHex, token[i+1]), strings.IndexByte(upperHex, token[i+2])
 		if high < 0 || low < 0 {
-			return "", fmt.Errorf("%w: %q holds %q", ErrToken, token, token[i:i+3])
+			return "", fmt.Errorf("%w: %q contains %q", ErrToken, token, token[i:i+3])
 		}
 		text = append(text, byte(high<<4|low))
 		i += 2
 	}
 	if Token(string(text)) != token {
-		return "", fmt.Errorf("%w: %q is not how %q is escaped", ErrToken, token, text)
+		return "", fmt.Errorf("%w: %q is not the encoding of %q", ErrToken, token, text)
 	}
 	return string(text), nil
 }

@@ -24,8 +24,7 @@ func TestTokens(t *testing.T) {
 	}
 }
 
-// Long texts that share their beginning stay apart, and a cut never splits an
-// escape or a character.
+// Long texts with a common prefix get different tokens, and truncation never splits an escape or a character.
 func TestLongTexts(t *testing.T) {
 	for _, unit := range []string{"x", "é", "東", ".", "a.", "\xff", "🎈"} {
 		seen := map[string]int{}
@@ -81,8 +80,7 @@ func TestNoTwoTextsHaveOneToken(t *testing.T) {
 		if back, err := Untoken(Token(a)); err == nil && back != a || err != nil && !errors.Is(err, ErrCutToken) {
 			t.Fatalf("%q comes back as %q, %v", a, back, err)
 		}
-		// A token is a text too, and has another token unless nothing in it
-		// needs one.
+		// Encoding a token again changes it, unless it contains no escapes.
 		if strings.Contains(Token(a), "%") && Token(Token(a)) == Token(a) {
 			t.Fatalf("the token of %q stands for itself", a)
 		}

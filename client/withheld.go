@@ -9,7 +9,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// withheld is what a broker answers that doesn't give a log out, as slaves do, or nil.
+// withheld returns the API error if err means that the broker refuses to serve a log, as a slave does. Otherwise it
+// returns nil.
 func withheld(err error) *jetstream.APIError {
 	if api := (*jetstream.APIError)(nil); errors.As(err, &api) && api.Code == http.StatusForbidden {
 		return api
@@ -17,9 +18,9 @@ func withheld(err error) *jetstream.APIError {
 	return nil
 }
 
-// elsewhere has the next session begin with the next address, as the broker behind this
-// one withholds the log. final says that all do. Who was given entries before waits
-// instead: its broker was the master, and the next one may not be elected yet.
+// rotateAddress makes the next session start at the next address, after a broker has refused to serve the log. final is
+// true if all addresses have refused. A reader that has already received messages keeps waiting instead: its broker was
+// the master, and the next master may not be elected yet.
 func (f *follower) elsewhere(why *jetstream.APIError) (final bool, err error) {
 	first, others, several := strings.Cut(f.cfg.URL, ",")
 	if several {
@@ -34,7 +35,7 @@ func (f *follower) elsewhere(why *jetstream.APIError) (final bool, err error) {
 		return false, err
 	}
 	if f.waits {
-		f.cfg.Logger.Warn("waiting for a broker that gives the log out", "log", f.cfg.Log, "error", err)
+		f.cfg.Logger.Warn("waiting for a broker that serves the log", "log", f.cfg.Log, "error", err)
 	}
 	return !f.waits, err
 }

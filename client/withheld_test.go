@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// withhold has b answer who wants to read a stream as a slave does.
+// withhold makes b refuse to serve a stream, as a slave does.
 func (b *testBroker) withhold(stream string) {
 	b.t.Helper()
 	nc := b.region().nc
@@ -27,7 +27,7 @@ func (b *testBroker) withhold(stream string) {
 	}
 }
 
-// TestALogThatIsWithheldIsReadElsewhere, or it is said why it can't be read.
+// If every address is a slave, the error says so.
 func TestALogThatIsWithheldIsReadElsewhere(t *testing.T) {
 	slave, _ := twoOrigins(t)
 	slave.withhold(east.Stream())

@@ -23,20 +23,19 @@ import (
 )
 
 const (
-	// ackPatience is how long an acknowledgement is tried to be brought home. The entry
-	// may have been delivered elsewhere by then.
+	// ackRetryTimeout is how long an acknowledgement is retried. After that the message may have been redelivered
+	// elsewhere.
 	ackPatience = 5 * time.Second
-	// groupPatience is how long a group may take to be known in a region after it was
-	// made in another one.
+	// groupDiscoveryTimeout is how long a group that was created in another region may take to appear in this one.
 	groupPatience = 2 * time.Second
-	// finish is how long work may go on by default when its program ends: 5 s less than
-	// Kubernetes waits before it kills.
+	// defaultFinishTimeout is the default of WorkConfig.Finish: 5 s less than the termination grace period of
+	// Kubernetes.
 	finish = 25 * time.Second
 )
 
-// WorkConfig says for which consumer group to work.
+// WorkConfig configures a member of a consumer group.
 type WorkConfig struct {
-	// URL is that of FollowConfig: of one region or of many.
+	// URL lists addresses in one or more regions, as in FollowConfig.
 	URL string
 	// Group is the name of the consumer group.
 	Group string
@@ -49,53 +48,54 @@ type WorkConfig struct {
 	Filter string
 	// Stay disables failback: after a failover the member stays at its address until that connection ends.
 	Stay bool
-	// AtOnce is how many entries or batches of each CommitLog are worked on at the same time. If
-	// it is 0, that is 1 for Work, and one for each processor for WorkBatches. Only with 1, and no
-	// other members, do they come in the order of their offsets; in a group that is --ordered always.
+	// AtOnce is the number of messages or batches of each CommitLog that are processed concurrently. It defaults to 1
+	// for Work and to GOMAXPROCS for WorkBatches. Messages arrive in offset order only if it is 1 and there are no
+	// other members, or if the group is --ordered.
 	AtOnce int
-	// Finish is how long what is under way may go on when Work is told to end: only then
-	// is its context cancelled. It is 25 s if 0; a negative one cancels at once.
+	// Finish is the grace period for running handlers after the context of Work ends. Their context is cancelled when
+	// it expires. It is 25 s if 0; a negative value cancels them immediately.
 	Finish time.Duration
 	// Rediscover is how often to look for new CommitLogs of the group, 10 s if 0.
 	Rediscover time.Duration
-	// Logger is told when a region is lost and where work goes on; nil is silent.
+	// Logger receives messages about lost connections and failovers. If nil, they are discarded.
 	Logger *slog.Logger
 	Hooks  Hooks
-	// Options are added to the connection's.
+	// Options are additional connection options.
 	Options []nats.Option
 }
 
-// Work makes the program a member of a consumer group, until ctx ends: do is called with
-// entries of all its CommitLogs, from several goroutines. When do returns nil the entry is
-// done, for all regions. After an error it comes again, here or elsewhere, when the group's
-// back-off or --ack-wait is over; a group with --max-deliver gives it up in the end. While
-// do runs it may take its time: nobody else gets the entry. An error of RetryAfter or DeadLetter
-// says by itself what becomes of the entry.
+// Work runs a member of a consumer group until ctx ends. It calls do from several goroutines with the messages of all
+// the group's CommitLogs. If do returns nil, the message is acknowledged for all regions. If it returns an error, the
+// message is redelivered to any member after the group's backoff or --ack-wait, and is dead-lettered after
+// --max-deliver attempts. Errors created by RetryAfter and DeadLetter override this. There is no time limit: while do
+// runs, the message is not delivered to another member.
 //
-// When the broker goes away Work goes on at the next address. An entry comes twice if its
-// acknowledgement was not known elsewhere when a region was lost, a second or less; one
-// that this program did itself, and could not acknowledge, is not worked on again.
+// If the broker fails, Work fails over to the next address. Messages whose acknowledgement had not been replicated when
+// a region was lost, at most a second's worth, are delivered again. A message that this process has handled but could
+// not acknowledge is not processed again.
 //
-// Work fails back to an earlier address of the URL 3 to 5 s after that address's region has recovered. Calls of do that
-// are running finish, and their messages are acknowledged on the old connection.
+// Work fails back to an earlier address of the URL 3 to 5 s after that address's region has recovered. Running calls of
+// do finish, and their messages are acknowledged on the old connection.
 //
-// When ctx ends Work takes no new entries, waits until do has returned, for which it has
-// the time of WorkConfig.Finish, and acknowledges what was done. What is broken off then
-// goes to another member at once, and doesn't count for --max-deliver. What a member had
-// that was killed does: JetStream counts each delivery. So let whoever stops the program
-// wait for longer than Finish. Work returns ctx's error then; before that, only one that wraps ErrUnreachable (every address
-// failed), ErrNoGroup, ErrCreateGroup, ErrFilter or ErrDenied, if it could not begin.
+// When ctx ends, Work stops fetching, gives running calls of do WorkConfig.Finish to return, and acknowledges the
+// completed messages. Messages whose processing is cancelled then go to another member immediately and do not count
+// towards --max-deliver. Those of a killed process do count, because JetStream counts every delivery, so allow the
+// process more than Finish to shut down.
+//
+// Work returns ctx's error. It returns earlier only if it cannot start, with an error that wraps ErrUnreachable (every
+// address failed), ErrNoGroup, ErrCreateGroup, ErrFilter or ErrDenied.
 func Work(ctx context.Context, cfg WorkConfig, do func(context.Context, Received) error) error {
 	cfg.AtOnce = max(cfg.AtOnce, 1)
 	return WorkBatches(ctx, cfg, 1, func(_ context.Context, one []Received) error { return do(one[0].Context(), one[0]) })
 }
 
-// WorkBatches is Work for who has one transaction for many entries, and works on as many batches at once as the machine has
-// processors. A batch is what waits in one CommitLog, most entries at most; nothing is waited for to fill it.
+// WorkBatches is like Work but passes messages in batches, for callers that process many in one transaction. By default
+// it processes GOMAXPROCS batches concurrently. A batch holds up to limit messages that are available in one CommitLog;
+// WorkBatches does not wait to fill it.
 //
-// When do returns nil, all of the batch is done. An error of RetryAfter counts for all of it, too. After any other error do
-// is called for each of its entries alone, so that one that is bad takes no others with it: so do must leave nothing
-// of a batch behind when it fails.
+// If do returns nil, the whole batch is acknowledged. An error from RetryAfter also applies to the whole batch. After
+// any other error, do is called again for each message separately, so that one bad message does not fail the others. A
+// failed call must therefore leave no partial results.
 func WorkBatches(ctx context.Context, cfg WorkConfig, most int, do func(context.Context, []Received) error) error {
 	condition, err := parseFilter(cfg.Filter)
 	if err != nil {
@@ -113,7 +113,7 @@ func WorkBatches(ctx context.Context, cfg WorkConfig, most int, do func(context.
 	cfg.Finish = cmp.Or(cfg.Finish, finish)
 	most = min(max(most, 1), group.MostAckPending)
 	cfg.Logger, cfg.Options = logging(cfg.Logger, cfg.Options)
-	cfg.Options = append(cfg.Options, nats.SyncQueueLen(most+64)) // a batch and late answers; else each member has half a megabyte
+	cfg.Options = append(cfg.Options, nats.SyncQueueLen(most+64)) // one batch plus late replies; the default costs half a megabyte per member
 	working, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	defer context.AfterFunc(ctx, func() {
@@ -151,41 +151,40 @@ func parseFilter(condition string) (*filter.Filter, error) {
 	return f, nil
 }
 
-// worker is what one Work knows over all of its connections.
+// worker is the state of one Work call across connections.
 type worker struct {
 	cfg      WorkConfig
 	do       func(context.Context, []Received) error
-	most     int            // entries in a batch
+	most     int            // maximum batch size
 	filter   *filter.Filter // nil matches all messages
 	keyRules keyRules
-	// working is what do runs under: it goes on when a connection is lost, and for a while
-	// when Work ends.
+	// handlerCtx is the context of do. It survives lost connections, and outlives Work's context by cfg.Finish.
 	working context.Context
 	start   time.Time
-	began   bool // a region was reached and has the group
+	began   bool // a region with the group was reached
 	at      Broker
 	picker  addressPicker
 	members sync.WaitGroup
 
 	mu sync.Mutex
-	// deeds are entries that are being worked on, and those that were and whose
-	// acknowledgement was never confirmed. They may come again, by another connection.
+	// tasks holds the messages that are being processed, and processed messages whose acknowledgement was never
+	// confirmed. They may be redelivered on another connection.
 	deeds map[spot]*deed
 }
 
-// deed is the work on one entry.
+// task is the processing of one message.
 type deed struct {
 	over chan struct{} // closed once err is set
 	err  error
 }
 
-// spot is where an entry stands.
+// messagePosition identifies a message.
 type spot struct {
 	stream string
 	offset geo.Offset
 }
 
-// shift is the work over one connection, which is never opened again by itself: see session.
+// workSession is a worker's use of one connection. Like session, it never reconnects.
 type shift struct {
 	*worker
 	js     jetstream.JetStream
@@ -208,7 +207,7 @@ func (w *worker) session(ctx context.Context, nc *nats.Conn) (next *nats.Conn, e
 		return nil, err
 	}
 	if w.began {
-		w.cfg.Logger.Info("work goes on", "group", w.cfg.Group, "address", addressOf(nc))
+		w.cfg.Logger.Info("processing resumed", "group", w.cfg.Group, "address", addressOf(nc))
 	}
 	w.at = w.cfg.Hooks.move(w.at, brokerOf(nc))
 	s := &shift{worker: w, js: js, joined: map[string]bool{}}
@@ -280,10 +279,10 @@ func (s *shift) joinOrFail(ctx context.Context) error {
 			return fmt.Errorf("look for the group %s: %s is unavailable", s.cfg.Group, log)
 		}
 	}
-	return fmt.Errorf("%w is named %s in this region: geomq group ls shows those that there are", ErrNoGroup, s.cfg.Group)
+	return fmt.Errorf("%w is named %s in this region; see geomq group ls", ErrNoGroup, s.cfg.Group)
 }
 
-// join begins to work on the CommitLogs of the group that are new.
+// join starts members for the group's CommitLogs that have none yet.
 func (s *shift) join(ctx context.Context) error {
 	all, err := listStreams(ctx, s.js)
 	s.keyRules.update(all)

@@ -18,7 +18,6 @@ import (
 	"geomq/geo/entry"
 )
 
-// hires makes the consumer that a group has on a log.
 func (r *region) hires(group, stream string) {
 	r.t.Helper()
 	cfg := jetstream.ConsumerConfig{Durable: group, AckPolicy: jetstream.AckExplicitPolicy, AckWait: 3 * time.Second}
@@ -27,8 +26,8 @@ func (r *region) hires(group, stream string) {
 	}
 }
 
-// A member does each entry of all logs once: those of a log that appears later too, and
-// one whose acknowledgement was lost with the broker. What fails comes again.
+// This includes a log that appears later and a message whose acknowledgement was lost with the broker. Failed messages
+// are redelivered.
 func TestAMemberDoesEachEntryOnce(t *testing.T) {
 	t.Parallel()
 	b := newBroker(t)
@@ -82,16 +81,15 @@ func TestAMemberDoesEachEntryOnce(t *testing.T) {
 	})
 	cancel()
 	if err := <-result; !errors.Is(err, context.Canceled) {
-		t.Errorf("it ends with %v", err)
+		t.Errorf("returned %v", err)
 	}
 	for body, want := range map[string]int{"order 0": 1, "order 1": 2, "order 2": 1, "order 3": 1, "order 4": 1, "from afar": 1} {
 		if n := count(body); n != want {
-			t.Errorf("%s was begun %d times, not %d", body, n, want)
+			t.Errorf("%s was processed %d times, want %d", body, n, want)
 		}
 	}
 }
 
-// Whoever works for long says so, and keeps the entry.
 func TestAMemberKeepsWhatItWorksOn(t *testing.T) {
 	t.Parallel()
 	b := newBroker(t)
@@ -113,20 +111,20 @@ func TestAMemberKeepsWhatItWorksOn(t *testing.T) {
 			select {
 			case word := <-words:
 				if word != "+WPI" {
-					t.Errorf("it says %q", word)
+					t.Errorf("the member sent %q", word)
 				}
 			case <-ctx.Done():
-				t.Error("it says nothing")
+				t.Error("the member sent no progress acknowledgement")
 			}
 		}
 		cancel()
 		return nil
 	})
 	if !errors.Is(err, context.Canceled) {
-		t.Errorf("it ends with %v", err)
+		t.Errorf("returned %v", err)
 	}
 	if c, err := r.js.Consumer(t.Context(), "ORDERS@us-east", "BILLING"); err != nil || c.CachedInfo().AckFloor.Stream != 1 {
-		t.Errorf("what was done when it ended is not acknowledged: %v", err)
+		t.Errorf("the message that completed during shutdown was not acknowledged: %v", err)
 	}
 }
 
@@ -139,7 +137,7 @@ func TestAMemberOfNoGroup(t *testing.T) {
 	}
 }
 
-// Of a batch with one bad entry, all others are done at once, and the bad one alone comes again.
+// The other messages of the batch are acknowledged immediately, and only the bad one is redelivered.
 func TestABadEntryTakesNoBatchWithIt(t *testing.T) {
 	t.Parallel()
 	b := newBroker(t)
@@ -173,8 +171,7 @@ func TestABadEntryTakesNoBatchWithIt(t *testing.T) {
 	}
 }
 
-// Batches are worked on by all processors unless the program says otherwise. One that is put off comes again as late as it
-// says, though the group's back-off is an hour by then.
+// Batches run on all processors by default. RetryAfter's delay applies even if the group's backoff is an hour.
 func TestBatchesAtOnceAndPutOff(t *testing.T) {
 	t.Parallel()
 	b := newBroker(t)
@@ -223,8 +220,8 @@ func TestBatchesAtOnceAndPutOff(t *testing.T) {
 	}
 }
 
-// Programs end again and again while entries come. None of these is left behind with a member that never saw it, where it
-// would wait for the ack wait, and keep an ordered group waiting.
+// Members restart repeatedly while messages are in flight. A message that a member fetched but never processed must not
+// wait for the ack wait, which would block an ordered group.
 func TestWhatIsOnItsWayIsHandedBack(t *testing.T) {
 	t.Parallel()
 	b := newBroker(t)
@@ -249,7 +246,7 @@ func TestWhatIsOnItsWayIsHandedBack(t *testing.T) {
 		})
 		if cancel(); errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			info, err := consumer.Info(t.Context())
-			t.Fatalf("after %d lives %d entries are done, and no more come: %+v, %v", life, done.Load(), info, err)
+			t.Fatalf("after %d runs, %d messages are done and no more arrive: %+v, %v", life, done.Load(), info, err)
 		}
 	}
 }

@@ -9,15 +9,14 @@ import (
 	"strings"
 )
 
-// address is a host:port taken apart. Host names are in lower case.
+// address is a parsed host:port. Host names are lower case.
 type address struct {
 	host string
 	ip   netip.Addr // zero for a host name
 	port int        // 0 to 65535
 }
 
-// ParseAddress takes the host:port of a field apart. The host comes in lower case, an IP address as it is
-// usually written.
+// ParseAddress parses a host:port. It returns host names in lower case and IP addresses in canonical form.
 func ParseAddress(text string) (host string, port int, err error) {
 	a, err := parseAddress(text)
 	if a.ip.IsValid() {
@@ -26,7 +25,7 @@ func ParseAddress(text string) (host string, port int, err error) {
 	return a.host, a.port, err
 }
 
-// parseAddress judges the form of text only; nothing is looked up.
+// parseAddress checks only the syntax and does no DNS lookup.
 func parseAddress(text string) (address, error) {
 	host, port, err := net.SplitHostPort(text)
 	if err != nil {
@@ -35,7 +34,7 @@ func parseAddress(text string) (address, error) {
 		if errors.As(err, &bad) {
 			reason = bad.Err
 		}
-		return address{}, fmt.Errorf("%s is no host:port (%s); write e.g. 127.0.0.1:4222 or [::1]:4222", quote(text), reason)
+		return address{}, fmt.Errorf("%s is not a host:port (%s); write e.g. 127.0.0.1:4222 or [::1]:4222", quote(text), reason)
 	}
 	a := address{host: strings.ToLower(host)}
 	if a.port, err = parsePort(port); err != nil {
@@ -60,15 +59,14 @@ func parsePort(text string) (int, error) {
 	case text == "":
 		return 0, errors.New("the port is missing")
 	case errors.Is(err, strconv.ErrRange) || err == nil && port > 65535:
-		return 0, fmt.Errorf("port %s is out of range, the last one is 65535", clip(text))
+		return 0, fmt.Errorf("port %s is out of range, the maximum is 65535", clip(text))
 	case err != nil:
-		return 0, fmt.Errorf("port %s is no number", quote(text))
+		return 0, fmt.Errorf("port %s is not a number", quote(text))
 	}
 	return int(port), nil
 }
 
-// badHostName says what keeps host from being a DNS name, "" if nothing does. The
-// underscore is let through, since container networks use it.
+// badHostName explains why host is not a DNS name, or returns "". It allows underscores, which container networks use.
 func badHostName(host string) string {
 	if len(host) > 253 {
 		return "is longer than 253 characters"
@@ -87,19 +85,18 @@ func badHostName(host string) string {
 		}
 	}
 	if strings.Trim(labels[len(labels)-1], "0123456789") == "" {
-		return "is no IP address"
+		return "is not a valid IP address"
 	}
 	return ""
 }
 
-// loopback tells whether only this machine reaches a. Of the host names just
-// localhost counts.
+// loopback reports whether a is a loopback address or localhost.
 func (a address) loopback() bool { return a.host == localhost || a.ip.IsLoopback() }
 
-// unspecified tells whether a stands for all addresses of the machine.
+// unspecified reports whether a is a wildcard address.
 func (a address) unspecified() bool { return a.ip.IsValid() && a.ip.IsUnspecified() }
 
-// conflicts tells whether a and b can't both be listened on.
+// conflicts reports whether listeners on a and b would collide.
 func (a address) conflicts(b address) bool {
 	switch {
 	case a.port != b.port || a.port == 0:
@@ -118,5 +115,5 @@ func (a address) conflicts(b address) bool {
 
 const localhost = "localhost"
 
-// meansLocalhost holds what the name localhost stands for.
+// meansLocalhost holds the addresses of localhost.
 var meansLocalhost = map[netip.Addr]bool{netip.MustParseAddr("127.0.0.1"): true, netip.IPv6Loopback(): true}

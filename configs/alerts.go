@@ -6,18 +6,18 @@ import (
 	"strings"
 )
 
-// Alerts says who is told when a person should see to something.
+// Alerts configures notifications about problems.
 type Alerts struct {
-	// Webhook is the URL that messages are sent to; empty: nobody is told. Who knows it can
-	// write to the same people.
+	// Webhook is the URL that receives alerts. Empty disables them. It is a secret, because anyone who knows it can
+	// post.
 	Webhook Secret
-	// Format is how they are written; empty: as Webhook's host wants it, see AlertFormat.
+	// Format is the payload format. If empty, it is inferred from Webhook's host.
 	Format AlertFormat
 	// Secret signs messages to DingTalk and Feishu.
 	Secret Secret
 }
 
-// AlertFormat is the form of messages to a webhook.
+// AlertFormat is a webhook payload format.
 type AlertFormat string
 
 const (
@@ -28,13 +28,13 @@ const (
 	AlertSlack    AlertFormat = "slack"
 )
 
-// alertHosts are the services that are known by their host.
+// alertHosts maps known hosts to their formats.
 var alertHosts = map[string]AlertFormat{
 	"oapi.dingtalk.com": AlertDingTalk, "qyapi.weixin.qq.com": AlertWeCom, "hooks.slack.com": AlertSlack,
 	"open.feishu.cn": AlertFeishu, "open.larksuite.com": AlertFeishu,
 }
 
-// Written is the format that counts.
+// Written returns the effective format.
 func (a *Alerts) Written() AlertFormat {
 	if a.Format != "" {
 		return a.Format
@@ -47,7 +47,7 @@ func (a *Alerts) Written() AlertFormat {
 
 func (a *Alerts) fields() section {
 	return section{
-		{"webhook", textOf(&a.Webhook), "none", "URL that is told when a person should see to something, and when that is over; give it to the nodes of all regions."},
+		{"webhook", textOf(&a.Webhook), "none", "URL that is notified when a problem needs an operator, and when it is resolved; set it on the nodes of all regions."},
 		{"format", textOf(&a.Format), "by the webhook's host, else json", "json, dingtalk, wecom, feishu (also Lark) or slack."},
 		{"secret", textOf(&a.Secret), "none", "The secret that signs messages to DingTalk or Feishu, if the bot has one."},
 	}
@@ -55,25 +55,24 @@ func (a *Alerts) fields() section {
 
 func (a *Alerts) validate(ps *Problems) {
 	if a.Webhook != "" {
-		if u, err := url.Parse(string(a.Webhook)); err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" { // not shown: it is a secret
-			ps.add("alerts.webhook", "is no URL; write e.g. https://hooks.slack.com/services/…")
+		if u, err := url.Parse(string(a.Webhook)); err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" { // the value is a secret, so do not print it
+			ps.add("alerts.webhook", "is not a URL; write e.g. https://hooks.slack.com/services/…")
 		}
 	}
 	if a.Format != "" {
 		checkWord(ps, "alerts.format", a.Format, AlertJSON, AlertDingTalk, AlertWeCom, AlertFeishu, AlertSlack)
 	}
 	if a.Secret != "" && a.Written() != AlertDingTalk && a.Written() != AlertFeishu {
-		ps.add("alerts.secret", "is for DingTalk and Feishu only; take it out, or write alerts.format: dingtalk or feishu")
+		ps.add("alerts.secret", "applies only to DingTalk and Feishu; remove it, or set alerts.format: dingtalk or feishu")
 	}
 }
 
-// Secret is text that whatever prints, logs or encodes it shows as "(hidden)"; only Marshal
-// writes it.
+// Secret is a string that is printed, logged and encoded as "(hidden)". Only Marshal writes its value.
 type Secret string
 
 const hidden = "(hidden)"
 
-// String hides the secret from logs; one that is not set is empty.
+// String returns "(hidden)", or "" if the secret is not set.
 func (s Secret) String() string {
 	if s == "" {
 		return ""
@@ -87,8 +86,7 @@ func (s Secret) GoString() string { return fmt.Sprintf("%q", s.String()) }
 // MarshalText hides the secret from JSON.
 func (s Secret) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
-// Without is text with "(hidden)" where it repeats the secret, or a part of it that a server may
-// send back, such as a path.
+// Without redacts the secret from text, including parts that a server may echo, such as a URL path.
 func (s Secret) Without(text string) string {
 	parts := []string{string(s)}
 	if u, err := url.Parse(string(s)); err == nil {

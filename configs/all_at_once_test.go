@@ -9,8 +9,7 @@ import (
 	"testing"
 )
 
-// Somebody writes a first configuration and gets nearly everything wrong. One run
-// must tell all of it, in the order of the file.
+// everythingWrong has many errors, which one run must report in file order.
 const everythingWrong = `region: US
 data: /var/lib/geomq
 regions: [us-east, us-east]
@@ -30,7 +29,7 @@ logs:
 `
 
 func TestAllProblemsComeAtOnce(t *testing.T) {
-	// An alias without its anchor is no YAML; with it, it is one problem of many.
+	// An alias without an anchor is a syntax error. With an anchor it is one problem among many.
 	file := strings.Replace(everythingWrong, "regions: [", "regions: &everywhere [", 1)
 	_, err := Parse([]byte(file))
 	var found Problems
@@ -48,7 +47,7 @@ func TestAllProblemsComeAtOnce(t *testing.T) {
 	}
 	for i := 1; i < len(found); i++ {
 		if found[i].Line < found[i-1].Line {
-			t.Errorf("%v stands behind %v", found[i], found[i-1])
+			t.Errorf("%v is reported after %v", found[i], found[i-1])
 		}
 	}
 }
@@ -77,7 +76,7 @@ func TestProblemsNameFieldAndLine(t *testing.T) {
 	}
 }
 
-// write puts files into a new folder and returns the path of the configuration.
+// write writes the files to a new directory and returns the configuration's path.
 func write(t *testing.T, config string, keyFile string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -109,7 +108,7 @@ func TestKeyFileProblemsComeWithTheOthers(t *testing.T) {
 		"# only a comment":          "the file holds none",
 		"MDEy\nMDEyMzQ1Njc4OWFi":    "more than one line",
 		"MDEy":                      "has 3 bytes",
-		"my secret pass phrase":     "no base64",
+		"my secret pass phrase":     "not base64",
 		strings.Repeat("#\n", 4096): "larger than 4KiB",
 	} {
 		_, err := Load(write(t, good+"nod: x\ngossip: {key_file: gossip.key}\n", keyFile))
@@ -122,7 +121,7 @@ func TestKeyFileProblemsComeWithTheOthers(t *testing.T) {
 			t.Errorf("want gossip.key_file in line 4 with %q, got %v", words, p)
 		}
 		if strings.Contains(err.Error(), "pass phrase") {
-			t.Errorf("the message tells the key: %v", err)
+			t.Errorf("the message reveals the key: %v", err)
 		}
 	}
 }

@@ -10,10 +10,9 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// MarshalBrief writes what c says beyond the defaults, for people who go on with the file.
-// Comments stand above the fields whose paths they have, such as "broker.nodes", and at the top
-// that of "". Parse reads the text back equal to c after FillDefaults. The error is Problems
-// where c is wrong.
+// MarshalBrief encodes only the fields that differ from the defaults, for files that people will edit. comments maps
+// field paths such as "broker.nodes" to comments, and "" to the file's header. Parse returns a Config equal to c after
+// FillDefaults. If c is invalid, the error is Problems.
 func (c *Config) MarshalBrief(comments map[string]string) ([]byte, error) {
 	filled := *c
 	filled.Logs = slices.Clone(c.Logs)
@@ -38,8 +37,7 @@ func (c *Config) MarshalBrief(comments map[string]string) ([]byte, error) {
 	return paragraphs(out.Bytes()), nil
 }
 
-// beyond encodes the fields that say something else than those of base, a section of the same
-// kind.
+// diff encodes the fields that differ from base, a section of the same kind.
 func (s section) beyond(path string, base section, comments map[string]string) *yaml.Node {
 	n := &yaml.Node{Kind: yaml.MappingNode}
 	for i, f := range s {
@@ -58,14 +56,14 @@ func (s section) beyond(path string, base section, comments map[string]string) *
 	return n
 }
 
-// briefLogs puts c's logs into list without what follows from c, which has its defaults.
+// briefLogs encodes c's logs into list, omitting derived defaults. c must have its defaults filled in.
 func (c *Config) briefLogs(list *yaml.Node, comments map[string]string) {
 	for i := range c.Logs {
-		base := Log{Retention: Retention{MaxAge: c.Logs[i].Retention.MaxAge}} // from which the window follows
+		base := Log{Retention: Retention{MaxAge: c.Logs[i].Retention.MaxAge}} // the default dedupe window depends on it
 		c.fillLog(&base)
 		base.Retention = Retention{}
 		list.Content[i] = c.Logs[i].fields().beyond("logs[]", base.fields(), comments)
-		comments = nil // one is enough
+		comments = nil // comment only the first log
 	}
 }
 
@@ -76,7 +74,7 @@ func comment(text string) string {
 	return "# " + strings.ReplaceAll(text, "\n", "\n# ")
 }
 
-// paragraphs puts an empty line before each comment that stands at the margin.
+// paragraphs inserts an empty line before each top-level comment.
 func paragraphs(text []byte) []byte {
 	var out bytes.Buffer
 	before := "#"

@@ -10,7 +10,6 @@ import (
 	"geomq/geo"
 )
 
-// What people go on with is short, and means the same.
 func TestBriefFilesMeanTheSame(t *testing.T) {
 	t.Parallel()
 	for _, file := range exampleFiles(t) {

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Bytes is a number of bytes: an amount of memory, disk or message.
+// Bytes is a size in bytes.
 type Bytes int64
 
 const (
@@ -51,7 +51,7 @@ func ParseBytes(text string) (Bytes, error) {
 	total := new(big.Int).Mul(n.Num(), big.NewInt(int64(unit)))
 	switch total.Quo(total, n.Denom()); {
 	case !total.IsInt64():
-		return 0, fmt.Errorf("%w: %s is more than a 64-bit number holds", ErrBytes, quote(text))
+		return 0, fmt.Errorf("%w: %s does not fit in 64 bits", ErrBytes, quote(text))
 	case total.Sign() == 0 && n.Sign() != 0: // zero often means no limit
 		return 0, fmt.Errorf("%w: %s is less than one byte", ErrBytes, quote(text))
 	}
@@ -61,8 +61,8 @@ func ParseBytes(text string) (Bytes, error) {
 // numberSyntax is the advice for a number with a comma, grouped digits or an exponent.
 const numberSyntax = "write a number with digits and at most a decimal point"
 
-// String writes b in the unit that leaves the smallest whole number, in a form
-// that ParseBytes reads: "16MiB", "10GB", "1500", "0".
+// String formats b with the unit that gives the smallest whole number, in a form that ParseBytes accepts: "16MiB",
+// "10GB", "1500", "0".
 func (b Bytes) String() string {
 	best, least := strconv.FormatInt(int64(b), 10), int64(math.MaxInt64)
 	for _, u := range byteUnits {
@@ -77,7 +77,7 @@ func (b Bytes) String() string {
 	return best
 }
 
-// byteUnit is how many bytes the named unit has, 0 for one that is not known.
+// byteUnit returns the size of the named unit, or 0 if it is unknown.
 func byteUnit(name string) Bytes {
 	for _, u := range byteUnits {
 		if strings.EqualFold(u.name, name) || strings.HasSuffix(u.name, "iB") && strings.EqualFold(u.name, name+"B") {

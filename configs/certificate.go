@@ -9,9 +9,9 @@ import (
 	"geomq/geo/certs"
 )
 
-// CheckCertificate reads the files of c.TLS, which Validate doesn't, and reports what would
-// keep others from speaking with the node. Where none of them is there the file is for
-// another machine: read is false then.
+// CheckCertificate reads the files in c.TLS, which Validate does not, and reports problems that would prevent
+// connections to the node. If none of the files exists, it assumes that the configuration is for another machine and
+// read is false.
 func (c *Config) CheckCertificate() (read bool, ps Problems) {
 	files := []string{c.TLS.Cert, c.TLS.Key, c.TLS.CA}
 	if !c.TLS.On() || !slices.ContainsFunc(files, isThere) {
@@ -36,8 +36,7 @@ func isThere(file string) bool {
 	return err == nil
 }
 
-// hosts are those by which others reach the node; where it has none beyond loopback, all
-// are on this machine.
+// hosts returns the node's advertised hosts. Loopback hosts are included only if the node listens on nothing else.
 func (c *Config) hosts() []string {
 	var hosts []string
 	for _, text := range []string{cmp.Or(c.Advertise.NATS, c.Listen.NATS), cmp.Or(c.Advertise.Admin, c.Listen.Admin), cmp.Or(c.Advertise.Leaf, c.Listen.Leaf)} {

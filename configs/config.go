@@ -10,25 +10,23 @@ import (
 
 // Config is the configuration of one node. Addresses are host:port.
 type Config struct {
-	// Region is where the node stands.
+	// Region is the node's region.
 	Region geo.Region
-	// Node is the node's name, unique in its region and written like a region's.
+	// Node is the node's name. It is unique in its region and has the syntax of a region name.
 	Node string
-	// Regions are all regions of the deployment, Region included. Every node
-	// carries the same list.
+	// Regions lists all regions of the deployment, including Region. It is the same on every node.
 	Regions []geo.Region
-	// Role says whether the node has logs, or only votes.
+	// Role selects whether the node holds logs or only votes.
 	Role Role
-	// Witnesses are places whose nodes only vote: they count in decisions about
-	// regions, and hold nothing but control logs. Every node carries the same list.
+	// Witnesses are sites whose nodes vote on region failover and hold only control logs. The list is the same on every
+	// node.
 	Witnesses []geo.Region
-	// Data is the folder of everything the node keeps. A relative path counts
-	// from the working directory of the process.
+	// Data is the data directory. A relative path is relative to the working directory.
 	Data string
-	// Insecure allows listeners beyond loopback at which anybody may connect.
+	// Insecure allows unauthenticated listeners on non-loopback addresses.
 	Insecure bool
-	// UsersFile lists who may do what, see LoadUsers; empty: anybody who connects has the same
-	// rights. Load makes its name count from the folder of the configuration.
+	// UsersFile defines users and their permissions; see LoadUsers. If empty, all clients have the same access. Load
+	// resolves it relative to the configuration file.
 	UsersFile string
 	TLS       TLS
 	Listen    Listen
@@ -46,90 +44,83 @@ type Config struct {
 	Logs      []Log
 }
 
-// TLS says how the node's listeners and connections are encrypted, those for gossip apart,
-// which has a key. Without Cert they aren't. Load makes the names of files count from the
-// folder of the configuration.
+// TLS configures encryption of all listeners and connections except gossip, which has its own key. It is disabled
+// without Cert. Load resolves file names relative to the configuration file.
 type TLS struct {
-	// Cert and Key are for all hosts by which others reach the node.
+	// Cert and Key must be valid for all of the node's advertised hosts.
 	Cert, Key string
-	// CA signs the certificates of nodes, and of clients where Verify is set.
+	// CA verifies the certificates of nodes, and of clients if Verify is set.
 	CA string
-	// Verify lets nobody in without a certificate.
+	// Verify requires client certificates (mTLS).
 	Verify bool
-	// Optional has the node speak TLS with those who do, and in clear with all others, while
-	// a deployment is changed over. Verify is for the first then.
+	// Optional accepts both TLS and plaintext, for migrating a deployment. Verify then applies only to TLS connections.
 	Optional bool
 }
 
-// On tells whether connections are encrypted.
+// On reports whether TLS is enabled.
 func (t TLS) On() bool { return t.Cert != "" }
 
-// Proves tells whether everybody who connects has to show a certificate.
+// Proves reports whether every connection requires a client certificate.
 func (t TLS) Proves() bool { return t.On() && t.Verify && !t.Optional }
 
-// Status says how geomq status judges.
+// Status configures the assessment of geomq status.
 type Status struct {
-	// Tolerance is how far the best copy of each of a region's logs may be behind while the
-	// region counts as safe to lose; 0 is not at all.
+	// Tolerance is the maximum lag of each log's best replica at which a region is safe to lose. Zero tolerates no lag.
 	Tolerance time.Duration
 }
 
-// Own says what clients may have beside the logs.
+// Own limits the JetStream resources that clients create themselves.
 type Own struct {
-	// Allow lets them make streams, buckets and object stores of their own.
+	// Allow lets clients create streams, buckets and object stores.
 	Allow bool
-	// MaxBytes is what these may keep together in the region; 0 is as much as the disk has.
+	// MaxBytes limits their total size in the region. Zero is unlimited.
 	MaxBytes Bytes
 }
 
-// Role is what a node is there for.
+// Role is a node's role.
 type Role string
 
 const (
-	// RoleRegion is a node of a region, with logs.
+	// RoleRegion is a node that holds logs.
 	RoleRegion Role = "region"
 	// RoleWitness is a node that only votes. Its Region is one of Witnesses.
 	RoleWitness Role = "witness"
 )
 
-// Parties are all places with a control log of their own: regions, then witnesses.
+// Parties returns all sites that have a control log: regions, then witnesses.
 func (c *Config) Parties() []geo.Region { return append(slices.Clone(c.Regions), c.Witnesses...) }
 
-// Listen says where the node accepts connections. Port 0 picks a free port.
+// Listen has the node's listen addresses. Port 0 picks a free port.
 type Listen struct {
 	// NATS is for clients and for the links of other regions.
 	NATS string
-	// Cluster is for the other brokers of the region; unused by a sole broker.
+	// Cluster is for the other brokers of the region. A single broker does not use it.
 	Cluster string
 	// Gossip is for nodes of all regions, over TCP and UDP.
 	Gossip string
 	// Admin is for the HTTP API, metrics and health checks.
 	Admin string
-	// Gateway is for clients that are to be taken to whichever broker of the region
-	// serves; empty starts no gateway.
+	// Gateway is for clients that are proxied to an available broker. Empty disables the gateway.
 	Gateway string
-	// Leaf is for other NATS servers, which attach as leaf nodes; empty: none may.
+	// Leaf is for NATS leaf nodes. Empty disables it.
 	Leaf string
-	// Monitor is for NATS's own monitoring of the broker, over HTTP; empty: there is none.
+	// Monitor is for the broker's NATS HTTP monitoring endpoint. Empty disables it.
 	Monitor string
 }
 
-// Way says where the node's gateway takes clients while their own region doesn't
-// serve.
+// Way configures client failover for the node's gateway.
 type Way struct {
-	// Elsewhere lets them go to other regions. There they write those regions' logs.
+	// Elsewhere lets clients fail over to other regions, where they write to those regions' logs.
 	Elsewhere bool
-	// Prefer orders the other regions; those it doesn't name follow by round trip.
+	// Prefer ranks the other regions. Unlisted regions follow by round-trip time.
 	Prefer   []geo.Region
 	Failback Failback
-	// HomeAfter is for how long the own region must have been well before clients are
-	// taken back to it.
+	// HomeAfter is how long the local region must be healthy before clients fail back.
 	HomeAfter time.Duration
 }
 
-// Advertise says what others dial to reach the listener of the same name. An
-// empty address stands for the one listened on, which is not known before the
-// start where its port is 0.
+// Advertise has the addresses that others dial for each listener. An empty address means the listen address, which is
+// known only after startup if its port is 0.
 type Advertise struct {
 	NATS   string
 	Gossip string
@@ -137,20 +128,20 @@ type Advertise struct {
 	Leaf   string
 }
 
-// Gossip says how nodes find each other.
+// Gossip configures node discovery.
 type Gossip struct {
-	// Join names members of any region; one that answers is enough.
+	// Join lists seed nodes in any region. One reachable node is enough.
 	Join []string
-	// Key encrypts gossip; empty means none, which only loopback may do.
+	// Key encrypts gossip. It may be empty only on loopback.
 	Key GossipKey
 	// KeyFile is where Load reads Key from. Load then empties it, so at most one
 	// of the two is set.
 	KeyFile string
-	// OtherKeys are understood, too, while the key is changed on one node after the other.
+	// OtherKeys are also accepted, for rolling key rotation.
 	OtherKeys []GossipKey
 }
 
-// Keys are all that are understood; the first one is Key. There are none without it.
+// Keys returns all accepted keys, starting with Key. It returns none if Key is not set.
 func (g *Gossip) Keys() (keys [][]byte, err error) {
 	for i, k := range append([]GossipKey{g.Key}, g.OtherKeys...) {
 		key, err := k.Bytes()
@@ -166,34 +157,31 @@ func (g *Gossip) Keys() (keys [][]byte, err error) {
 
 // Broker describes the brokers of the node's region.
 type Broker struct {
-	// Routes are cluster addresses of other brokers in the region; empty for a
-	// sole broker.
+	// Routes are the cluster addresses of the region's other brokers.
 	Routes []string
 	// Brokers is how many brokers the region's cluster has.
 	Brokers int
-	// Nodes are the region's nodes where each has a broker and copies of its own, the
-	// preferred master first; see ModeAsync. Empty where the region is one cluster.
+	// Nodes lists the nodes of a master-slave region, preferred master first; see ModeAsync. It is empty if the region
+	// is one cluster.
 	Nodes []string
-	// Witness is a node of another region that has a vote when Nodes elect their master;
-	// empty: none.
+	// Witness optionally names a node of another region that votes in master elections.
 	Witness string
 	// MaxPayload is the largest message that clients may publish.
 	MaxPayload Bytes
-	// MaxStore bounds what the broker keeps on disk; 0 is as much as fits.
+	// MaxStore limits the broker's disk usage. Zero is unlimited.
 	MaxStore Bytes
-	// OpenWait is how long a log whose newest entries this node may have lost
-	// waits for the regions that could still have them, before it opens without.
+	// OpenWait is how long the recovery of a log that may have lost its newest entries waits for unreachable regions
+	// before it proceeds without them.
 	OpenWait time.Duration
 }
 
-// Clustered tells whether the region's brokers are one cluster.
+// Clustered reports whether the region's brokers form a cluster.
 func (b *Broker) Clustered() bool { return b.Brokers > 1 }
 
-// Elects tells whether the region's nodes have brokers of their own, and elect their master.
+// Elects reports whether the region is master-slave and elects its master.
 func (b *Broker) Elects() bool { return len(b.Nodes) > 0 }
 
-// Copies is how many of the region's brokers keep what waits for a majority, unless a
-// log says otherwise.
+// Copies returns the default replication factor for mode sync.
 func (b *Broker) Copies() int {
 	if b.Brokers >= mostCopies {
 		return mostCopies
@@ -201,69 +189,65 @@ func (b *Broker) Copies() int {
 	return syncBrokers
 }
 
-// Disk says at how little free space, in percent of the data folder's file
-// system, a node stops writing before the disk is full.
+// Disk sets the free-space thresholds, in percent of the data directory's file system, at which a node stops writing.
 type Disk struct {
-	// StopReplicas is where links stop pulling.
+	// StopReplicas is the threshold at which replication to the node stops.
 	StopReplicas int
-	// FenceOrigins is where producers are refused.
+	// FenceOrigins is the threshold at which producers are rejected.
 	FenceOrigins int
 }
 
-// Scrub says how sealed entries are read again in the background.
+// Scrub configures background verification of sealed entries.
 type Scrub struct {
-	// Rate is how many bytes a second are read at most; 0 turns it off.
+	// Rate is the maximum bytes read per second. Zero disables scrubbing.
 	Rate Bytes
 }
 
-// Failover says what happens when a region is lost, and when it returns.
+// Failover configures region failover and failback.
 type Failover struct {
-	// Takeover says whether another region stands in by itself.
+	// Takeover selects automatic or manual failover.
 	Takeover Takeover
-	// OnSilence is for two regions without a witness, where neither can tell whether
-	// the other one is dead or cut off.
+	// OnSilence applies to two regions without a witness, which cannot distinguish a failure from a partition.
 	OnSilence OnSilence
-	// DownAfter is the silence after which a voter counts a region as lost.
+	// DownAfter is how long a region must be unreachable before a voter considers it down.
 	DownAfter time.Duration
-	// Failback says whether work comes home by itself.
+	// Failback selects automatic or manual failback.
 	Failback Failback
-	// HomeAfter is for how long a region must have been well before that.
+	// HomeAfter is how long a region must be healthy before automatic failback.
 	HomeAfter time.Duration
 }
 
-// Takeover says who decides that another region does a lost one's work.
+// Takeover is the failover policy.
 type Takeover string
 
 const (
 	// TakeoverAuto lets a majority decide.
 	TakeoverAuto Takeover = "auto"
-	// TakeoverManual leaves it to a person.
+	// TakeoverManual requires an operator.
 	TakeoverManual Takeover = "manual"
 )
 
-// OnSilence is what one of two voters does when the other one is silent.
+// OnSilence is what one of two voters does when the other is unreachable.
 type OnSilence string
 
 const (
-	// SilenceWait waits for a person.
+	// SilenceWait waits for an operator.
 	SilenceWait OnSilence = "wait"
-	// SilenceTakeover stands in, though both may run.
+	// SilenceTakeover fails over, although both regions may still be running.
 	SilenceTakeover OnSilence = "takeover"
 )
 
-// Link holds the terms of the links by which this node pulls other regions' logs.
+// Link configures the links that replicate other regions' logs to this node.
 type Link struct {
-	// Credit is what a link may hold in memory and on the way.
+	// Credit limits a link's bytes in memory and in flight.
 	Credit Bytes
-	// Frame is how much one frame holds before compression.
+	// Frame is the uncompressed size of a frame.
 	Frame Bytes
-	// Compression is asked of the source.
+	// Compression is the algorithm requested from the source.
 	Compression Compression
-	// Heartbeat is how often a link that carries nothing reports its head.
+	// Heartbeat is how often an idle link reports its head.
 	Heartbeat time.Duration
-	// Via is where links into a region are dialled instead of the addresses that
-	// its nodes advertise: a tunnel or proxy between sites. It names other regions
-	// and witnesses only; those it doesn't name are dialled as advertised.
+	// Via overrides the advertised addresses of other regions and witnesses, for example with a tunnel or proxy.
 	Via map[geo.Region]string
 }
 
@@ -271,21 +255,20 @@ type Link struct {
 // of its own CommitLog, NAME@REGION, and holds a replica of all the others.
 type Log struct {
 	Name geo.LogName
-	// Topics overlap with no other topic of any log.
+	// Topics must not overlap any other topic of any log.
 	Topics []geo.Topic
 	// Aliases are additional stream names of the log. Logs derived from it do not inherit them.
 	Aliases []Alias
-	// Regions have the log: a subset of Config.Regions.
+	// Regions is the subset of Config.Regions that holds the log.
 	Regions []geo.Region
 	Mode    Mode
-	// Copies is how many brokers of a region keep an entry in ModeSync, 3 or 5; 0 is
-	// Broker.Copies.
+	// Copies is the replication factor for ModeSync, 3 or 5. Zero means Broker.Copies.
 	Copies    int
 	Flush     Flush
 	Retention Retention
 	// DedupeWindow is how long a broker remembers Nats-Msg-Id values.
 	DedupeWindow time.Duration
-	// Later is how long messages may wait for their time before they come into the log; 0: none does.
+	// Later is the maximum delay of delayed messages. Zero disables them.
 	Later time.Duration
 	// View merges all origins into NAME@all, each key once, in every region.
 	View bool
@@ -294,17 +277,17 @@ type Log struct {
 	// SlaveReads lets clients read the log at a region's slaves, too.
 	SlaveReads      bool
 	MaxUnreplicated MaxUnreplicated
-	// Queues is how many CommitLogs each origin has of the log.
+	// Queues is the number of CommitLogs per origin.
 	Queues int
-	// Key says which of them an entry goes to.
+	// Key selects an entry's queue.
 	Key Key
-	// Home is the only region that writes the log, and History how many of the newest entries of each
-	// subject it keeps. Only logs of KV buckets have them, which orders make and no file.
+	// Home is the only region that writes the log, and History is the number of entries kept per subject. They apply
+	// only to the logs of KV buckets, which are created by operations and not in the file.
 	Home    geo.Region
 	History int
 }
 
-// Origins are the regions that write the log.
+// Origins returns the regions that write the log.
 func (l *Log) Origins() []geo.Region {
 	if l.Home != "" {
 		return []geo.Region{l.Home}
@@ -312,17 +295,16 @@ func (l *Log) Origins() []geo.Region {
 	return l.Regions
 }
 
-// Key is what entries have in common that stay in one queue, and so in order.
+// Key is the partition key. Entries with the same key go to the same queue and stay in order.
 type Key struct {
-	// Token is which token of the subject it is, counted from 1; 0 is the whole
-	// subject. Entries without that token go to any queue.
+	// Token is the 1-based subject token to use. Zero means the whole subject. Entries without that token go to any
+	// queue.
 	Token int
-	// Header names the header that it is instead; empty: the subject tells. Entries
-	// without that header go to any queue.
+	// Header names a header to use instead of the subject. Entries without it go to any queue.
 	Header string
 }
 
-// Spread says how the log's entries are spread over its queues.
+// Spread returns the log's partitioning.
 func (l *Log) Spread() geo.Spread {
 	if l.Queues <= 1 {
 		return geo.Spread{}
@@ -335,46 +317,46 @@ func (l *Log) CommitLogs(origin geo.Region) []geo.CommitLog {
 	return l.Spread().CommitLogs(l.Name, origin)
 }
 
-// MaxUnreplicated bounds what the loss of the origin's region would take.
+// MaxUnreplicated limits the data lost if the origin's region fails.
 type MaxUnreplicated struct {
-	// Entries is how many may be in fewer than Regions other regions; 0 is no limit.
+	// Entries limits the entries that are in fewer than Regions other regions. Zero is unlimited.
 	Entries int64
 	Regions int
-	// Action is what happens beyond.
+	// Action applies when the limit is exceeded.
 	Action Action
 }
 
-// Action is what a region does when more entries than allowed are nowhere else.
+// Action is the response to exceeding MaxUnreplicated.
 type Action string
 
 const (
-	// ActionWarn says so in the status.
+	// ActionWarn reports a problem in the status.
 	ActionWarn Action = "warn"
-	// ActionSlow has gateways hold producers back as well, from half of the limit on.
+	// ActionSlow also makes gateways apply backpressure, starting at half the limit.
 	ActionSlow Action = "slow"
-	// ActionRefuse refuses producers as well, until links have caught up.
+	// ActionRefuse also rejects producers until links have caught up.
 	ActionRefuse Action = "refuse"
 )
 
-// Retention says when the oldest entries go; a zero field sets no limit.
+// Retention limits a log's size and age. Zero fields are unlimited.
 type Retention struct {
 	MaxAge     time.Duration
 	MaxBytes   Bytes
 	MaxEntries int64
 }
 
-// Mode is how many brokers of a region keep an entry before it is acknowledged.
+// Mode selects how a region's brokers store an entry before acknowledging it.
 type Mode string
 
 const (
-	// ModeSingle keeps it on one broker.
+	// ModeSingle stores it on one broker.
 	ModeSingle Mode = "single"
-	// ModeMultiMaster keeps it on one broker, each queue of a log on another one.
+	// ModeMultiMaster stores it on one broker and spreads a log's queues across brokers.
 	ModeMultiMaster Mode = "multi-master"
-	// ModeAsync keeps it on the master of Broker.Nodes; the others copy it, and one of
-	// them is elected master when that one dies.
+	// ModeAsync stores it on the master of Broker.Nodes. Slaves replicate asynchronously and elect a new master if it
+	// fails.
 	ModeAsync Mode = "async"
-	// ModeSync keeps it on a majority of 3 or 5 brokers, by Raft.
+	// ModeSync stores it on a Raft quorum of 3 or 5 brokers.
 	ModeSync Mode = "sync"
 )
 
@@ -388,7 +370,7 @@ const (
 	FlushSync Flush = "sync"
 )
 
-// Compression is how frames are packed.
+// Compression is a frame compression algorithm.
 type Compression string
 
 const (

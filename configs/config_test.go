@@ -129,7 +129,7 @@ func TestDefaultsThatFollowFromOtherFields(t *testing.T) {
 	}
 }
 
-// What looks like a mistake but is none.
+// These configurations look wrong but are valid.
 func TestAcceptedConfigurations(t *testing.T) {
 	for name, file := range map[string]string{
 		"ports picked at the start":    good + "listen: {nats: '127.0.0.1:0', cluster: '127.0.0.1:0', gossip: '127.0.0.1:0', admin: '127.0.0.1:0'}\n",
@@ -162,7 +162,7 @@ func TestAcceptedConfigurations(t *testing.T) {
 	}
 }
 
-// Validate is handed what a program built, so it can't count on Parse.
+// Validate also receives configurations that did not come from Parse.
 func TestValidateOfAnEmptyConfig(t *testing.T) {
 	var c Config
 	if ps := c.Validate(); len(ps) < 5 {
@@ -202,7 +202,7 @@ func TestTheKeyStaysOutOfSight(t *testing.T) {
 func TestEveryFieldIsInTheReference(t *testing.T) {
 	want := map[string]bool{}
 	paths(reflect.TypeFor[Config](), "", want)
-	delete(want, "logs[].home") // of buckets, which orders make and no file
+	delete(want, "logs[].home") // only for buckets, which are not in the file
 	delete(want, "logs[].history")
 	got := map[string]bool{}
 	for _, f := range Reference() {
@@ -255,7 +255,7 @@ func TestTheReferenceTellsTheRealDefaults(t *testing.T) {
 	}
 }
 
-// TestLeafNodesFindANodeAgain: their address is told, stays, and leads to who writes.
+// The leaf address must be advertised, stable and on a writable broker.
 func TestLeafNodesFindANodeAgain(t *testing.T) {
 	for text, says := range map[string]string{
 		"listen: {leaf: 127.0.0.1:7422}": "",

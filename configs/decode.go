@@ -8,22 +8,21 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// decoder gathers what goes wrong while values read their nodes. Its walk follows
-// the field tables, so its depth is that of a Config however deep the file nests.
+// decoder collects problems during decoding. It follows the field tables, so recursion depth does not depend on the
+// input.
 type decoder struct {
 	problems Problems
-	lines    map[string]int // path → line of every field and item met
-	// failed are the paths whose values could not be read; what Validate would say
-	// about them follows from that.
+	lines    map[string]int // line of every field and item, by path
+	// failed holds the paths that could not be decoded. Validation errors for them are suppressed.
 	failed map[string]bool
-	// expands has values refer to the environment and to files, see expand.go. The latter count from
-	// folder; empty: there are none.
+	// expands enables references to the environment and to files; see expand.go. Files are relative to dir, and are not
+	// allowed if it is empty.
 	expands bool
 	folder  string
-	files   []string // to which values refer
+	files   []string // referenced files
 }
 
-// newExpander is a decoder for configurations, which may refer to what stands elsewhere.
+// newExpander returns a decoder that expands references.
 func newExpander(folder string) *decoder {
 	d := newDecoder()
 	d.expands, d.folder = true, folder
@@ -34,7 +33,7 @@ func newDecoder() *decoder {
 	return &decoder{lines: map[string]int{}, failed: map[string]bool{}}
 }
 
-// read gives the node at path to v. The line is that of the field's key.
+// read decodes n into v. line is that of the field's key.
 func (d *decoder) read(path string, line int, n *yaml.Node, v value) {
 	d.lines[path] = line
 	switch {
@@ -59,8 +58,7 @@ func (d *decoder) report(path string, line int, format string, args ...any) {
 	d.problems = append(d.problems, Problem{Path: path, Line: line, Text: fmt.Sprintf(format, args...)})
 }
 
-// judge adds what Validate found, with lines, and without what only follows from
-// values that could not be read.
+// addProblems adds validation problems with their lines, except those caused by values that could not be decoded.
 func (d *decoder) judge(found Problems) {
 	for _, p := range found {
 		if d.underFailure(p.Path) {
@@ -80,7 +78,7 @@ func (d *decoder) underFailure(path string) bool {
 	return false
 }
 
-// lineOf is the line of path, or of the nearest thing around it that has one.
+// lineOf returns the line of path or of its nearest ancestor that has one.
 func (d *decoder) lineOf(path string) int {
 	for ; path != ""; path = parentOf(path) {
 		if line, ok := d.lines[path]; ok {
@@ -90,13 +88,13 @@ func (d *decoder) lineOf(path string) int {
 	return 0
 }
 
-// sorted are the problems in the order of the file, those without a line first.
+// sorted returns the problems in file order, those without a line first.
 func (d *decoder) sorted() Problems {
 	slices.SortStableFunc(d.problems, func(a, b Problem) int { return a.Line - b.Line })
 	return d.problems
 }
 
-// decode reads a mapping: each known field once, everything else is a problem.
+// decode decodes a mapping and reports unknown and duplicate fields.
 func (s section) decode(d *decoder, path string, n *yaml.Node) {
 	if n.Kind != yaml.MappingNode || n.ShortTag() != "!!map" {
 		d.fail(path, "is %s, not a mapping of fields", kindOf(n))
@@ -110,7 +108,7 @@ func (s section) decode(d *decoder, path string, n *yaml.Node) {
 		known := slices.IndexFunc(s, func(f field) bool { return key.Kind == yaml.ScalarNode && f.key == key.Value })
 		switch {
 		case twice:
-			d.report(at, key.Line, "stands here a second time, first in line %d; keep one", line)
+			d.report(at, key.Line, "is a duplicate, first defined in line %d; keep one", line)
 			continue
 		case known < 0:
 			d.report(at, key.Line, "unknown field; %s", s.suggest(key))
@@ -128,7 +126,7 @@ func keyOf(n *yaml.Node) string {
 	return keyText(n.Value)
 }
 
-// keyText is a key as paths have it.
+// keyText formats a key for use in a path.
 func keyText(key string) string {
 	if strings.Trim(key, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-") == "" && key != "" {
 		return clip(key)
@@ -147,9 +145,9 @@ func index(path string, i int) string { return fmt.Sprintf("%s[%d]", path, i) }
 
 func parentOf(path string) string { return path[:max(strings.LastIndexAny(path, ".["), 0)] }
 
-// suggest names the field that was probably meant, or all that there are.
+// suggest names the closest field, or lists all of them.
 func (s section) suggest(key *yaml.Node) string {
-	const farthest = 64 // longer keys are no typing mistakes
+	const farthest = 64 // longer keys are not typos
 	if key.Kind == yaml.ScalarNode && key.Value == "<<" {
 		return "merge keys are not supported, write the fields out"
 	}
@@ -170,7 +168,7 @@ func (s section) suggest(key *yaml.Node) string {
 	for i, f := range s {
 		keys[i] = f.key
 	}
-	return "known here are " + strings.Join(keys, ", ")
+	return "valid fields are " + strings.Join(keys, ", ")
 }
 
 // names yields the section's keys with themselves, then those of the sections in
@@ -191,7 +189,7 @@ func (s section) names(yield func(name, last string) bool) {
 	}
 }
 
-// kindOf says in words what a node is.
+// kindOf describes a node's type.
 func kindOf(n *yaml.Node) string {
 	switch {
 	case n.Kind == yaml.MappingNode:
@@ -209,5 +207,5 @@ func kindOf(n *yaml.Node) string {
 	case "!!timestamp":
 		return "a date"
 	}
-	return "of the kind " + quote(n.ShortTag())
+	return "of type " + quote(n.ShortTag())
 }

@@ -12,13 +12,12 @@ const (
 	defaultDedupeWindow = 2 * time.Minute
 	// syncBrokers is the smallest Raft group of mode sync.
 	syncBrokers = 3
-	// mostCopies is the largest one.
+	// maxCopies is the largest one.
 	mostCopies = 5
 )
 
-// Defaults is a Config with everything that has the same default everywhere. It
-// lacks Region, Data and Logs. A caller sets these, and whatever else, and then
-// calls FillDefaults.
+// Defaults returns a Config with all constant defaults. Set Region, Data, Logs and any other fields, then call
+// FillDefaults.
 func Defaults() Config {
 	return Config{
 		Role: RoleRegion,
@@ -48,20 +47,17 @@ func Defaults() Config {
 	}
 }
 
-// FillDefaults gives a value to the fields whose default follows from others:
-// Node is REGION-1, Regions is Region alone but for a witness, Advertise is Listen where that names
-// a port and a host that can be dialled, and every log is completed:
+// FillDefaults sets the unset fields whose defaults depend on other fields. It is idempotent.
 //
-//   - Regions: all of Config.Regions;
-//   - Mode: async where the region has Broker.Nodes, sync where it has 3 brokers or
-//     more, else single;
-//   - Flush: async;
-//   - MaxUnreplicated: one other region, and a warning;
-//   - DedupeWindow: 2 minutes, or Retention.MaxAge where that is less, since the
-//     broker refuses to remember keys longer than entries;
+// Node defaults to REGION-1, Regions to Region alone (except on a witness), and Advertise to Listen if that has a
+// dialable host and port. For each log:
+//
+//   - Regions: all of Config.Regions.
+//   - Mode: async with Broker.Nodes, sync with 3 or more brokers, and otherwise single.
+//   - Flush: async.
+//   - MaxUnreplicated: one other region, with a warning.
+//   - DedupeWindow: 2 minutes, capped at Retention.MaxAge as the broker requires.
 //   - Queues: 1.
-//
-// Fields that are set stay. Calling it twice changes nothing more.
 func (c *Config) FillDefaults() {
 	if c.Region != "" {
 		c.Node = cmp.Or(c.Node, defaultNode(c.Region))
@@ -81,7 +77,7 @@ func (c *Config) FillDefaults() {
 func defaultNode(r geo.Region) string { return string(r) + "-1" }
 
 func (c *Config) fillLog(l *Log) {
-	if l.Regions == nil && len(c.Regions) <= maxRegions { // more are refused, a copy for each log of a hostile file would be large
+	if l.Regions == nil && len(c.Regions) <= maxRegions { // a longer list is invalid, and copying it for every log could exhaust memory
 		l.Regions = slices.Clone(c.Regions)
 	}
 	mode := ModeSingle
@@ -103,8 +99,7 @@ func (c *Config) fillLog(l *Log) {
 	l.Queues = cmp.Or(l.Queues, 1)
 }
 
-// dialable is the address that others dial for one listened on; empty where it
-// has to be told, or where the port is picked at the start.
+// dialable returns listen if others can dial it, or "" for a wildcard host or port 0.
 func dialable(listen string) string {
 	a, err := parseAddress(listen)
 	if err != nil || a.unspecified() || a.port == 0 {

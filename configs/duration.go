@@ -7,8 +7,7 @@ import (
 	"time"
 )
 
-// Duration is a time.Duration that is written and read with days and weeks too.
-// Config itself holds time.Duration values; this type is their text form.
+// Duration is the text form of a time.Duration, with support for days and weeks.
 type Duration time.Duration
 
 const (
@@ -16,9 +15,9 @@ const (
 	week = 7 * day
 )
 
-// ParseDuration reads "90s", "30 s", "1h30m", "7d", "2w", "1d12h" or "5 minutes". Units are ns,
-// us, ms, s, m (minutes), h, d (24 hours) and w, or their English names in any case. A number
-// without one is refused, and M, which may be months. The error wraps ErrDuration.
+// ParseDuration parses "90s", "30 s", "1h30m", "7d", "2w", "1d12h" or "5 minutes". Units are ns, us, ms, s, m
+// (minutes), h, d (24 hours) and w, or their English names in any case. It rejects a missing unit and M, which could
+// mean months. The error wraps ErrDuration.
 func ParseDuration(text string) (Duration, error) {
 	rest, negative := strings.CutPrefix(strings.TrimSpace(text), "-")
 	if rest == "" {
@@ -46,8 +45,8 @@ func ParseDuration(text string) (Duration, error) {
 	return Duration(-sum), nil
 }
 
-// String writes d in a form that ParseDuration reads: whole days as "7d", all
-// else as time.Duration does but without zero parts: "1h30m", "2m", "1.5s".
+// String formats d for ParseDuration: whole days as "7d", and otherwise like time.Duration without zero parts, as in
+// "1h30m", "2m" or "1.5s".
 func (d Duration) String() string {
 	t := time.Duration(d)
 	if t != 0 && t%day == 0 {
@@ -63,8 +62,7 @@ func (d Duration) String() string {
 	return text
 }
 
-// cutPiece takes one number and its unit off the front of rest, without spaces between them
-// and behind.
+// cutPiece removes one number and its unit from the front of rest, trimming spaces.
 func cutPiece(rest *string) (number, unit string) {
 	text := *rest
 	isNumber := func(r rune) bool { return r >= '0' && r <= '9' || r == '.' }
@@ -78,7 +76,7 @@ func cutPiece(rest *string) (number, unit string) {
 	return number, strings.TrimSpace(text[:end])
 }
 
-// pieceOf is the duration of one number with its unit; text is what they stand in.
+// pieceOf converts one number and unit. text is the whole input, for errors.
 func pieceOf(text, number, unit string) (time.Duration, error) {
 	factor := time.Duration(1)
 	base := shortUnit(unit)
@@ -106,12 +104,12 @@ func pieceOf(text, number, unit string) (time.Duration, error) {
 	return d * factor, nil
 }
 
-// unitWords are how people write the units out, without the s of several.
+// unitWords maps singular unit names to their symbols.
 var unitWords = map[string]string{
 	"sec": "s", "second": "s", "min": "m", "minute": "m", "hr": "h", "hour": "h", "day": "d", "week": "w",
 }
 
-// shortUnit is the unit as String writes it, or what is written where that is none.
+// shortUnit returns a unit's symbol, or the input if it is unknown.
 func shortUnit(written string) string {
 	if written == "M" {
 		return written

@@ -6,29 +6,27 @@ import (
 	"strings"
 )
 
-// Errors that the Parse functions of single values wrap. A caller shows them to
-// the person who wrote the value; there is nothing to retry.
+// Errors wrapped by the parsers of single values.
 var (
-	// ErrBytes goes to callers of ParseBytes: the text is no size.
+	// ErrBytes means that the argument of ParseBytes is not a size.
 	ErrBytes = errors.New("not a size")
-	// ErrDuration goes to callers of ParseDuration: the text is no duration.
+	// ErrDuration means that the argument of ParseDuration is not a duration.
 	ErrDuration = errors.New("not a duration")
-	// ErrGossipKey goes to callers of GossipKey.Bytes: the key can't be used.
+	// ErrGossipKey means that a GossipKey is invalid.
 	ErrGossipKey = errors.New("not a gossip key")
 )
 
-// Problem is one mistake in a configuration.
+// Problem is one error in a configuration.
 type Problem struct {
 	// Path names the field, e.g. "logs[1].topics[0]"; empty for the whole file.
 	Path string `json:"path"`
-	// Line counts from 1. It is the line of the field, or of what should hold a
-	// missing field; 0 where no line is known.
+	// Line is the 1-based line of the field, or of its parent if it is missing. It is 0 if unknown.
 	Line int `json:"line,omitempty"`
 	// Text says what is wrong and what to write instead.
 	Text string `json:"text"`
 }
 
-// String writes p as "listen.nats (line 7): …".
+// String formats p as "listen.nats (line 7): …".
 func (p Problem) String() string {
 	switch {
 	case p.Path == "" && p.Line == 0:
@@ -41,11 +39,11 @@ func (p Problem) String() string {
 	return fmt.Sprintf("%s (line %d): %s", p.Path, p.Line, p.Text)
 }
 
-// Problems is every mistake in a configuration, in the order of the file. It is
-// the error of Parse, Load and Marshal; find it with errors.As.
+// Problems lists all errors in a configuration, in file order. Use errors.As to extract it from the errors of Parse,
+// Load and Marshal.
 type Problems []Problem
 
-// Error writes one problem per line.
+// Error returns one problem per line.
 func (ps Problems) Error() string {
 	lines := make([]string, len(ps))
 	for i, p := range ps {
@@ -54,7 +52,7 @@ func (ps Problems) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// Err is ps as an error, nil where there is no problem.
+// Err returns ps as an error, or nil if it is empty.
 func (ps Problems) Err() error {
 	if len(ps) == 0 {
 		return nil

@@ -15,7 +15,7 @@ func exampleFiles(t *testing.T) []string {
 	t.Helper()
 	var files []string
 	err := filepath.WalkDir("examples", func(path string, _ fs.DirEntry, err error) error {
-		if strings.HasSuffix(path, ".yaml") && path != "examples/gateway.yaml" { // which is no node's
+		if strings.HasSuffix(path, ".yaml") && path != "examples/gateway.yaml" { // not a node configuration
 			files = append(files, path)
 		}
 		return err
@@ -46,8 +46,8 @@ func TestEveryExampleLoads(t *testing.T) {
 	}
 }
 
-// The three files of each folder describe one deployment: what must be alike is alike,
-// and each node is told to join one that another file advertises.
+// The three files in each directory describe one deployment. Their shared settings must match, and each must join an
+// address that another advertises.
 func TestExamplesOfThreePlacesFitTogether(t *testing.T) {
 	for _, folder := range []string{"three-regions", "two-sites-and-a-witness"} {
 		t.Run(folder, func(t *testing.T) { fitTogether(t, "examples/"+folder+"/*.yaml") })

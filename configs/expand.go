@@ -12,21 +12,21 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Values may name what stands elsewhere, so that secrets need not be in the file: ${NAME} is a variable of
-// the environment, ${file:PATH} the text of a file. They are replaced once the YAML has been read, so that
-// nothing in them changes what the file says, and not once more: what they give stays as it is.
+// To keep secrets out of the file, ${NAME} expands to an environment variable and ${file:PATH} to a file's content.
+// Expansion happens once, after YAML parsing, so the result cannot change the document's structure and is not expanded
+// again.
 
-// references are what is replaced. $${ stands for ${ itself.
+// references matches the references to expand. $${ is a literal ${.
 var references = regexp.MustCompile(`\$?\$\{[^}]*\}?`)
 
 var variableName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 
-// expanded is n with what its text refers to; nil where that can't be had, which is reported.
+// expanded returns n with its references expanded. On failure it reports a problem and returns nil.
 func (d *decoder) expanded(path string, n *yaml.Node, v value) *yaml.Node {
 	if !d.expands || n.Kind != yaml.ScalarNode || !strings.Contains(n.Value, "${") {
 		return n
 	}
-	if path == "data" && isThere(n.Value) { // as a version that replaced nothing has made it: its logs are there
+	if path == "data" && isThere(n.Value) { // a version without expansion created this directory, and the logs are in it
 		return n
 	}
 	var failed error
@@ -45,12 +45,12 @@ func (d *decoder) expanded(path string, n *yaml.Node, v value) *yaml.Node {
 	full := scalar("!!str", text)
 	switch v.(type) {
 	case flag, optionalFlag, whole[int], whole[int64]:
-		full.Tag = "" // as if it stood there without quotes
+		full.Tag = "" // infer the type as for an unquoted value
 	}
 	return full
 }
 
-// referred is what a reference stands for. Errors don't show it.
+// resolve returns the value of a reference. Errors never include the value.
 func (d *decoder) referred(reference string) (string, error) {
 	name, closed := strings.CutSuffix(strings.TrimPrefix(reference, "${"), "}")
 	file, isFile := strings.CutPrefix(name, "file:")
@@ -58,7 +58,7 @@ func (d *decoder) referred(reference string) (string, error) {
 	case closed && isFile && file != "":
 		return d.textOf(file)
 	case !closed || !variableName.MatchString(name):
-		return "", fmt.Errorf("holds %s, which is neither ${VARIABLE} nor ${file:PATH}; write $${ if ${ itself is meant", quote(reference))
+		return "", fmt.Errorf("contains %s, which is neither ${VARIABLE} nor ${file:PATH}; write $${ for a literal ${", quote(reference))
 	}
 	value, set := os.LookupEnv(name)
 	switch {
@@ -70,10 +70,10 @@ func (d *decoder) referred(reference string) (string, error) {
 	return value, nil
 }
 
-// textOf is what a small file holds, without the line's end behind it.
+// textOf returns the content of a small file without trailing newlines.
 func (d *decoder) textOf(file string) (string, error) {
 	if d.folder == "" {
-		return "", fmt.Errorf("names the file %s, which only a configuration in a file can", quote(file))
+		return "", fmt.Errorf("names the file %s, which is allowed only in a configuration loaded from a file", quote(file))
 	}
 	if !filepath.IsAbs(file) {
 		file = filepath.Join(d.folder, file)
@@ -89,7 +89,7 @@ func (d *decoder) textOf(file string) (string, error) {
 	case text == "":
 		return "", fmt.Errorf("names the file %s, which is empty", file)
 	case !utf8.ValidString(text) || strings.Contains(text, "\x00"):
-		return "", fmt.Errorf("names the file %s, which is no text in UTF-8; save it as that", file)
+		return "", fmt.Errorf("names the file %s, which is not UTF-8 text; save it as UTF-8", file)
 	}
 	return text, nil
 }

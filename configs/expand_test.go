@@ -8,7 +8,6 @@ import (
 	"testing"
 )
 
-// TestSecretsStandElsewhere: in the environment and in files, whatever is in them.
 func TestSecretsStandElsewhere(t *testing.T) {
 	const odd = `a: [b] # "c" 'd' ${HOME} \`
 	t.Setenv("GEOMQ_TEST_ODD", odd)
@@ -72,7 +71,7 @@ logs:
 	}
 }
 
-// TestReferencesThatLeadNowhere: each is one problem that names the field and its line, and no secret.
+// Each is one problem that names the field and line and reveals no secret.
 func TestReferencesThatLeadNowhere(t *testing.T) {
 	t.Setenv("GEOMQ_TEST_EMPTY", "")
 	t.Setenv("GEOMQ_TEST_SECRET", "hunter2")
@@ -90,10 +89,10 @@ func TestReferencesThatLeadNowhere(t *testing.T) {
 		"${GEOMQ_TEST_SECRET":                     "neither ${VARIABLE}",
 		"${file:none}":                            "no such file",
 		"${file:empty}":                           "which is empty",
-		"${file:utf16}":                           "no text in UTF-8",
+		"${file:utf16}":                           "not UTF-8 text",
 		"${file:large}":                           "larger than 4KiB",
 		"${file:" + folder + "}":                  "is a directory",
-		"not-a-url-${GEOMQ_TEST_SECRET}":          "is no URL",
+		"not-a-url-${GEOMQ_TEST_SECRET}":          "is not a URL",
 	} {
 		file := filepath.Join(folder, "geomq.yaml")
 		if err := os.WriteFile(file, []byte("region: us-east\ndata: "+folder+"\nalerts:\n  webhook: "+value+"\n"), 0o600); err != nil {
@@ -104,7 +103,7 @@ func TestReferencesThatLeadNowhere(t *testing.T) {
 			t.Errorf("%s: %v", value, err)
 		}
 	}
-	if _, err := Parse([]byte("region: us-east\ndata: ${file:x}\n")); err == nil || !strings.Contains(err.Error(), "which only a configuration in a file can") {
+	if _, err := Parse([]byte("region: us-east\ndata: ${file:x}\n")); err == nil || !strings.Contains(err.Error(), "allowed only in a configuration loaded from a file") {
 		t.Errorf("without a file: %v", err)
 	}
 }

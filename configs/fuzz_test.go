@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// Whatever the bytes, Parse gives a valid Config that survives being written, or
-// Problems that say something; it never panics.
+// Parse must return either a Config that round-trips or non-empty Problems, and never panic.
 func FuzzParse(f *testing.F) {
 	for _, r := range refusals {
 		if len(r.file) < 4096 {

@@ -12,81 +12,74 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Gateway is the configuration of a gateway that runs alone, beside applications.
-// Addresses are host:port.
+// Gateway is the configuration of a standalone gateway. Addresses are host:port.
 type Gateway struct {
 	// Listen is for clients, Admin for metrics, status and health checks. Port 0
 	// picks a free one.
 	Listen string
 	Admin  string
-	// Advertise is what clients are told of this and other gateways.
+	// Advertise lists the addresses of this and other gateways to announce to clients.
 	Advertise []string
-	// Insecure allows listeners beyond loopback although clients may speak in clear.
+	// Insecure allows plaintext clients on non-loopback listeners.
 	Insecure bool
-	// Region is the gateway's own; empty: none is own.
+	// Region is the gateway's local region, if any.
 	Region geo.Region
-	// Prefer orders the other regions; those it doesn't name follow by round trip.
+	// Prefer ranks the other regions. Unlisted regions follow by round-trip time.
 	Prefer   []geo.Region
 	Failback Failback
-	// HomeAfter is for how long a more preferred region must have been well before
-	// clients are taken back to it.
+	// HomeAfter is how long a preferred region must be healthy before clients fail back to it.
 	HomeAfter time.Duration
-	// DeadAfter is the silence after which a backend counts as dead, Probe the time
-	// between two probes of it.
+	// DeadAfter is how long a backend must be unresponsive to be declared dead. Probe is the probe interval.
 	DeadAfter   time.Duration
 	Probe       time.Duration
 	DialTimeout time.Duration
-	// DrainRate is how many connections a second are closed where there is no hurry.
+	// DrainRate is the number of connections closed per second in a graceful drain.
 	DrainRate      int
 	MaxConnections int
 	TLS            GatewayTLS
-	// Join are admin URLs of nodes that tell which brokers there are, Backends further
-	// ones. One of the two must be given.
+	// Join lists the admin URLs of nodes for broker discovery. Backends lists static brokers. At least one is required.
 	Join     []string
 	Backends []Backend
 }
 
 // Backend is one NATS server behind a gateway.
 type Backend struct {
-	// Server is nats://[USER:PASSWORD@]HOST:PORT; what stands before the @ is for
-	// the gateway's own probe. It holds a secret then.
+	// Server is nats://[USER:PASSWORD@]HOST:PORT. The credentials are for the gateway's probes and make the value a
+	// secret.
 	Server string
 	Region geo.Region
-	// Name stands in logs and metrics; the server's address by default.
+	// Name is used in logs and metrics. The default is the server's address.
 	Name string
 	// Admin is the base URL of the node's admin API, if it has one.
 	Admin string
-	// Preference orders the backends of a region, the least first.
+	// Preference ranks the backends of a region, lowest first.
 	Preference int
 }
 
-// GatewayTLS says who speaks TLS. Names of files count from the folder of the
-// configuration.
+// GatewayTLS configures a gateway's TLS. File names are relative to the configuration file.
 type GatewayTLS struct {
-	// Cert and Key have TLS of clients end at the gateway; without them it is passed
-	// on.
+	// Cert and Key enable TLS termination. Without them, TLS is passed through.
 	Cert, Key string
-	// ClientCA has clients show a certificate that it has signed.
+	// ClientCA requires client certificates signed by this CA.
 	ClientCA string
-	// HandshakeFirst is for clients and backends that speak TLS from the first byte.
+	// HandshakeFirst is for clients and backends that use TLS from the first byte.
 	HandshakeFirst bool
-	// BackendCA is what backends' certificates are checked against instead of the
-	// system's; BackendCert and BackendKey are shown to them.
+	// BackendCA verifies backends instead of the system's CAs. BackendCert and BackendKey are the gateway's client
+	// certificate.
 	BackendCA, BackendCert, BackendKey string
 }
 
-// Failback says whether clients are taken back to a region that is well again.
+// Failback is the policy for returning to a region that has recovered.
 type Failback string
 
 const (
-	// FailbackAuto takes them back gently.
+	// FailbackAuto fails back automatically and gradually.
 	FailbackAuto Failback = "auto"
-	// FailbackManual leaves them where they are.
+	// FailbackManual does not fail back automatically.
 	FailbackManual Failback = "manual"
 )
 
-// GatewayDefaults is a Gateway with everything that has a default. It lacks
-// Join and Backends.
+// GatewayDefaults returns a Gateway with all defaults. The caller must set Join or Backends.
 func GatewayDefaults() Gateway {
 	return Gateway{
 		Listen: "127.0.0.1:4222", Admin: "127.0.0.1:8310", Failback: FailbackAuto,
@@ -98,32 +91,32 @@ func GatewayDefaults() Gateway {
 func (g *Gateway) fields() section {
 	return section{
 		{"listen", textOf(&g.Listen), "", "Where clients connect; port 0 picks a free one."},
-		{"admin", textOf(&g.Admin), "", "Where metrics, status and health checks are."},
-		{"advertise", textsOf(&g.Advertise), "none", "host:port of this and other gateways, told to clients; with two they reconnect without waiting."},
-		{"insecure", flagOf(&g.Insecure), "", "Allow listeners beyond loopback although clients may speak in clear."},
+		{"admin", textOf(&g.Admin), "", "Address of metrics, status and health checks."},
+		{"advertise", textsOf(&g.Advertise), "none", "host:port of this and other gateways, announced to clients; with two, clients reconnect without delay."},
+		{"insecure", flagOf(&g.Insecure), "", "Allow plaintext clients on non-loopback listeners."},
 		{"region", textOf(&g.Region), "none", "The gateway's own region, whose backends come first."},
-		{"prefer", textsOf(&g.Prefer), "by round trip", "The order of further regions."},
-		{"failback", textOf(&g.Failback), "", "auto: take clients back to a preferred region that is well again; manual: leave them."},
-		{"home_after", spanOf(&g.HomeAfter), "", "How long a region must have been well before that, 1s to 1h."},
-		{"dead_after", spanOf(&g.DeadAfter), "", "Silence after which a backend is dead, 200ms to 1m."},
+		{"prefer", textsOf(&g.Prefer), "by round trip", "The order in which other regions are tried."},
+		{"failback", textOf(&g.Failback), "", "auto: move clients back to a preferred region that is healthy again; manual: leave them."},
+		{"home_after", spanOf(&g.HomeAfter), "", "How long a region must be healthy before failback, 1s to 1h."},
+		{"dead_after", spanOf(&g.DeadAfter), "", "How long a backend must be unresponsive to be declared dead, 200ms to 1m."},
 		{"probe", spanOf(&g.Probe), "", "Time between two probes, 50ms to half of dead_after."},
 		{"dial_timeout", spanOf(&g.DialTimeout), "", "How long connecting to a backend may take, 100ms to 10s."},
-		{"drain_rate", wholeOf(&g.DrainRate), "", "Connections closed per second and backend where there is no hurry."},
-		{"max_connections", wholeOf(&g.MaxConnections), "", "Open connections at most."},
+		{"drain_rate", wholeOf(&g.DrainRate), "", "Connections closed per second and backend in a graceful drain."},
+		{"max_connections", wholeOf(&g.MaxConnections), "", "Maximum number of open connections."},
 		{"tls", g.TLS.fields(), "", ""},
-		{"join", textsOf(&g.Join), "none", "http://HOST:PORT, or https, of nodes' admin APIs: all brokers that they know of are used, and their regions' states."},
-		{"backends", backendsOf(&g.Backends), "required without join", "The NATS servers clients are taken to."},
+		{"join", textsOf(&g.Join), "none", "http://HOST:PORT, or https, of nodes' admin APIs, from which brokers and region states are discovered."},
+		{"backends", backendsOf(&g.Backends), "required without join", "The NATS servers that clients are proxied to."},
 	}
 }
 
 func (t *GatewayTLS) fields() section {
 	return section{
-		{"cert", textOf(&t.Cert), "none", "Certificate file; TLS of clients ends at the gateway then, else it is passed on."},
+		{"cert", textOf(&t.Cert), "none", "Certificate file for terminating clients' TLS at the gateway; without it TLS is passed through."},
 		{"key", textOf(&t.Key), "none", "Key file of cert."},
-		{"client_ca", textOf(&t.ClientCA), "none", "File of CAs of which clients must show a certificate."},
-		{"handshake_first", flagOf(&t.HandshakeFirst), "", "TLS from the first byte on, as servers with handshake_first: true speak it."},
+		{"client_ca", textOf(&t.ClientCA), "none", "File of the CAs that must sign client certificates."},
+		{"handshake_first", flagOf(&t.HandshakeFirst), "", "TLS from the first byte, as used by servers with handshake_first: true."},
 		{"backend_ca", textOf(&t.BackendCA), "GEOMQ_CA, else the system's", "File of CAs of backends and of the nodes in join."},
-		{"backend_cert", textOf(&t.BackendCert), "GEOMQ_CERT, else none", "Certificate file shown to them."},
+		{"backend_cert", textOf(&t.BackendCert), "GEOMQ_CERT, else none", "Client certificate file presented to them."},
 		{"backend_key", textOf(&t.BackendKey), "GEOMQ_KEY, else none", "Key file of backend_cert."},
 	}
 }
@@ -131,10 +124,10 @@ func (t *GatewayTLS) fields() section {
 func (b *Backend) fields() section {
 	return section{
 		{"server", textOf(&b.Server), "required", "nats://[USER:PASSWORD@]HOST:PORT; user and password are for probes."},
-		{"region", textOf(&b.Region), "required", "The region it stands in."},
-		{"name", textOf(&b.Name), "the server's address", "What logs and metrics call it."},
-		{"admin", textOf(&b.Admin), "none", "http://HOST:PORT of its node's admin API, asked whether it is ready."},
-		{"preference", wholeOf(&b.Preference), "", "Order within the region, the least first; alike ones share clients."},
+		{"region", textOf(&b.Region), "required", "The backend's region."},
+		{"name", textOf(&b.Name), "the server's address", "Its name in logs and metrics."},
+		{"admin", textOf(&b.Admin), "none", "http://HOST:PORT of its node's admin API, for readiness checks."},
+		{"preference", wholeOf(&b.Preference), "", "Rank within the region, lowest first; equal ranks share clients."},
 	}
 }
 
@@ -149,7 +142,7 @@ func (v backends) decode(d *decoder, path string, n *yaml.Node) {
 		return
 	}
 	if len(n.Content) > maxBackends {
-		d.fail(path, "names %d backends, at most %d fit", len(n.Content), maxBackends)
+		d.fail(path, "names %d backends, the limit is %d", len(n.Content), maxBackends)
 		return
 	}
 	*v.at = make([]Backend, len(n.Content))
@@ -160,9 +153,8 @@ func (v backends) decode(d *decoder, path string, n *yaml.Node) {
 
 func (v backends) encode() *yaml.Node { return nil }
 
-// LoadGateway reads the configuration of a gateway in a file of at most 1 MiB. The
-// error wraps Problems for one that is wrong, and the error of package os for a
-// file that can't be read.
+// LoadGateway reads a gateway configuration file of at most 1 MiB. The error wraps Problems if it is invalid, or an
+// error from package os if it is unreadable.
 func LoadGateway(path string) (*Gateway, error) {
 	data, err := readFile(path, maxFile+1)
 	if err != nil {
@@ -170,13 +162,13 @@ func LoadGateway(path string) (*Gateway, error) {
 	}
 	g, err := parseGateway(data, filepath.Dir(path))
 	if err != nil {
-		return nil, fmt.Errorf("%s is no valid configuration of a gateway:\n%w", path, err)
+		return nil, fmt.Errorf("%s is not a valid gateway configuration:\n%w", path, err)
 	}
 	return g, nil
 }
 
-// ParseGateway reads the configuration of a gateway, fills in its defaults and
-// validates it. The error is Problems, with all of them; ${file:PATH} is one.
+// ParseGateway decodes and validates a gateway configuration and applies its defaults. ${file:PATH} is not allowed. The
+// error is Problems.
 func ParseGateway(data []byte) (*Gateway, error) { return parseGateway(data, "") }
 
 func parseGateway(data []byte, folder string) (*Gateway, error) {
@@ -201,7 +193,7 @@ func parseGateway(data []byte, folder string) (*Gateway, error) {
 	return &g, nil
 }
 
-// Backend is b as package gateway has it. The error wraps gateway.ErrBackend.
+// Backend converts b to a gateway.Backend. The error wraps gateway.ErrBackend.
 func (b Backend) Backend() (gateway.Backend, error) {
 	made := gateway.Backend{}
 	if err := made.SetServer(b.Server); err != nil {
@@ -214,8 +206,8 @@ func (b Backend) Backend() (gateway.Backend, error) {
 	return made, gateway.CheckBackends([]gateway.Backend{made})
 }
 
-// ParseBackend reads REGION=nats://…[,admin=URL][,name=NAME] as on command lines;
-// see gateway.ParseBackend, whose error it returns.
+// ParseBackend parses the command-line form REGION=nats://…[,admin=URL][,name=NAME]. It returns the errors of
+// gateway.ParseBackend.
 func ParseBackend(text string) (Backend, error) {
 	parsed, err := gateway.ParseBackend(text)
 	if err != nil {

@@ -68,7 +68,7 @@ backends:
 	}
 }
 
-// A gateway that shows brokers its own certificate must not do so for anybody who reaches it.
+// A gateway with a client certificate must not lend it to unauthenticated clients.
 func TestAGatewayLetsNobodyInByItsOwnCertificate(t *testing.T) {
 	const anybody = "listen: '0.0.0.0:4222'\nbackends: [{region: us-east, server: 'nats://a:4222'}]\n" +
 		"tls: {cert: c, key: k, backend_ca: a, backend_cert: c, backend_key: k"

@@ -7,10 +7,9 @@ import (
 	"time"
 )
 
-// A file within 1 MiB can name very many things. None of it may cost more than seconds,
-// or allocate what grows with the square of its size.
+// No file within the 1 MiB limit may take more than seconds or quadratic memory.
 func TestHostileFilesAreRefusedQuickly(t *testing.T) {
-	half := maxFile / 8 // as much as shows a square, and still quick with -race
+	half := maxFile / 8 // large enough to show quadratic cost, and fast with -race
 	for name, file := range map[string]string{
 		"regions times logs":   good + "regions: [us-east" + strings.Repeat(",a", half/2) + "]\nlogs: [" + strings.Repeat("{},", half/3) + "]\n",
 		"regions twice":        good + "regions: [us-east" + strings.Repeat(",a", half/2) + "]\nlogs: [{regions: [" + strings.Repeat("b,", half/2) + "]}]\n",

@@ -8,12 +8,12 @@ import (
 	"strings"
 )
 
-// GossipKey is the key that encrypts gossip, in base64. Whatever prints, logs or
-// encodes a Config shows "(hidden)" in its place; only Marshal writes it.
+// GossipKey is the base64 key that encrypts gossip. It is printed, logged and encoded as "(hidden)". Only Marshal
+// writes its value.
 type GossipKey string
 
-// Bytes is the key itself: 16, 24 or 32 bytes, or nil where no key is set. The
-// error wraps ErrGossipKey and does not show the key.
+// Bytes returns the decoded key of 16, 24 or 32 bytes, or nil if it is not set. The error wraps ErrGossipKey and does
+// not include the key.
 func (k GossipKey) Bytes() ([]byte, error) {
 	if k == "" {
 		return nil, nil
@@ -24,7 +24,7 @@ func (k GossipKey) Bytes() ([]byte, error) {
 	}
 	raw, err := base64.StdEncoding.Strict().DecodeString(string(k))
 	if err != nil {
-		return nil, fmt.Errorf("%w: it is no base64; make one with: head -c 32 /dev/urandom | base64", ErrGossipKey)
+		return nil, fmt.Errorf("%w: it is not base64; make one with: head -c 32 /dev/urandom | base64", ErrGossipKey)
 	}
 	switch len(raw) {
 	case 16, 24, 32:
@@ -34,8 +34,8 @@ func (k GossipKey) Bytes() ([]byte, error) {
 		ErrGossipKey, len(raw))
 }
 
-// Derived is the secret from which all passwords of the deployment follow. Without a key, which the
-// configuration allows on loopback alone, it protects against mistakes, not against people.
+// Derived returns the secret from which all of the deployment's passwords are derived. Without a key, which is allowed
+// only on loopback, it prevents mistakes but not attacks.
 func (k GossipKey) Derived() ([]byte, error) {
 	key, err := k.Bytes()
 	if err != nil {
@@ -46,7 +46,7 @@ func (k GossipKey) Derived() ([]byte, error) {
 	return mac.Sum(nil), nil
 }
 
-// String hides the key from logs; a key that is not set is empty.
+// String returns "(hidden)", or "" if the key is not set.
 func (k GossipKey) String() string { return Secret(k).String() }
 
 // GoString hides the key from %#v.
@@ -55,8 +55,7 @@ func (k GossipKey) GoString() string { return fmt.Sprintf("configs.GossipKey(%q)
 // MarshalText hides the key from JSON.
 func (k GossipKey) MarshalText() ([]byte, error) { return []byte(k.String()), nil }
 
-// keyIn finds the key in the text of a key file: its one line that is neither
-// blank nor a comment (#).
+// keyIn returns the only line of a key file that is neither blank nor a comment (#).
 func keyIn(text string) (GossipKey, error) {
 	var key GossipKey
 	for line := range strings.Lines(text) {
@@ -64,7 +63,7 @@ func keyIn(text string) (GossipKey, error) {
 		switch {
 		case line == "" || strings.HasPrefix(line, "#"):
 		case key != "":
-			return "", fmt.Errorf("%w: the file holds more than one line that is no comment", ErrGossipKey)
+			return "", fmt.Errorf("%w: the file has more than one line that is not a comment", ErrGossipKey)
 		default:
 			key = GossipKey(line)
 		}
@@ -76,7 +75,7 @@ func keyIn(text string) (GossipKey, error) {
 	return key, err
 }
 
-// withoutComments is the key where k is the text of a key file, as ${file:PATH} gives it.
+// withoutComments extracts the key if k is the content of a key file, as from ${file:PATH}.
 func withoutComments(k GossipKey) GossipKey {
 	if strings.Contains(string(k), "\n") {
 		if key, err := keyIn(string(k)); err == nil {

@@ -10,22 +10,22 @@ import (
 )
 
 const (
-	// laterSuffix ends the name of a log in which messages wait: for SHOP that is SHOP-LATER.
+	// laterSuffix forms the name of a delayed-message log, such as SHOP-LATER for SHOP.
 	laterSuffix = "-LATER"
-	// keptLater is how long a message may wait for a region to come back where its own log keeps entries for ever.
+	// laterRetention is how long a delayed message is kept past the maximum delay, so that a region can recover, if its
+	// log has no age limit.
 	keptLater = week
 
 	minLater, maxLater = time.Second, 366 * day
 )
 
-// Awaited is the log whose messages wait in l; false where l is another kind of log.
+// Awaited returns the log whose delayed messages l stores. It returns false if l is not a delayed-message log.
 func (l *Log) Awaited() (geo.LogName, bool) {
 	name, is := strings.CutSuffix(string(l.Name), laterSuffix)
 	return geo.LogName(name), is && slices.Contains(l.Topics, later.Topic(geo.LogName(name)))
 }
 
-// LaterLogs are the logs in which messages wait: one for each that has them do so. They follow from the configuration
-// without standing in it.
+// LaterLogs returns the implicit delayed-message log of each log that enables delays.
 func (c *Config) LaterLogs() (all []Log) {
 	for i := range c.Logs {
 		if log := &c.Logs[i]; log.Later > 0 {
@@ -53,7 +53,7 @@ func (c *Config) laterLog(log *Log) Log {
 	return awaits
 }
 
-// validateLater judges what follows from logs that have messages wait: a log for these, and subjects at which they come.
+// validateLater checks the names and subjects that delayed messages reserve.
 func (c *Config) validateLater(ps *Problems) {
 	if !slices.ContainsFunc(c.Logs, func(l Log) bool { return l.Later != 0 }) {
 		return
@@ -73,17 +73,17 @@ func (c *Config) validateLater(ps *Problems) {
 		checkRange(ps, at, Duration(log.Later), Duration(minLater), Duration(maxLater))
 		name := log.Name + laterSuffix
 		if _, err := geo.ParseLogName(string(name)); err != nil {
-			ps.add(at, "has messages wait in a log %s, which can't be called so; give this one a shorter name", quote(string(name)))
+			ps.add(at, "needs a delayed-message log %s, which is not a valid name; give this log a shorter name", quote(string(name)))
 		}
 		for j := range c.Logs {
 			if strings.EqualFold(string(c.Logs[j].Name), string(name)) {
-				ps.add(index("logs", j)+".name", "%s is the log in which messages of %s wait; choose another", quote(string(name)), quote(string(log.Name)))
+				ps.add(index("logs", j)+".name", "%s is the delayed-message log of %s; choose another", quote(string(name)), quote(string(log.Name)))
 			}
 		}
 		for _, topic := range log.Topics {
 			before := geo.Topic(later.Before) + topic
 			if first := tree.find(strings.Split(string(before), ".")); first != none {
-				ps.add(taken[first].path, "%s overlaps %s, at which messages of log %s come that wait; choose another", quote(string(taken[first].topic)), quote(string(before)), quote(string(log.Name)))
+				ps.add(taken[first].path, "%s overlaps %s, which is reserved for delayed messages of log %s; choose another", quote(string(taken[first].topic)), quote(string(before)), quote(string(log.Name)))
 			}
 		}
 	}

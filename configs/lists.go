@@ -67,7 +67,7 @@ func (v logs) encode() *yaml.Node {
 	return n
 }
 
-// encode writes the fields that have something to write, in the table's order.
+// encode encodes the non-empty fields in table order.
 func (s section) encode() *yaml.Node {
 	n := &yaml.Node{Kind: yaml.MappingNode}
 	for _, f := range s {
@@ -81,8 +81,7 @@ func (s section) encode() *yaml.Node {
 	return n
 }
 
-// textNode writes plain what reads back as the same text for sure, and all else
-// in double quotes, where every character can be escaped.
+// textNode uses plain style only for values that are certain to round-trip, and double quotes otherwise.
 func textNode(value string) *yaml.Node {
 	n := scalar("!!str", value)
 	if strings.Trim(value, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./") != "" {

@@ -20,12 +20,10 @@ const (
 	maxSecret = 4 << 10
 )
 
-// Load reads the configuration in a file of at most 1 MiB. Files that it names count from
-// its folder. A gossip.key_file is read too; its content ends up in Gossip.Key, and
-// Gossip.KeyFile is empty afterwards.
+// Load reads a configuration file of at most 1 MiB. File names in it are relative to its directory. Load reads
+// gossip.key_file into Gossip.Key and clears Gossip.KeyFile.
 //
-// The error wraps Problems for a configuration that is wrong, and the error of
-// package os for a file that can't be read.
+// The error wraps Problems if the configuration is invalid, or an error from package os if it is unreadable.
 func Load(path string) (*Config, error) {
 	data, err := readFile(path, maxFile+1)
 	if err != nil {
@@ -46,14 +44,13 @@ func Load(path string) (*Config, error) {
 	}
 	c.judgeTyping(d)
 	if err := d.sorted().Err(); err != nil {
-		return nil, fmt.Errorf("%s is no valid configuration:\n%w", path, err)
+		return nil, fmt.Errorf("%s is not a valid configuration:\n%w", path, err)
 	}
 	return c, nil
 }
 
-// Parse reads a configuration, fills in its defaults and validates it. The error
-// is Problems, with all of them. A gossip.key_file is left unread in
-// Gossip.KeyFile, and ${file:PATH} is refused.
+// Parse decodes and validates a configuration and applies its defaults. It does not read gossip.key_file and rejects
+// ${file:PATH}. The error is Problems.
 func Parse(data []byte) (*Config, error) {
 	c, d := decode(data, "")
 	if err := d.sorted().Err(); err != nil {
@@ -62,8 +59,8 @@ func Parse(data []byte) (*Config, error) {
 	return c, nil
 }
 
-// Outline is Parse for a file in folder that is another machine's, where alone its secrets may be: what is wrong
-// with them is passed over. So no node can be started with it.
+// Outline is like Parse for another machine's configuration, stored in dir. It ignores errors about secrets, which may
+// exist only on that machine, so the result cannot start a node.
 func Outline(data []byte, folder string) (*Config, error) {
 	c, d := decode(data, folder)
 	problems := slices.DeleteFunc(d.sorted(), func(p Problem) bool {
@@ -76,7 +73,7 @@ func Outline(data []byte, folder string) (*Config, error) {
 	return c, nil
 }
 
-// decode does all of Parse; the problems are in the decoder.
+// decode implements Parse and leaves the problems in the decoder.
 func decode(data []byte, folder string) (*Config, *decoder) {
 	c, d := Defaults(), newExpander(folder)
 	if len(data) > maxFile {
@@ -101,7 +98,7 @@ func decode(data []byte, folder string) (*Config, *decoder) {
 	return &c, d
 }
 
-// document finds the one document in data; root is nil where it is empty.
+// document returns the single document in data. root is nil if it is empty.
 func (d *decoder) document(data []byte) (root *yaml.Node, ok bool) {
 	decoder := yaml.NewDecoder(bytes.NewReader(data))
 	var doc, next yaml.Node
@@ -123,7 +120,7 @@ func (d *decoder) document(data []byte) (root *yaml.Node, ok bool) {
 	return doc.Content[0], true
 }
 
-// syntax reports text that is no YAML; the library puts the line into its message.
+// syntax reports a YAML syntax error, taking the line from the library's message.
 func (d *decoder) syntax(data []byte, err error) {
 	text := strings.TrimPrefix(err.Error(), "yaml: ")
 	line := 0
@@ -134,10 +131,10 @@ func (d *decoder) syntax(data []byte, err error) {
 		}
 	}
 	if at, slip := slip(data, line); slip != "" {
-		d.report("", at, "the file is no YAML (%s): this line %s", text, slip)
+		d.report("", at, "the file is not valid YAML (%s): this line %s", text, slip)
 		return
 	}
-	d.report("", line, "the file is no YAML: %s", text)
+	d.report("", line, "the file is not valid YAML: %s", text)
 }
 
 func readKey(path string) (GossipKey, error) {
@@ -153,7 +150,7 @@ func readKey(path string) (GossipKey, error) {
 	return keyIn(plainText(data))
 }
 
-// readFile reads at most limit bytes, whatever the file's size says.
+// readFile reads at most limit bytes, regardless of the reported file size.
 func readFile(path string, limit int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {

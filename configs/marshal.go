@@ -9,9 +9,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Marshal writes c as YAML with its defaults filled in; Parse reads it back equal
-// to c after FillDefaults. It holds the gossip key in clear text: write it to a
-// file that only the node's user reads. The error is Problems where c is wrong.
+// Marshal encodes c as YAML with its defaults. Parse returns a Config equal to c after FillDefaults. The output
+// contains the gossip key in plaintext, so protect the file. If c is invalid, the error is Problems.
 func (c *Config) Marshal() ([]byte, error) {
 	filled := *c
 	filled.Logs = slices.Clone(c.Logs)
@@ -31,11 +30,11 @@ func (c *Config) Marshal() ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// literal is n, written so that its values refer to nothing.
+// literal escapes references in n's values.
 func literal(n *yaml.Node) *yaml.Node {
 	n.Value = strings.ReplaceAll(n.Value, "${", "$${")
 	for i, item := range n.Content {
-		if n.Kind != yaml.MappingNode || i%2 == 1 { // keys are taken as they are
+		if n.Kind != yaml.MappingNode || i%2 == 1 { // keys are not expanded
 			literal(item)
 		}
 	}

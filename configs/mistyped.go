@@ -18,26 +18,24 @@ type slipped struct {
 	text string
 }
 
-// slips are what people write that YAML can't read, by the line they stand in, with what to
-// write instead. The YAML library's own words about them don't help.
+// typos lists common YAML mistakes with advice, because the library's messages do not help.
 var slips = []slipped{
 	{regexp.MustCompile(`^ *\t`), "is indented with a tab, which YAML doesn't allow; use spaces"},
-	{regexp.MustCompile(`^\s*-\t`), "has a tab behind the hyphen; use a space"},
-	{regexp.MustCompile("^\\s*(```|~~~)"), "is the fence around code in a text, no part of the file; take it out"},
-	{regexp.MustCompile(`^(<<<<<<<|=======|>>>>>>>)`), "is left over from a merge; decide for one side"},
-	{regexp.MustCompile(`^\s*(//|;|/\*)`), "is no comment here; comments begin with #"},
-	{regexp.MustCompile(`^\s*[–—]`), "begins with a dash as texts have it; a list's items begin with a hyphen, \"- \""},
-	{regexp.MustCompile(`[\[{,]\s*(\w+:\s*)?[^"'\s,]*\$\{`), `holds ${…} between brackets or braces, where it has to stand in quotes: "${NAME}"`},
-	{regexp.MustCompile(`^\s*-\w+:`), "wants a space behind the hyphen"},
+	{regexp.MustCompile(`^\s*-\t`), "has a tab after the hyphen; use a space"},
+	{regexp.MustCompile("^\\s*(```|~~~)"), "is a Markdown code fence; remove it"},
+	{regexp.MustCompile(`^(<<<<<<<|=======|>>>>>>>)`), "is a merge conflict marker; resolve the conflict"},
+	{regexp.MustCompile(`^\s*(//|;|/\*)`), "is not a YAML comment; comments begin with #"},
+	{regexp.MustCompile(`^\s*[–—]`), "begins with a typographic dash; list items begin with a hyphen, \"- \""},
+	{regexp.MustCompile(`[\[{,]\s*(\w+:\s*)?[^"'\s,]*\$\{`), `has ${…} inside brackets or braces, where it must be quoted: "${NAME}"`},
+	{regexp.MustCompile(`^\s*-\w+:`), "needs a space after the hyphen"},
 	{regexp.MustCompile(`^\s*(- )?\w+\s*=`), "has = where YAML has a colon and a space: \"region: us-east\""},
-	{regexp.MustCompile(`^\s*(- )?\w+:[^\s/]`), "wants a space behind the colon"},
-	{regexp.MustCompile(`[:\[,-] *[*&%@` + "`" + `!]`), "holds a value that begins with a sign of YAML's own; put the value in quotes"},
-	{regexp.MustCompile(`"[^"]*\\[^"]*"`), "holds a backslash between double quotes, where it has a meaning of its own; use single quotes"},
+	{regexp.MustCompile(`^\s*(- )?\w+:[^\s/]`), "needs a space after the colon"},
+	{regexp.MustCompile(`[:\[,-] *[*&%@` + "`" + `!]`), "has a value that begins with a YAML special character; put the value in quotes"},
+	{regexp.MustCompile(`"[^"]*\\[^"]*"`), "has a backslash inside double quotes, where it is an escape; use single quotes"},
 }
 
-// slip finds what keeps data from being YAML. The line that the library names is that one, the
-// one behind it or the last before it that says anything. The text is empty where nothing odd
-// is seen.
+// findTypo looks for the cause of a syntax error in the line that the library names, the next line and the previous
+// non-empty one. It returns "" if it finds none.
 func slip(data []byte, named int) (line int, text string) {
 	if line, text = foreign(data); text != "" {
 		return line, text
@@ -50,7 +48,7 @@ func slip(data []byte, named int) (line int, text string) {
 		}
 		looked++
 		if r := unseen(content); r != 0 {
-			return i + 1, fmt.Sprintf("holds %s; type it anew", describe(r))
+			return i + 1, fmt.Sprintf("contains %s; retype it", describe(r))
 		}
 		if at := slices.IndexFunc(slips, func(s slipped) bool { return s.line.MatchString(content) }); at >= 0 {
 			return i + 1, slips[at].text
@@ -59,10 +57,10 @@ func slip(data []byte, named int) (line int, text string) {
 	return 0, ""
 }
 
-// foreign finds the first byte that no text in UTF-8 has.
+// findInvalidByte finds the first byte that is not valid in UTF-8 text.
 func foreign(data []byte) (line int, text string) {
 	if bytes.HasPrefix(data, []byte("\xff\xfe")) || bytes.HasPrefix(data, []byte("\xfe\xff")) {
-		return 0, "" // UTF-16 that says so can be read
+		return 0, "" // UTF-16 with a byte order mark is supported
 	}
 	line = 1
 	for len(data) > 0 {
@@ -71,19 +69,18 @@ func foreign(data []byte) (line int, text string) {
 		case r == utf8.RuneError && size == 1:
 			return line, fmt.Sprintf("is not in UTF-8 (byte 0x%02x); save the file as UTF-8", data[0])
 		case r == 0:
-			return line, "holds a NUL, as a file in UTF-16 or one that is no text; save it as UTF-8"
+			return line, "contains a NUL, so the file is UTF-16 or binary; save it as UTF-8"
 		case r == '\n':
 			line++
 		case unicode.IsControl(r) && r != '\r' && r != '\t' && r != '\u0085':
-			return line, fmt.Sprintf("holds the control character %U; take it out", r)
+			return line, fmt.Sprintf("contains the control character %U; remove it", r)
 		}
 		data = data[size:]
 	}
 	return 0, ""
 }
 
-// unseen is the first character of text that looks like a space or like nothing, and is
-// neither to YAML; 0 where there is none.
+// invisibleRune returns the first non-ASCII space or invisible character in text, or 0.
 func unseen(text string) rune {
 	for _, r := range strings.TrimPrefix(text, "\ufeff") {
 		if r > unicode.MaxASCII && r != '\u0085' && (unicode.IsSpace(r) || unicode.Is(unicode.Cf, r)) {
@@ -101,18 +98,17 @@ func describe(r rune) string {
 	case strings.ContainsRune(typographic, r):
 		return fmt.Sprintf("a typographic quote (%c) in place of \"", r)
 	case unicode.IsSpace(r):
-		return fmt.Sprintf("a special space (%U), as word processors and web pages put in", r)
+		return fmt.Sprintf("a special space (%U), probably pasted from a document or web page", r)
 	}
-	return fmt.Sprintf("an invisible character (%U), as word processors and web pages put in", r)
+	return fmt.Sprintf("an invisible character (%U), probably pasted from a document or web page", r)
 }
 
-// judgeTyping reports values that were hardly meant as they stand in the file, and that
-// nothing else refuses.
+// checkTypos reports values that are valid but almost certainly unintended.
 func (c *Config) judgeTyping(d *decoder) {
 	var found Problems
-	if _, err := os.Stat(c.Data); errors.Is(err, fs.ErrNotExist) { // one that is there is meant
+	if _, err := os.Stat(c.Data); errors.Is(err, fs.ErrNotExist) { // an existing directory is intentional
 		if name := variable.FindString(c.Data); name != "" {
-			found.add("data", "names the variable %s, which nothing replaces without braces; write ${%s}", name, name[1:])
+			found.add("data", "names the variable %s, which is not expanded without braces; write ${%s}", name, name[1:])
 		}
 		found.addTyping("data", c.Data)
 	}
@@ -132,9 +128,9 @@ func (ps *Problems) addTyping(path, value string) {
 		r = first
 	}
 	if r != 0 {
-		ps.add(path, "holds %s; type the value anew", describe(r))
+		ps.add(path, "contains %s; retype the value", describe(r))
 	}
 }
 
-// plainText is the text of a small file as editors save it.
+// plainText strips a byte order mark.
 func plainText(data []byte) string { return string(bytes.TrimPrefix(data, []byte("\ufeff"))) }

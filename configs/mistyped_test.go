@@ -10,7 +10,7 @@ import (
 	"unicode/utf16"
 )
 
-// typed is a file as it should be; each case below types a part of it in another way.
+// typed is a valid file. Each case below mistypes a part of it.
 const typed = `region: us-east
 data: geomq-data # a folder
 logs:
@@ -43,7 +43,6 @@ func utf16Text(text string) string {
 	return b.String()
 }
 
-// TestFilesAsEditorsSaveThem: they mean the same as the clean file.
 func TestFilesAsEditorsSaveThem(t *testing.T) {
 	clean, problems := load(t, typed)
 	if problems != nil {
@@ -62,8 +61,7 @@ func TestFilesAsEditorsSaveThem(t *testing.T) {
 	}
 }
 
-// TestSlipsOfTheKeyboard: each is named with its line and with what to write instead, in
-// the one problem that is reported.
+// Each typo produces one problem, with its line and advice.
 func TestSlipsOfTheKeyboard(t *testing.T) {
 	for _, slip := range []struct {
 		was, is string
@@ -73,28 +71,28 @@ func TestSlipsOfTheKeyboard(t *testing.T) {
 	}{
 		{"    topics", "\ttopics", "", 5, "indented with a tab, which YAML doesn't allow; use spaces"},
 		{"logs:\n", "logs:\n\t\n", "", 4, "tab"},
-		{"- name", "-\tname", "", 4, "a tab behind the hyphen"},
-		{"- name", "-name", "", 4, "a space behind the hyphen"},
-		{"- name", "– name", "", 4, "a dash"},
-		{"region: ", "region:", "", 1, "a space behind the colon"},
+		{"- name", "-\tname", "", 4, "a tab after the hyphen"},
+		{"- name", "-name", "", 4, "a space after the hyphen"},
+		{"- name", "– name", "", 4, "a typographic dash"},
+		{"region: ", "region:", "", 1, "a space after the colon"},
 		{"region: ", "region = ", "", 1, "has = where"},
 		{"region", "// mine\nregion", "", 1, "begin with #"},
-		{"region", "```yaml\nregion", "", 1, "take it out"},
-		{"region", "<<<<<<< HEAD\nregion", "", 1, "from a merge"},
+		{"region", "```yaml\nregion", "", 1, "remove it"},
+		{"region", "<<<<<<< HEAD\nregion", "", 1, "merge conflict marker"},
 		{"region: ", "region:\u00a0", "", 1, "a special space (U+00A0)"},
 		{"[orders.>]", "[*.orders]", "", 5, "in quotes"},
 		{"geomq-data", `"C:\geomq"`, "", 2, "single quotes"},
 		{"a folder", "un r\xe9pertoire", "", 2, "not in UTF-8 (byte 0xe9); save the file as UTF-8"},
 		{"a folder", "a\x00folder", "", 2, "a NUL"},
 		{"a folder", "a\afolder", "", 2, "control character U+0007"},
-		{"geomq-data", "$HOME/geomq", "data", 2, "names the variable $HOME, which nothing replaces without braces; write ${HOME}"},
+		{"geomq-data", "$HOME/geomq", "data", 2, "names the variable $HOME, which is not expanded without braces; write ${HOME}"},
 		{"geomq-data", "${GEOMQ_TEST_UNSET}", "data", 2, "names the variable GEOMQ_TEST_UNSET, which is not set"},
-		{"[orders.>]", "[${TOPIC}]", "", 5, "in quotes: \"${NAME}\""},
+		{"[orders.>]", "[${TOPIC}]", "", 5, "must be quoted: \"${NAME}\""},
 		{"geomq-data", "“geomq-data”", "data", 2, "a typographic quote (“)"},
 		{"geomq-data", "geomq-data\u200b", "data", 2, "an invisible character (U+200B)"},
 		{"[orders.>]", "[“orders.>”]", "logs[0].topics[0]", 5, "a typographic quote (“)"},
 		{"[orders.>]", "[orders.>\u00a0]", "logs[0].topics[0]", 5, "a special space (U+00A0)"},
-		{"ORDERS", "Aufträge", "logs[0].name", 4, "holds 'ä'"},
+		{"ORDERS", "Aufträge", "logs[0].name", 4, "contains 'ä'"},
 	} {
 		_, problems := load(t, strings.Replace(typed, slip.was, slip.is, 1))
 		if len(problems) != 1 || problems[0].Path != slip.path || problems[0].Line != slip.line || !strings.Contains(problems[0].Text, slip.words) {
@@ -103,8 +101,7 @@ func TestSlipsOfTheKeyboard(t *testing.T) {
 	}
 }
 
-// TestAFolderWithADollar: data that an earlier version put into a folder of that name is
-// found again.
+// Older versions did not expand $, so their data may be in a directory with that name.
 func TestAFolderWithADollar(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, folder := range []string{"$HOME/geomq", "${HOME}/geomq"} {
@@ -117,7 +114,6 @@ func TestAFolderWithADollar(t *testing.T) {
 	}
 }
 
-// TestSlipsInAGatewaysFile are named in the same way.
 func TestSlipsInAGatewaysFile(t *testing.T) {
 	_, err := ParseGateway([]byte("region: us-east\ntls:\n\tcert: a\n"))
 	if err == nil || !strings.Contains(err.Error(), "line 3") || !strings.Contains(err.Error(), "use spaces") {

@@ -114,7 +114,7 @@ func TestMarshalLeavesItsConfigAlone(t *testing.T) {
 	}
 	c.Data = ""
 	if _, err := c.Marshal(); err == nil {
-		t.Error("a configuration without a data folder was written")
+		t.Error("a configuration without a data directory was written")
 	}
 }
 

@@ -6,10 +6,9 @@ import "go.yaml.in/yaml/v3"
 type Field struct {
 	// Path is written like a problem's, with "[]" for any item: logs[].topics.
 	Path string `json:"path"`
-	// Default is the value of an absent field, or words for one that follows from
-	// other fields. "required" means that there is none.
+	// Default is the default value, or a description of a derived one. "required" means that there is none.
 	Default string `json:"default"`
-	// Text says in one line what the field is for and what it may hold.
+	// Text is a one-line description.
 	Text string `json:"text"`
 }
 
@@ -19,12 +18,12 @@ func Reference() []Field {
 	return c.fields().reference("")
 }
 
-// listed is a value that is a list of sections.
+// listed is a list of sections.
 type listed interface {
 	reference(path string) []Field
 }
 
-// GatewayReference is Reference for the configuration of a gateway that runs alone.
+// GatewayReference is Reference for a standalone gateway.
 func GatewayReference() []Field {
 	g := GatewayDefaults()
 	return g.fields().reference("")
@@ -50,7 +49,7 @@ func (s section) reference(path string) []Field {
 	return all
 }
 
-// fallback is what an absent field means.
+// fallback returns the field's default.
 func (f field) fallback() string {
 	if f.derived != "" {
 		return f.derived

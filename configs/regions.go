@@ -7,10 +7,9 @@ import (
 	"geomq/geo"
 )
 
-// WithRegions is c for a deployment that has these regions instead of those that c
-// names. A log that all of c's regions have goes to new ones as well, unless spared says
-// that a region does without it. What c says of regions that are no more is left out.
-// c has its defaults, and stays as it is.
+// WithRegions returns a copy of c for a different set of regions. A log that all of c's regions hold is also assigned
+// to new regions, unless spared reports an exception. Settings for removed regions are dropped. c must have its
+// defaults filled in.
 func (c *Config) WithRegions(regions []geo.Region, spared func(geo.LogName, geo.Region) bool) *Config {
 	next := *c
 	next.Regions = slices.Clone(regions)
@@ -26,7 +25,7 @@ func (c *Config) WithRegions(regions []geo.Region, spared func(geo.LogName, geo.
 		})
 		l.MaxUnreplicated.Regions = min(l.MaxUnreplicated.Regions, max(len(l.Regions)-1, 1))
 		if len(l.Regions) == 1 {
-			l.MaxUnreplicated.Entries = 0 // there is nowhere to be
+			l.MaxUnreplicated.Entries = 0 // there is no other region to replicate to
 		}
 		if len(l.Regions) > 0 {
 			next.Logs = append(next.Logs, l)

@@ -9,8 +9,7 @@ import (
 	"geomq/geo"
 )
 
-// TestOtherRegionsThanTheFileNames: what is for all regions goes along, what names its
-// regions stays there, and nothing speaks of a region that is gone.
+// Logs in all regions extend to new ones, explicit lists do not, and removed regions disappear.
 func TestOtherRegionsThanTheFileNames(t *testing.T) {
 	c := configs.Defaults()
 	c.Region, c.Regions, c.Data = "us-east", []geo.Region{"us-east", "eu-west", "ap-south"}, "data"

@@ -6,9 +6,8 @@ import (
 	"slices"
 )
 
-// Secrets lists the files that hold secrets of the configuration in a file: keys, the users file, what
-// ${file:…} names, and the configuration itself where a key or password stands in it. Whatever is
-// wrong in there is for Load to tell.
+// Secrets lists the files that hold secrets of the configuration at path: keys, the users file, ${file:…} references,
+// and the configuration itself if it contains a key or password. It ignores errors, which Load reports.
 func Secrets(path string) (files []string) {
 	data, err := readFile(path, maxFile+1)
 	if err != nil {
@@ -21,7 +20,7 @@ func Secrets(path string) (files []string) {
 			files = append(files, path)
 		}
 	}
-	named := d.files // which have the folder in front already
+	named := d.files // already resolved
 	for _, file := range []string{c.Gossip.KeyFile, c.TLS.Key, c.UsersFile} {
 		if file != "" && !filepath.IsAbs(file) {
 			file = filepath.Join(folder, file)

@@ -7,7 +7,6 @@ import (
 	"testing"
 )
 
-// TestSecretsNamesTheirFiles wherever a configuration has them.
 func TestSecretsNamesTheirFiles(t *testing.T) {
 	folder := t.TempDir()
 	write := func(name, text string) string {

@@ -8,27 +8,26 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Setting is one field as a configuration has it, its default included.
+// Setting is the effective value of one field.
 type Setting struct {
 	// Path is written like a problem's, with the log's name: logs[ORDERS].topics.
 	Path  string
 	Value string
-	// Regional says that only the nodes of one region have to agree on it.
+	// Regional means that only the nodes of one region must agree on it.
 	Regional bool
-	// Free says that a difference may be meant.
+	// Free means that a difference may be intentional.
 	Free bool
 }
 
-// agreement says who has to agree on a field.
+// agreement describes which nodes must agree on a field.
 type agreement struct{ regional, free bool }
 
-// agreed are the fields on which nodes have to agree, by their paths in Reference; each node
-// has its own values of all others. How many queues a log has, and its key, are decided by
-// each region, whose control log has the last word.
+// agreed lists the fields on which nodes must agree, by their paths in Reference. A log's queues and key are absent,
+// because each region's control log decides them.
 var agreed = map[string]agreement{
 	"regions":                         {},
 	"witnesses":                       {},
-	"broker.max_payload":              {}, // links refuse an origin that takes more than the replica
+	"broker.max_payload":              {}, // a link refuses an origin with a higher limit than its replica's
 	"logs[].topics":                   {},
 	"logs[].regions":                  {},
 	"logs[].later":                    {},
@@ -56,12 +55,11 @@ var agreed = map[string]agreement{
 	"logs[].max_unreplicated.action":  {regional: true, free: true},
 }
 
-// inOrder are lists whose order counts: who stands in for whom, who is master first, and where
-// gateways take clients.
+// inOrder lists the fields whose order matters: failover order, master preference and gateway preference.
 var inOrder = []string{"regions", "broker.nodes", "gateway.prefer", "prefer"}
 
-// Agreed lists the settings on which nodes have to agree. Logs that have all regions say so
-// instead of naming them, so that another region makes one difference.
+// Agreed lists the settings on which nodes must agree. A log in all regions has the value "all", so that adding a
+// region causes only one difference.
 func (c *Config) Agreed() []Setting {
 	var all []Setting
 	everywhere := written(textsOf(&c.Regions).encode(), true)
@@ -79,7 +77,7 @@ func (c *Config) Agreed() []Setting {
 	return all
 }
 
-// general is the path as Reference has it.
+// general returns the path as in Reference.
 func (s Setting) general() string {
 	if _, rest, ok := strings.Cut(s.Path, "]."); ok {
 		return "logs[]." + rest
@@ -104,7 +102,7 @@ func (s section) settings(path string) (all []Setting) {
 		case optionalFlag:
 			all = append(all, Setting{Path: at, Value: v.flag.encode().Value})
 		case backends:
-			all = append(all, Setting{Path: at, Value: fmt.Sprint(*v.at)}) // with passwords: to compare, not to show
+			all = append(all, Setting{Path: at, Value: fmt.Sprint(*v.at)}) // includes passwords, so never display it
 		default:
 			value := written(f.value.encode(), !slices.Contains(inOrder, at))
 			if (value == "0" || value == "0s") && f.derived == unlimited {
@@ -116,8 +114,7 @@ func (s section) settings(path string) (all []Setting) {
 	return all
 }
 
-// written is a node as people write it; items of a list are sorted where their order says
-// nothing.
+// written formats a node. If sorted is set, list items are sorted.
 func written(n *yaml.Node, sorted bool) string {
 	switch {
 	case n == nil:
@@ -173,7 +170,7 @@ func changes(before, now []Setting) (paths []string) {
 	return paths
 }
 
-// logOf is the log that a field belongs to: logs[ORDERS].
+// logOf returns the log part of a path, such as logs[ORDERS].
 func logOf(path string) string {
 	log, _, _ := strings.Cut(path, "].")
 	return log + "]"

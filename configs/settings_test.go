@@ -8,7 +8,7 @@ import (
 	"geomq/geo"
 )
 
-// TestNodesAgreeOnFieldsThatThereAre: a field that was renamed would be compared no more.
+// A renamed field would otherwise no longer be compared.
 func TestNodesAgreeOnFieldsThatThereAre(t *testing.T) {
 	known := map[string]bool{}
 	for _, f := range Reference() {
@@ -21,8 +21,7 @@ func TestNodesAgreeOnFieldsThatThereAre(t *testing.T) {
 	}
 }
 
-// TestWhatNodesAgreeOn leaves out what each node has of its own, secrets first of all, and
-// writes alike what means the same.
+// Agreed omits per-node settings and secrets, and normalizes equivalent values.
 func TestWhatNodesAgreeOn(t *testing.T) {
 	logs := "logs:\n- {name: ORDERS, topics: [b.>, a.>], retention: {max_age: 24h}}\n- {name: B, topics: [c], regions: [us-east]}\n"
 	c := parsed(t, "region: us-east\ndata: d\nregions: [us-east, eu-west]\ngossip: {key: MDEyMzQ1Njc4OWFiY2RlZg==}\n"+logs)

@@ -6,10 +6,10 @@ import (
 	"unicode/utf8"
 )
 
-// longestQuote bounds what a problem repeats of the file.
+// maxQuoteLength limits the input that a message repeats.
 const longestQuote = 60
 
-// clip cuts text to what fits into a message.
+// clip truncates text to maxQuoteLength.
 func clip(text string) string {
 	if len(text) <= longestQuote {
 		return text
@@ -21,7 +21,7 @@ func clip(text string) string {
 	return text[:end] + "…"
 }
 
-// quote is text in quotes, cut, with nothing in it that a terminal would obey.
+// quote truncates and quotes text, escaping control characters.
 func quote(text string) string { return strconv.Quote(clip(text)) }
 
 // list joins values for a message.
@@ -33,7 +33,7 @@ func list[T ~string](values []T) string {
 	return clip(strings.Join(texts, ", "))
 }
 
-// distance counts the letters to insert, drop or replace to turn a into b.
+// distance returns the edit distance between a and b.
 func distance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {

@@ -8,19 +8,17 @@ import (
 	"geomq/geo"
 )
 
-// maxTopics bounds the topics of all logs together: comparing them takes time
-// that grows with their square where many hold wildcards.
+// maxTopics limits the topics of all logs, because the overlap check is quadratic with many wildcards.
 const maxTopics = 10_000
 
-// validateTopics judges each topic and finds those that some subject belongs to
-// twice, in one log or in two.
+// validateTopics checks each topic and reports overlaps within and between logs.
 func validateTopics(ps *Problems, logs []Log) {
 	var count int
 	for i := range logs {
 		count += len(logs[i].Topics)
 	}
 	if count > maxTopics {
-		ps.add("logs", "hold %d topics, at most %d fit", count, maxTopics)
+		ps.add("logs", "have %d topics, the limit is %d", count, maxTopics)
 		return
 	}
 	var seen []place
@@ -28,7 +26,7 @@ func validateTopics(ps *Problems, logs []Log) {
 	for i := range logs {
 		at := index("logs", i) + ".topics"
 		if len(logs[i].Topics) == 0 {
-			ps.add(at, "is required; name the subjects that the log takes, e.g. [orders.>]")
+			ps.add(at, "is required; name the subjects that the log stores, e.g. [orders.>]")
 		}
 		for j, topic := range logs[i].Topics {
 			here := place{log: i, topic: topic, path: index(at, j)}
@@ -44,7 +42,7 @@ func validateTopics(ps *Problems, logs []Log) {
 	}
 }
 
-// place is where a topic stands.
+// topicRef locates a topic in the configuration.
 type place struct {
 	log   int
 	topic geo.Topic
@@ -59,12 +57,11 @@ func (p place) overlap(first place, logs []Log) string {
 		quote(string(p.topic)), quote(string(first.topic)), clip(string(logs[first.log].Name)), first.path)
 }
 
-// topicTree holds topics by their tokens, so that a topic meets only those that
-// begin like it. It answers what geo.Topic.Overlaps would, for all at once.
+// topicTree is a trie of topics by token. It evaluates geo.Topic.Overlaps against all of them at once.
 type topicTree struct {
 	next map[string]*topicTree
-	// here is the number of the topic that ends at this node, least the smallest
-	// of those that end below it; none where there is no such topic.
+	// here is the number of the topic that ends at this node, and least is the smallest number below it. Both are none
+	// if there is no such topic.
 	here, least int
 }
 
@@ -74,8 +71,8 @@ func newTopicTree() *topicTree {
 	return &topicTree{next: map[string]*topicTree{}, here: none, least: none}
 }
 
-// add puts topic in under its number, which must be larger than those before, and
-// returns the smallest number of an overlapping topic that is in already.
+// add inserts topic with a number larger than all previous ones. It returns the smallest number of an existing topic
+// that overlaps it.
 func (t *topicTree) add(topic geo.Topic, number int) (overlapping int) {
 	tokens := strings.Split(string(topic), ".")
 	overlapping = t.find(tokens)
@@ -90,7 +87,7 @@ func (t *topicTree) add(topic geo.Topic, number int) (overlapping int) {
 	return overlapping
 }
 
-// find is the smallest number of a topic that overlaps with tokens.
+// find returns the smallest number of a topic that overlaps tokens.
 func (t *topicTree) find(tokens []string) int {
 	if len(tokens) == 0 {
 		return t.here

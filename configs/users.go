@@ -10,14 +10,14 @@ import (
 	"geomq/geo/users"
 )
 
-// usersFile is a users file as it is written.
+// usersFile is the file format of a users file.
 type usersFile struct {
 	unlisted unlisted
 	users    []users.User
 	teams    []team
 }
 
-// unlisted is what becomes of who is not listed.
+// unlisted is the policy for clients that are not listed.
 type unlisted string
 
 const (
@@ -33,40 +33,40 @@ type team struct {
 
 func (f *usersFile) fields() section {
 	return section{
-		{"unlisted", textOf(&f.unlisted), string(unlistedAllow), "allow: who isn't listed keeps the rights of a deployment without users; refuse: only who is listed may connect."},
-		{"users", items[users.User]{&f.users, "users", "- name: NAME", userFields}, "none", "Who may log in."},
-		{"teams", items[team]{&f.teams, "teams", "- name: NAME", teamFields}, "none", "Users with the same rights."},
+		{"unlisted", textOf(&f.unlisted), string(unlistedAllow), "allow: unlisted clients have the same access as without a users file; refuse: only listed users may connect."},
+		{"users", items[users.User]{&f.users, "users", "- name: NAME", userFields}, "none", "The users that may log in."},
+		{"teams", items[team]{&f.teams, "teams", "- name: NAME", teamFields}, "none", "Groups of users with the same permissions."},
 	}
 }
 
 func userFields(u *users.User) section {
 	return section{
-		{"name", textOf(&u.Name), "required", "How the user is called, and logs in with a password."},
-		{"password", textOf(&u.Password), "none", "The password's hash by bcrypt; geomq user makes it."},
+		{"name", textOf(&u.Name), "required", "The user's name, also used for password login."},
+		{"password", textOf(&u.Password), "none", "The bcrypt hash of the password; geomq user generates it."},
 		{"nkey", textOf(&u.NKey), "none", "The public key of an nkey, which begins with U."},
 		{"certificate", textOf(&u.Certificate), "none", "The whole subject of a certificate, such as CN=billing."},
 		{"team", textOf(&u.Team), "none", "The user's team, which sets the user's rights at brokers."},
 		{"rights", textOf(&u.Rights), string(users.RightsAll), "Rights at brokers of a user without a team. all: unrestricted; read: may only read logs; none: may not connect."},
-		{"admin", textOf(&u.Admin), "none", "view: may look at everything; operate: may give orders that lose nothing for good; admin: all orders."},
+		{"admin", textOf(&u.Admin), "none", "view: may read everything in the admin API; operate: may also run non-destructive operations; admin: may run all operations."},
 	}
 }
 
 func teamFields(t *team) section {
 	return section{
-		{"name", textOf(&t.Name), "required", "How the team is called."},
+		{"name", textOf(&t.Name), "required", "The team's name."},
 		{"publish", textsOf(&t.Publish), "none", "Topics of logs that it may write."},
 		{"read", textsOf(&t.Read), "none", "Logs that it may read."},
-		{"groups", textsOf(&t.Groups), "none", "Consumer groups on these logs that are the team's."},
+		{"groups", textsOf(&t.Groups), "none", "The team's consumer groups on these logs."},
 		{"create_groups", optionalFlagOf(&t.CreateGroups), "false", "Whether the team's applications may create, update and delete the groups listed in groups, as durable consumers on the log's name."},
-		{"max_bytes", sizeOf(&t.most), unlimited, "What its own streams may keep in a region."},
+		{"max_bytes", sizeOf(&t.most), unlimited, "Limit on the size of its own streams in a region."},
 	}
 }
 
 // UsersReference is Reference for a users file.
 func UsersReference() []Field { return new(usersFile).fields().reference("") }
 
-// LoadUsers reads a users file of at most 1 MiB. The error wraps Problems for one that is wrong, and the
-// error of package os for a file that can't be read.
+// LoadUsers reads a users file of at most 1 MiB. The error wraps Problems if it is invalid, or an error from package os
+// if it is unreadable.
 func LoadUsers(path string) (*users.Directory, error) {
 	data, err := readFile(path, maxFile+1)
 	if err != nil {
@@ -74,13 +74,12 @@ func LoadUsers(path string) (*users.Directory, error) {
 	}
 	directory, err := ParseUsers(data)
 	if err != nil {
-		return nil, fmt.Errorf("%s is no valid list of users:\n%w", path, err)
+		return nil, fmt.Errorf("%s is not a valid users file:\n%w", path, err)
 	}
 	return directory, nil
 }
 
-// CheckUsers reads the users file and reports what is wrong with it, which would keep the node
-// from starting.
+// CheckUsers reads the users file and reports errors that would prevent the node from starting.
 func (c *Config) CheckUsers() (ps Problems) {
 	if c.UsersFile == "" {
 		return nil
@@ -91,7 +90,7 @@ func (c *Config) CheckUsers() (ps Problems) {
 	return ps
 }
 
-// ParseUsers reads the text of a users file. The error is Problems, with all of them.
+// ParseUsers parses a users file. The error is Problems.
 func ParseUsers(data []byte) (*users.Directory, error) {
 	f, d := usersFile{unlisted: unlistedAllow}, newDecoder()
 	if len(data) > maxFile {
@@ -102,8 +101,8 @@ func ParseUsers(data []byte) (*users.Directory, error) {
 	if !ok {
 		return nil, d.problems
 	}
-	if root == nil { // as a full disk leaves it: that must let nobody in
-		d.report("", 0, "it is empty; write unlisted: allow where nobody is listed yet")
+	if root == nil { // a full disk can truncate the file, which must not grant access
+		d.report("", 0, "it is empty; write unlisted: allow if there are no users yet")
 		return nil, d.problems
 	}
 	f.fields().decode(d, "", root)
@@ -140,8 +139,8 @@ func (f *usersFile) directory() (*users.Directory, Problems) {
 // items is a list of mappings.
 type items[T any] struct {
 	at     *[]T
-	name   string // what the list is of
-	begin  string // how to begin one
+	name   string // the item type, for messages
+	begin  string // how an item begins, for messages
 	fields func(*T) section
 }
 

@@ -50,7 +50,7 @@ func TestUsersAreRead(t *testing.T) {
 	}
 }
 
-// TestWrongUsers: every mistake is told at once, each with its line.
+// All errors are reported at once, with their lines.
 func TestWrongUsers(t *testing.T) {
 	_, err := ParseUsers([]byte(`unlisted: never
 users:
@@ -66,9 +66,9 @@ teams:
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		`unlisted (line 1): "never" is unknown`, `users[0].password (line 3): is no hash by bcrypt`, `users[1].admin (line 4): "root" is unknown`,
-		`users[2].name (line 5): "ops" is already the name of users[1]`, `users[2].nkey (line 5): is no public key`, `users[2].team (line 5): "shp" is none of teams`,
-		`users[3].certificat (line 6): unknown field; did you mean certificate?`, `users[3].name (line 6): geomq is a user of geomq's own`,
+		`unlisted (line 1): "never" is unknown`, `users[0].password (line 3): is not a bcrypt hash`, `users[1].admin (line 4): "root" is unknown`,
+		`users[2].name (line 5): "ops" is already the name of users[1]`, `users[2].nkey (line 5): is not a public user key`, `users[2].team (line 5): "shp" is not defined in teams`,
+		`users[3].certificat (line 6): unknown field; did you mean certificate?`, `users[3].name (line 6): geomq is reserved for geomq`,
 		`teams[0].publish[0] (line 8): not a topic`, `teams[0].read[0] (line 8): not a log name`,
 	} {
 		if !strings.Contains(err.Error(), want) {
@@ -77,7 +77,7 @@ teams:
 	}
 }
 
-// TestUsersAreChanged: what a person wrote stays, but for what is to change, and strangers can't read it any more.
+// Comments and formatting are preserved, and world read permission is removed.
 func TestUsersAreChanged(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "users.yaml")
 	if err := os.WriteFile(path, []byte(usersText), 0o644); err != nil {
@@ -105,7 +105,7 @@ func TestUsersAreChanged(t *testing.T) {
 	}
 	err := change(func(us []users.User) []users.User { return append(us, us[0]) })
 	if after, _ := os.ReadFile(path); err == nil || string(after) != want {
-		t.Errorf("a change that can't be gave %v and\n%s", err, after)
+		t.Errorf("an invalid change gave %v and\n%s", err, after)
 	}
 	if left, _ := filepath.Glob(filepath.Join(filepath.Dir(path), ".*")); len(left) > 0 {
 		t.Errorf("left behind: %v", left)
@@ -123,7 +123,7 @@ func TestUsersBegin(t *testing.T) {
 	}
 }
 
-// TestNodesWithUsersNeedAKey: else whoever reaches one could say to be another.
+// Without a key, anyone could impersonate a node.
 func TestNodesWithUsersNeedAKey(t *testing.T) {
 	for key, missing := range map[string]bool{"": true, "gossip: {key: MDEyMzQ1Njc4OWFiY2RlZg==}": false} {
 		_, err := Parse([]byte("region: us-east\ndata: data\nusers_file: users.yaml\n" + key))

@@ -14,13 +14,12 @@ import (
 	"geomq/geo/users"
 )
 
-// ChangeUsers has change make another directory of the one in a users file, and writes that. Where there is
-// no file, change gets nil and the file is made. Comments and the order of what stays are kept. Who reads the
-// file meanwhile finds the old text or the new one; two who change it at once do so one after the other. An
-// error, also that of change, leaves the file as it was.
+// ChangeUsers applies change to a users file. If the file does not exist, change receives nil and the file is created.
+// Comments and the order of entries are preserved. The update is atomic, and concurrent calls are serialized. On any
+// error the file is unchanged.
 func ChangeUsers(path string, change func(*users.Directory) (*users.Directory, error)) error {
 	if real, err := filepath.EvalSymlinks(path); err == nil {
-		path = real // else the link would be replaced
+		path = real // do not replace the symlink
 	}
 	release, err := lockFolder(filepath.Dir(path))
 	if err != nil {
@@ -48,7 +47,7 @@ func ChangeUsers(path string, change func(*users.Directory) (*users.Directory, e
 	return replaceFile(path, text)
 }
 
-// lockFolder keeps others out who change a file in it.
+// lockDir takes an exclusive lock on a directory.
 func lockFolder(folder string) (release func(), err error) {
 	dir, err := os.Open(folder)
 	if err != nil {
@@ -61,7 +60,7 @@ func lockFolder(folder string) (release func(), err error) {
 	return func() { dir.Close() }, nil
 }
 
-// replaceFile writes a file that only its owner reads, or also the group that could before.
+// replaceFile atomically writes a file that is readable only by its owner, and by its group if it was before.
 func replaceFile(path string, text []byte) error {
 	mode, owner, group := fs.FileMode(0o600), -1, -1
 	if info, err := os.Stat(path); err == nil {
@@ -74,9 +73,9 @@ func replaceFile(path string, text []byte) error {
 	if err != nil {
 		return fmt.Errorf("change the users: %w", err)
 	}
-	defer os.Remove(file.Name()) // gone if all went well
+	defer os.Remove(file.Name()) // already renamed on success
 	_, err = file.Write(text)
-	if owner >= 0 { // else the node could no longer read what root has changed
+	if owner >= 0 { // keep the file readable by the node when root edits it
 		err = errors.Join(err, file.Chown(owner, group))
 	}
 	err = errors.Join(err, file.Chmod(mode), file.Sync(), file.Close())
@@ -89,7 +88,7 @@ func replaceFile(path string, text []byte) error {
 	return nil
 }
 
-// rewritten is old with what d says.
+// rewritten returns old updated to match d.
 func rewritten(old []byte, d *users.Directory) ([]byte, error) {
 	f := fileOf(d)
 	next := f.fields().encode()
@@ -120,7 +119,7 @@ func fileOf(d *users.Directory) *usersFile {
 	return f
 }
 
-// merged is next, written as old was where both say the same.
+// merged returns next with the formatting and comments of old.
 func merged(old, next *yaml.Node) *yaml.Node {
 	switch {
 	case old.Kind != next.Kind:
@@ -143,7 +142,7 @@ func merged(old, next *yaml.Node) *yaml.Node {
 	return old
 }
 
-// mergedFields are pairs of key and value: those that stay in their order, then new ones.
+// mergedFields merges key-value pairs, keeping the order of existing keys and appending new ones.
 func mergedFields(old, next []*yaml.Node) []*yaml.Node {
 	var all []*yaml.Node
 	known := map[string]bool{}
@@ -170,7 +169,7 @@ func valueOf(fields []*yaml.Node, key string) *yaml.Node {
 	return nil
 }
 
-// namesake is the item among old that item was: a scalar of its value, or a mapping of its name.
+// findMatching returns the item in old with the same scalar value or name as item.
 func namesake(old []*yaml.Node, item *yaml.Node) *yaml.Node {
 	for _, was := range old {
 		if was.Kind != item.Kind {

@@ -10,7 +10,7 @@ import (
 	"geomq/geo"
 )
 
-// LargestPayload is the most that broker.max_payload may be.
+// LargestPayload is the maximum of broker.max_payload.
 const LargestPayload = 8 * mib
 
 const (
@@ -19,18 +19,17 @@ const (
 	maxLogs    = 1000
 	// maxKeyToken bounds how many mappings a topic needs.
 	maxKeyToken = 16
-	// maxKeyHeader is the longest name of a header that is the key.
+	// maxKeyHeader limits the length of the key header's name.
 	maxKeyHeader = 64
-	// longestName bounds names and topics before their parsers repeat them in a
-	// message. It is also what a topic may have: NATS refuses a control line of
-	// more than 4 KiB, and replicas put a prefix in front of the subject.
+	// maxNameLength limits names and topics before their parsers repeat them in a message. Topics need a limit anyway:
+	// NATS rejects control lines over 4 KiB, and replicas add a prefix to the subject.
 	longestName = 255
 
 	minPayload, maxPayload     = 64 * kib, LargestPayload
 	minCredit, maxCredit       = mib, gib
 	minFrame, maxFrame         = 64 * kib, 256 * kib
 	minHeartbeat, maxHeartbeat = 100 * time.Millisecond, 10 * time.Second
-	// minTolerance is more than what a copy that keeps up may seem to be behind.
+	// minTolerance exceeds the apparent lag of a replica that is caught up.
 	minTolerance         = 2 * time.Second
 	minDedupe, maxDedupe = 100 * time.Millisecond, day
 	minMaxAge            = time.Second
@@ -38,10 +37,8 @@ const (
 	maxDiskFree          = 50 // percent
 )
 
-// Validate says everything that is wrong with c, whose defaults must have been
-// filled in; nil means that a node can be built from it. It looks only at the
-// values: whether the folder can be written and the ports are free shows when the
-// node starts. The problems carry no lines.
+// Validate returns all errors in c, whose defaults must be filled in. It does no I/O, so an unwritable directory or a
+// port in use is detected only at startup. The problems have no line numbers.
 func (c *Config) Validate() Problems {
 	var ps Problems
 	c.validateNames(&ps)
@@ -51,7 +48,7 @@ func (c *Config) Validate() Problems {
 	c.Advertise.validate(&ps, c.Listen)
 	c.Gossip.validate(&ps, c.Listen)
 	if c.UsersFile != "" && c.Gossip.Key == "" && c.Gossip.KeyFile == "" {
-		ps.add("gossip.key", "is required with a users_file: nodes know each other by it, and anybody could say to be one; "+
+		ps.add("gossip.key", "is required with a users_file: nodes authenticate with it, and without it anyone could impersonate a node; "+
 			"make one with: head -c 32 /dev/urandom | base64")
 	}
 	c.Broker.validate(&ps)
@@ -64,7 +61,7 @@ func (c *Config) Validate() Problems {
 		checkRange(&ps, "status.tolerance", Duration(c.Status.Tolerance), Duration(minTolerance), Duration(time.Hour))
 	}
 	if c.Scrub.Rate < 0 {
-		ps.add("scrub.rate", "%v is negative; 0 is no scrubbing", c.Scrub.Rate)
+		ps.add("scrub.rate", "%v is negative; 0 disables scrubbing", c.Scrub.Rate)
 	}
 	c.Failover.validate(&ps)
 	c.Alerts.validate(&ps)
@@ -72,12 +69,12 @@ func (c *Config) Validate() Problems {
 	return ps
 }
 
-// validateNames reports a bad region once, not again for what is derived from it.
+// validateNames reports an invalid region once, and not again for names derived from it.
 func (c *Config) validateNames(ps *Problems) {
 	bad := badName(string(c.Region), geo.ParseRegion)
 	switch {
 	case c.Region == "":
-		ps.add("region", "is required; name the region this node stands in, e.g. us-east")
+		ps.add("region", "is required; name this node's region, e.g. us-east")
 	case bad != "":
 		ps.add("region", "%s", bad)
 	}
@@ -92,11 +89,11 @@ func (c *Config) validateNames(ps *Problems) {
 
 func (c *Config) validateRegions(ps *Problems) {
 	if len(c.Regions) > maxRegions {
-		ps.add("regions", "names %d regions, at most %d fit", len(c.Regions), maxRegions)
+		ps.add("regions", "names %d regions, the limit is %d", len(c.Regions), maxRegions)
 		return
 	}
 	if c.Region != "" && c.Role != RoleWitness && !slices.Contains(c.Regions, c.Region) {
-		ps.add("regions", "lacks this node's own region %s; add it", quote(string(c.Region)))
+		ps.add("regions", "does not include this node's own region %s; add it", quote(string(c.Region)))
 	}
 	for i, r := range c.Regions {
 		at := index("regions", i)
@@ -104,7 +101,7 @@ func (c *Config) validateRegions(ps *Problems) {
 			ps.add(at, "%s", bad)
 		}
 		if slices.Index(c.Regions, r) < i {
-			ps.add(at, "%s stands here a second time; keep one", quote(string(r)))
+			ps.add(at, "%s is a duplicate; keep one", quote(string(r)))
 		}
 	}
 }
@@ -112,11 +109,11 @@ func (c *Config) validateRegions(ps *Problems) {
 func (c *Config) validateData(ps *Problems) {
 	switch {
 	case c.Data == "":
-		ps.add("data", "is required; name a folder for what the node keeps, e.g. /var/lib/geomq")
+		ps.add("data", "is required; name the node's data directory, e.g. /var/lib/geomq")
 	case !utf8.ValidString(c.Data) || strings.ContainsRune(c.Data, 0):
-		ps.add("data", "%s can't be a folder's name", quote(c.Data))
+		ps.add("data", "%s is not a valid directory name", quote(c.Data))
 	case c.Data == "~" || strings.HasPrefix(c.Data, "~/"):
-		ps.add("data", "%s begins with ~, which only a shell understands; write the folder out", quote(c.Data))
+		ps.add("data", "%s begins with ~, which only a shell expands; write the full path", quote(c.Data))
 	}
 }
 
@@ -125,10 +122,10 @@ func (b *Broker) validate(ps *Problems) {
 	checkRange(ps, "broker.max_payload", b.MaxPayload, minPayload, maxPayload)
 	checkRange(ps, "broker.open_wait", Duration(b.OpenWait), 0, Duration(maxOpenWait))
 	if b.MaxStore < 0 {
-		ps.add("broker.max_store", "%v is negative; 0 is as much as the disk has", b.MaxStore)
+		ps.add("broker.max_store", "%v is negative; 0 is unlimited", b.MaxStore)
 	}
 	if b.Brokers == 2 && len(b.Nodes) == 0 {
-		ps.add("broker.brokers", "is 2, but a majority of %d brokers or more keeps the region's own records; use 1, add a broker, or see broker.nodes for two machines", syncBrokers)
+		ps.add("broker.brokers", "is 2, but a cluster needs %d brokers or more for a quorum; use 1, add a broker, or see broker.nodes for two machines", syncBrokers)
 	}
 	if b.Brokers > 1 && len(b.Routes) == 0 {
 		ps.add("broker.routes", "is required with %d brokers; name the cluster address of another one", b.Brokers)
@@ -145,7 +142,7 @@ func (d *Disk) validate(ps *Problems) {
 	checkRange(ps, "disk.stop_replicas", d.StopReplicas, 1, maxDiskFree)
 	checkRange(ps, "disk.fence_origins", d.FenceOrigins, 0, maxDiskFree)
 	if d.FenceOrigins >= d.StopReplicas {
-		ps.add("disk.fence_origins", "%d is not below disk.stop_replicas (%d); replicas can be fetched again, so they give way first", d.FenceOrigins, d.StopReplicas)
+		ps.add("disk.fence_origins", "%d is not below disk.stop_replicas (%d); replicas can be fetched again, so they must stop first", d.FenceOrigins, d.StopReplicas)
 	}
 }
 
@@ -153,13 +150,13 @@ func (l *Link) validate(ps *Problems) {
 	checkRange(ps, "link.credit", l.Credit, minCredit, maxCredit)
 	checkRange(ps, "link.frame", l.Frame, minFrame, maxFrame)
 	if l.Frame > l.Credit/2 {
-		ps.add("link.frame", "%v is more than half of link.credit (%v); a link needs two frames on the way", l.Frame, l.Credit)
+		ps.add("link.frame", "%v is more than half of link.credit (%v); a link needs two frames in flight", l.Frame, l.Credit)
 	}
 	checkRange(ps, "link.heartbeat", Duration(l.Heartbeat), Duration(minHeartbeat), Duration(maxHeartbeat))
 	checkWord(ps, "link.compression", l.Compression, CompressionZstd, CompressionS2, CompressionNone)
 }
 
-// badName is why parse refuses text, "" if it doesn't.
+// badName returns why parse rejects text, or "".
 func badName[T any](text string, parse func(string) (T, error)) string {
 	if len(text) > longestName {
 		return fmt.Sprintf("%s has %d characters, which is too long", quote(text), len(text))
@@ -172,12 +169,12 @@ func badName[T any](text string, parse func(string) (T, error)) string {
 
 func checkRange[T int | Bytes | Duration](ps *Problems, path string, v, least, most T) {
 	if v < least || v > most {
-		ps.add(path, "%v is out of range; allowed are %v to %v", v, least, most)
+		ps.add(path, "%v is out of range; allowed values are %v to %v", v, least, most)
 	}
 }
 
 func checkWord[T ~string](ps *Problems, path string, word T, known ...T) {
 	if !slices.Contains(known, word) {
-		ps.add(path, "%s is unknown; known are %s", quote(string(word)), list(known))
+		ps.add(path, "%s is unknown; valid values are %s", quote(string(word)), list(known))
 	}
 }

@@ -9,7 +9,7 @@ import (
 
 const (
 	maxWitnesses = 5
-	// A region that pauses for a moment, or whose path does, is not lost.
+	// A brief pause of a region or its network must not trigger a failover.
 	minDownAfter, maxDownAfter = 2 * time.Second, time.Hour
 	minHomeAfter, maxHomeAfter = time.Second, day
 )
@@ -22,12 +22,11 @@ func (f *Failover) validate(ps *Problems) {
 	checkRange(ps, "failover.home_after", Duration(f.HomeAfter), Duration(minHomeAfter), Duration(maxHomeAfter))
 }
 
-// validateWitnesses checks who only votes, and that the node is one of them exactly
-// if its role says so.
+// validateWitnesses checks the witnesses, and that the node is one of them if and only if it has that role.
 func (c *Config) validateWitnesses(ps *Problems) {
 	checkWord(ps, "role", c.Role, RoleRegion, RoleWitness)
 	if len(c.Witnesses) > maxWitnesses {
-		ps.add("witnesses", "names %d witnesses, at most %d make sense", len(c.Witnesses), maxWitnesses)
+		ps.add("witnesses", "names %d witnesses, the limit is %d", len(c.Witnesses), maxWitnesses)
 		return
 	}
 	for i, w := range c.Witnesses {
@@ -37,21 +36,21 @@ func (c *Config) validateWitnesses(ps *Problems) {
 		}
 		switch {
 		case slices.Contains(c.Regions, w):
-			ps.add(at, "%s is a region, which votes anyway; take it out of one of the two lists", quote(string(w)))
+			ps.add(at, "%s is a region, which votes anyway; remove it from one of the two lists", quote(string(w)))
 		case slices.Contains(c.Witnesses[:i], w):
-			ps.add(at, "%s stands here a second time; keep one", quote(string(w)))
+			ps.add(at, "%s is a duplicate; keep one", quote(string(w)))
 		}
 	}
 	if c.Role != RoleWitness {
 		return
 	}
 	if c.Region != "" && !slices.Contains(c.Witnesses, c.Region) {
-		ps.add("witnesses", "lacks this node's own place %s; add it, here and on every other node", quote(string(c.Region)))
+		ps.add("witnesses", "does not include this node's own site %s; add it, here and on every other node", quote(string(c.Region)))
 	}
 	if len(c.Regions) == 0 {
 		ps.add("regions", "is required; a witness votes for the regions named here")
 	}
 	if len(c.Logs) > 0 {
-		ps.add("logs", "a witness keeps none; leave them out, or set role: region")
+		ps.add("logs", "a witness holds no logs; remove them, or set role: region")
 	}
 }

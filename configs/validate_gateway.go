@@ -18,8 +18,7 @@ const (
 	minHome, maxHome           = time.Second, time.Hour
 )
 
-// Validate says everything that is wrong with g; nil means that a gateway can be
-// built from it. Files are not looked at.
+// Validate returns all errors in g. It does not read files.
 func (g *Gateway) Validate() Problems {
 	var ps Problems
 	g.validateListeners(&ps)
@@ -41,18 +40,18 @@ func (g *Gateway) validateListeners(ps *Problems) {
 	if wrong != nil {
 		ps.add("listen", "%v", wrong)
 	} else if !clients.loopback() && !g.Insecure && g.TLS.Cert == "" {
-		ps.add("listen", "%s can be reached from other machines, and clients may speak in clear; "+
-			"give the gateway a tls.cert, or set insecure: true where the backends want TLS or inside a private network", quote(g.Listen))
+		ps.add("listen", "%s can be reached from other machines, and clients may use plaintext; "+
+			"give the gateway a tls.cert, or set insecure: true if the backends require TLS or inside a private network", quote(g.Listen))
 	} else if !clients.loopback() && !g.Insecure && g.TLS.BackendCert != "" && g.TLS.ClientCA == "" {
-		ps.add("listen", "%s can be reached from other machines, and whoever connects is let in by tls.backend_cert; "+
-			"name a tls.client_ca, whose certificates clients must show, or set insecure: true inside a private network", quote(g.Listen))
+		ps.add("listen", "%s can be reached from other machines, and any client would be authenticated by tls.backend_cert; "+
+			"set tls.client_ca to require client certificates, or set insecure: true inside a private network", quote(g.Listen))
 	}
 	admin, err := parseAddress(g.Admin)
 	switch {
 	case err != nil:
 		ps.add("admin", "%v", err)
 	case !admin.loopback() && !g.Insecure:
-		ps.add("admin", "%s can be reached from other machines, and nobody has to log in; "+
+		ps.add("admin", "%s can be reached from other machines without authentication; "+
 			"listen on 127.0.0.1, or set insecure: true inside a private network or VPN", quote(g.Admin))
 	case wrong == nil && admin.conflicts(clients):
 		ps.add("admin", "%s is already taken by listen (%s); use another port", quote(g.Admin), quote(g.Listen))
@@ -71,7 +70,7 @@ func (g *Gateway) validateRegions(ps *Problems) {
 	checkPrefer(ps, "prefer", g.Prefer, g.Region)
 }
 
-// checkPrefer reports what is wrong with an order of regions other than own.
+// checkPrefer validates a preference list, which must not include own.
 func checkPrefer(ps *Problems, path string, prefer []geo.Region, own geo.Region) {
 	for i, r := range prefer {
 		at := index(path, i)
@@ -80,20 +79,20 @@ func checkPrefer(ps *Problems, path string, prefer []geo.Region, own geo.Region)
 			continue
 		}
 		if r == own {
-			ps.add(at, "%s is the gateway's own region, which comes first anyway; take it out", quote(string(r)))
+			ps.add(at, "%s is the gateway's own region, which comes first anyway; remove it", quote(string(r)))
 		}
 		if slices.Index(prefer, r) < i {
-			ps.add(at, "%s stands here a second time; keep one", quote(string(r)))
+			ps.add(at, "%s is a duplicate; keep one", quote(string(r)))
 		}
 	}
 }
 
-// validateGateway judges how the node's own gateway goes elsewhere.
+// validateGateway checks the failover settings of the node's own gateway.
 func (c *Config) validateGateway(ps *Problems) {
 	checkPrefer(ps, "gateway.prefer", c.Gateway.Prefer, c.Region)
 	for i, r := range c.Gateway.Prefer {
 		if !slices.Contains(c.Regions, r) && badName(string(r), geo.ParseRegion) == "" {
-			ps.add(index("gateway.prefer", i), "%s is none of regions; name one of those", quote(string(r)))
+			ps.add(index("gateway.prefer", i), "%s is not in regions; name one of those", quote(string(r)))
 		}
 	}
 	checkWord(ps, "gateway.failback", c.Gateway.Failback, FailbackAuto, FailbackManual)
@@ -103,13 +102,13 @@ func (c *Config) validateGateway(ps *Problems) {
 func (t *GatewayTLS) validate(ps *Problems) {
 	pair := func(cert, key, first, second string) {
 		if (cert == "") != (key == "") {
-			ps.add(first, "goes with %s; give both or neither", second)
+			ps.add(first, "must be set together with %s; give both or neither", second)
 		}
 	}
 	pair(t.Cert, t.Key, "tls.cert", "tls.key")
 	pair(t.BackendCert, t.BackendKey, "tls.backend_cert", "tls.backend_key")
 	if t.ClientCA != "" && t.Cert == "" {
-		ps.add("tls.client_ca", "needs tls.cert: where TLS is passed on, backends check clients' certificates")
+		ps.add("tls.client_ca", "needs tls.cert: with TLS passthrough, the backends verify client certificates")
 	}
 }
 
@@ -118,22 +117,22 @@ func (g *Gateway) validateBackends(ps *Problems) {
 	case len(g.Backends) == 0 && len(g.Join) == 0:
 		ps.add("backends", "is required; name at least one NATS server, or a node to join")
 	case len(g.Backends) > 0 && len(g.Join) > 0:
-		ps.add("join", "excludes backends: a node tells of all brokers; keep one of the two")
+		ps.add("join", "cannot be combined with backends, because joining discovers all brokers; keep one of the two")
 	}
 	for i, address := range g.Join {
 		if u, err := url.Parse(address); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-			ps.add(index("join", i), "%s is no admin API; write http://HOST:PORT", quote(address))
+			ps.add(index("join", i), "%s is not an admin API URL; write http://HOST:PORT", quote(address))
 		}
 	}
 	if len(g.Backends) > maxBackends {
-		ps.add("backends", "names %d backends, at most %d fit", len(g.Backends), maxBackends)
+		ps.add("backends", "names %d backends, the limit is %d", len(g.Backends), maxBackends)
 		return
 	}
 	names := map[string]int{}
 	for i, b := range g.Backends {
 		at := index("backends", i)
 		if b.Region == "" {
-			ps.add(at+".region", "is required; name the region it stands in, e.g. us-east")
+			ps.add(at+".region", "is required; name the backend's region, e.g. us-east")
 		} else if bad := badName(string(b.Region), geo.ParseRegion); bad != "" {
 			ps.add(at+".region", "%s", bad)
 		}
@@ -158,7 +157,7 @@ func (g *Gateway) validateBackends(ps *Problems) {
 	}
 }
 
-// leadsHere tells whether an address is the gateway's own.
+// isOwnAddress reports whether server is the gateway's own listener.
 func (g *Gateway) leadsHere(server string) bool {
 	own, err := parseAddress(g.Listen)
 	if err != nil {

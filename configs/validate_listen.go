@@ -1,6 +1,6 @@
 package configs
 
-// listeners are the node's listeners in the order of the file.
+// listeners returns the node's listeners in file order.
 func (l Listen) listeners() []listener {
 	all := []listener{
 		{"listen.nats", l.NATS},
@@ -18,7 +18,7 @@ func (l Listen) listeners() []listener {
 
 type listener struct{ path, text string }
 
-// validate is told whether listeners may be beyond loopback.
+// validate checks the listeners. open allows non-loopback addresses.
 func (l Listen) validate(ps *Problems, open bool) {
 	taken := map[string]address{}
 	for _, at := range l.listeners() {
@@ -28,8 +28,8 @@ func (l Listen) validate(ps *Problems, open bool) {
 			continue
 		}
 		if !a.loopback() && !open {
-			ps.add(at.path, "%s can be reached from other machines, and anybody may connect; "+
-				"give the node a tls.cert, let tls.verify be true and tls.optional false, or set insecure: true inside a private network or VPN", quote(at.text))
+			ps.add(at.path, "%s can be reached from other machines, and anyone may connect; "+
+				"set tls.cert with tls.verify true and tls.optional false, or set insecure: true inside a private network or VPN", quote(at.text))
 		}
 		for _, before := range l.listeners() {
 			if b, ok := taken[before.path]; ok && a.conflicts(b) {
@@ -43,18 +43,17 @@ func (l Listen) validate(ps *Problems, open bool) {
 
 func (t *TLS) validate(ps *Problems) {
 	if (t.Cert == "") != (t.Key == "") {
-		ps.add("tls.cert", "goes with tls.key; give both or neither")
+		ps.add("tls.cert", "must be set together with tls.key; give both or neither")
 	}
 	if t.On() != (t.CA != "") {
-		ps.add("tls.ca", "goes with tls.cert: nodes check each other's certificates by it; give both or neither")
+		ps.add("tls.ca", "must be set together with tls.cert, because nodes verify each other's certificates with it; give both or neither")
 	}
 	if t.Optional && !t.On() {
-		ps.add("tls.optional", "needs tls.cert: a node without one speaks no TLS at all")
+		ps.add("tls.optional", "needs tls.cert: without it the node does not use TLS at all")
 	}
 }
 
-// onLoopback tells whether only this machine can reach the node. Malformed
-// listeners count as such: they are reported on their own.
+// onLoopback reports whether all listeners are on loopback. Malformed ones are reported separately and ignored here.
 func (l Listen) onLoopback() bool {
 	for _, at := range l.listeners() {
 		if a, err := parseAddress(at.text); err == nil && !a.loopback() {
@@ -71,11 +70,11 @@ func (a Advertise) validate(ps *Problems, l Listen) {
 	a.validateLeaf(ps, l)
 }
 
-// validateLeaf judges where NATS servers attach. They have to find it again after a start.
+// validateLeaf checks the leaf node listener, whose port must be stable across restarts.
 func (a Advertise) validateLeaf(ps *Problems, l Listen) {
 	if l.Leaf == "" {
 		if a.Leaf != "" {
-			ps.add("advertise.leaf", "is of no use without listen.leaf; add that, or take this out")
+			ps.add("advertise.leaf", "has no effect without listen.leaf; add that, or remove this")
 		}
 		return
 	}
@@ -97,7 +96,7 @@ func checkAdvertised(ps *Problems, advertised, listened listener) {
 	}
 }
 
-// checkDialled judges an address that somebody connects to.
+// checkDialled validates an address that must be dialable.
 func checkDialled(ps *Problems, path, text string) {
 	a, err := parseAddress(text)
 	switch {
@@ -106,7 +105,7 @@ func checkDialled(ps *Problems, path, text string) {
 	case a.port == 0:
 		ps.add(path, "%s: port 0 can't be dialled; write the port", quote(text))
 	case a.unspecified():
-		ps.add(path, "%s stands for all addresses of a machine and can't be dialled; write one", quote(text))
+		ps.add(path, "%s is a wildcard address and can't be dialled; write a specific one", quote(text))
 	}
 }
 
@@ -115,7 +114,7 @@ func (g *Gossip) validate(ps *Problems, l Listen) {
 		checkDialled(ps, index("gossip.join", i), member)
 	}
 	if g.Key != "" && g.KeyFile != "" {
-		ps.add("gossip.key_file", "excludes gossip.key; keep one of them")
+		ps.add("gossip.key_file", "cannot be combined with gossip.key; keep one of them")
 	}
 	if g.Key == "" && g.KeyFile == "" && !l.onLoopback() {
 		ps.add("gossip.key", "is required, because the node listens beyond loopback; "+
@@ -130,6 +129,6 @@ func (g *Gossip) validate(ps *Problems, l Listen) {
 		}
 	}
 	if len(g.OtherKeys) > 0 && g.Key == "" && g.KeyFile == "" {
-		ps.add("gossip.other_keys", "go beside a gossip.key; give one, or take them out")
+		ps.add("gossip.other_keys", "require a gossip.key; give one, or remove them")
 	}
 }

@@ -30,7 +30,7 @@ func (c *Config) validateLogs(ps *Problems) {
 	c.validateAliases(ps)
 }
 
-func tooManyLogs(n int) string { return fmt.Sprintf("names %d logs, at most %d fit", n, maxLogs) }
+func tooManyLogs(n int) string { return fmt.Sprintf("names %d logs, the limit is %d", n, maxLogs) }
 
 // validateName adds l to the names seen. Case is ignored, because stream names
 // become file names, and not every file system tells "Orders" from "ORDERS".
@@ -45,7 +45,7 @@ func (l *Log) validateName(ps *Problems, at string, names map[string]int, i int)
 	}
 	lower := strings.ToLower(string(l.Name))
 	if first, ok := names[lower]; ok {
-		ps.add(at, "%s is already the name of logs[%d] (case does not count); choose another", quote(string(l.Name)), first)
+		ps.add(at, "%s is already the name of logs[%d] (ignoring case); choose another", quote(string(l.Name)), first)
 		return
 	}
 	names[lower] = i
@@ -54,7 +54,7 @@ func (l *Log) validateName(ps *Problems, at string, names map[string]int, i int)
 func (c *Config) validateLogRegions(ps *Problems, at string, l *Log) {
 	at += ".regions"
 	if slices.Equal(l.Regions, c.Regions) || len(c.Regions) > maxRegions {
-		return // what is wrong with them is reported at the deployment's list
+		return // errors are reported for the top-level list
 	}
 	if len(l.Regions) > maxRegions {
 		ps.add(at, "names %d regions, the deployment has %d", len(l.Regions), len(c.Regions))
@@ -65,10 +65,10 @@ func (c *Config) validateLogRegions(ps *Problems, at string, l *Log) {
 	}
 	for i, r := range l.Regions {
 		if !slices.Contains(c.Regions, r) {
-			ps.add(index(at, i), "%s is none of the deployment's regions (%s)", quote(string(r)), list(c.Regions))
+			ps.add(index(at, i), "%s is not one of the deployment's regions (%s)", quote(string(r)), list(c.Regions))
 		}
 		if slices.Contains(l.Regions[:i], r) {
-			ps.add(index(at, i), "%s stands here a second time; keep one", quote(string(r)))
+			ps.add(index(at, i), "%s is a duplicate; keep one", quote(string(r)))
 		}
 	}
 }
@@ -93,12 +93,12 @@ func (c *Config) validateMode(ps *Problems, at string, l *Log) {
 		checkWord(ps, at, l.Mode, ModeSingle, ModeMultiMaster, ModeAsync, ModeSync)
 	}
 	if l.Mode != ModeAsync && len(c.Broker.Nodes) > 0 && here {
-		ps.add(at, "%s does not go with broker.nodes: one of them is master of all logs of the region; use async", l.Mode)
+		ps.add(at, "%s cannot be combined with broker.nodes, where one node is master of all the region's logs; use async", l.Mode)
 	}
 }
 
-// validateCopies leaves a number alone that can't be had in this region where another
-// mode keeps the log: the other regions' nodes have the same list.
+// validateCopies checks the number of brokers only in mode sync, because regions with other modes share the same list
+// of logs.
 func (c *Config) validateCopies(ps *Problems, at string, l *Log) {
 	switch {
 	case l.Copies != 0 && l.Copies != syncBrokers && l.Copies != mostCopies:
@@ -114,7 +114,7 @@ func (l *Log) validateTimes(ps *Problems, at string) {
 	case age < 0:
 		ps.add(at+".retention.max_age", "%v is negative; leave the field out for no limit", age)
 	case age > 0 && age < Duration(minMaxAge):
-		ps.add(at+".retention.max_age", "%v is less than the least, %v", age, Duration(minMaxAge))
+		ps.add(at+".retention.max_age", "%v is less than the minimum, %v", age, Duration(minMaxAge))
 	case age > 0 && window > age:
 		ps.add(at+".dedupe_window", "%v is longer than retention.max_age (%v), which the broker refuses; shorten it", window, age)
 	}
@@ -150,7 +150,7 @@ func (l *Log) validateQueues(ps *Problems, at string) {
 	for i, topic := range l.Topics {
 		for token := range strings.SplitSeq(string(topic), ".") {
 			if special(token) {
-				ps.add(index(at+".topics", i), "%s holds %s, which brokers would read as an instruction where a log has several queues; choose another word",
+				ps.add(index(at+".topics", i), "%s contains %s, which NATS would interpret as a subject mapping function in a log with several queues; choose another token",
 					quote(string(topic)), quote(token))
 			}
 		}
@@ -166,13 +166,12 @@ func (k *Key) validate(ps *Problems, at string) {
 		ps.add(at, "names a token of the subject and a header; keep one of them")
 	}
 	if len(k.Header) > maxKeyHeader || strings.ContainsFunc(k.Header, func(r rune) bool { return r <= ' ' || r > '~' || r == ':' }) {
-		ps.add(at+".header", "%s can't be a header's name: that has %d characters at most, none of them a space or a colon",
+		ps.add(at+".header", "%s is not a valid header name: it must have at most %d characters, and no spaces or colons",
 			quote(k.Header), maxKeyHeader)
 	}
 }
 
-// special tells whether NATS takes a token of a mapped subject for more than a
-// word.
+// special reports whether NATS interprets token as a function in a subject mapping.
 func special(token string) bool {
 	return len(token) > 1 && token[0] == '$' && strings.Trim(token[1:], "+-0123456789") == "" ||
 		strings.HasPrefix(token, "{{") && strings.HasSuffix(token, "}}")

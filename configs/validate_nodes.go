@@ -8,17 +8,17 @@ import (
 )
 
 const (
-	// maxNodes and maxAsyncLogs follow from what an election remembers.
+	// maxNodes and maxAsyncLogs follow from the size of the election state.
 	maxNodes     = 7
 	maxAsyncLogs = 63
 )
 
-// validateNodes judges the region's nodes where one of them is elected master.
+// validateNodes checks the settings of a master-slave region.
 func (c *Config) validateNodes(ps *Problems) {
 	b := &c.Broker
 	if len(b.Nodes) == 0 {
 		if b.Witness != "" {
-			ps.add("broker.witness", "votes on the master among broker.nodes, which names none; add them, or take the witness out")
+			ps.add("broker.witness", "votes on the master among broker.nodes, which is empty; add the nodes, or remove the witness")
 		}
 		return
 	}
@@ -26,24 +26,24 @@ func (c *Config) validateNodes(ps *Problems) {
 	case len(b.Nodes) == 1:
 		ps.add("broker.nodes", "names one node; name the region's others too, or leave it out")
 	case len(b.Nodes) > maxNodes:
-		ps.add("broker.nodes", "names %d nodes, at most %d fit", len(b.Nodes), maxNodes)
+		ps.add("broker.nodes", "names %d nodes, the limit is %d", len(b.Nodes), maxNodes)
 		return
 	case !slices.Contains(b.Nodes, c.Node):
-		ps.add("broker.nodes", "lacks this node, %s; give every node of the region the same list, and each its own name in node", quote(c.Node))
+		ps.add("broker.nodes", "does not include this node, %s; give every node of the region the same list, and each its own name in node", quote(c.Node))
 	}
 	if c.Listen.Leaf != "" {
-		ps.add("listen.leaf", "goes with no broker.nodes: leaf nodes stay with the broker that they know, and don't follow the master; take one of them out")
+		ps.add("listen.leaf", "cannot be combined with broker.nodes, because leaf nodes stay with their broker and don't follow the master; remove one of them")
 	}
 	if b.Brokers > 1 {
 		ps.add("broker.brokers", "is %d, a cluster, but each of broker.nodes has a broker of its own; leave brokers and routes out", b.Brokers)
 	}
 	if n := len(c.Logs); n > maxAsyncLogs {
-		ps.add("logs", "names %d logs, at most %d fit in a region with broker.nodes", n, maxAsyncLogs)
+		ps.add("logs", "names %d logs, the limit is %d in a region with broker.nodes", n, maxAsyncLogs)
 	}
 	for i, name := range b.Nodes {
 		c.validateParty(ps, index("broker.nodes", i), name)
 		if slices.Index(b.Nodes, name) < i {
-			ps.add(index("broker.nodes", i), "%s stands here a second time; keep one", quote(name))
+			ps.add(index("broker.nodes", i), "%s is a duplicate; keep one", quote(name))
 		}
 	}
 	if b.Witness == "" {
@@ -55,7 +55,7 @@ func (c *Config) validateNodes(ps *Problems) {
 	}
 }
 
-// validateParty judges the name of a node that others reach by it.
+// validateNodeName checks the name of a node that others address by name.
 func (c *Config) validateParty(ps *Problems, at, name string) {
 	if bad := badName(name, geo.ParseRegion); bad != "" {
 		ps.add(at, "%s", strings.Replace(bad, geo.ErrRegion.Error(), "not a node name", 1))

@@ -7,16 +7,15 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// value is one place in a Config that reads and writes a YAML node. What can't be
-// read leaves the place as it is, except in lists, where a zero item keeps the
-// numbers of those behind it.
+// value decodes and encodes one field of a Config. A decoding error leaves the field unchanged, except in lists, where
+// a zero item preserves the indexes of later items.
 type value interface {
 	decode(d *decoder, path string, n *yaml.Node)
-	// encode returns nil where there is nothing to write.
+	// encode returns nil if there is nothing to write.
 	encode() *yaml.Node
 }
 
-// text is a string, never an empty one.
+// text is a non-empty string.
 type text[T ~string] struct{ at *T }
 
 func textOf[T ~string](at *T) value { return text[T]{at} }
@@ -66,8 +65,7 @@ func (v optionalFlag) encode() *yaml.Node {
 	return v.flag.encode()
 }
 
-// whole is a whole number in decimal digits. The forms of YAML that mean another
-// number to other readers (010, 0x10, 1_000) are refused.
+// whole is a decimal integer. It rejects the forms that YAML parsers disagree on (010, 0x10, 1_000).
 type whole[T int | int64] struct{ at *T }
 
 func wholeOf[T int | int64](at *T) value { return whole[T]{at} }
@@ -78,7 +76,7 @@ func (v whole[T]) decode(d *decoder, path string, n *yaml.Node) {
 	case n.Kind != yaml.ScalarNode || n.ShortTag() != "!!int" && n.ShortTag() != "!!float":
 		d.fail(path, "is %s, not a whole number; write digits alone, without quotes", kindOf(n))
 	case err != nil || n.Value != strconv.FormatInt(number, 10) || int64(T(number)) != number:
-		d.fail(path, "%s is no whole number in plain digits", quote(n.Value))
+		d.fail(path, "%s is not a whole number in plain digits", quote(n.Value))
 	default:
 		*v.at = T(number)
 	}
@@ -115,7 +113,7 @@ func (v size) encode() *yaml.Node {
 // span is a duration, always with a unit.
 type span struct {
 	at *time.Duration
-	// positive refuses zero where it would be taken for an absent field.
+	// positive rejects zero, which would be mistaken for an absent field.
 	positive bool
 }
 
@@ -132,7 +130,7 @@ func (v span) decode(d *decoder, path string, n *yaml.Node) {
 	case err != nil:
 		d.fail(path, "%v", err)
 	case v.positive && duration == 0:
-		d.fail(path, "%s is not allowed here; give it more or leave the field out", quote(n.Value))
+		d.fail(path, "%s is not allowed here; use a larger value or leave the field out", quote(n.Value))
 	default:
 		*v.at = time.Duration(duration)
 	}

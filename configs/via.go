@@ -8,7 +8,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// detours is a mapping of regions to addresses.
+// addressOverrides maps regions to addresses.
 type detours struct{ at *map[geo.Region]string }
 
 func detoursOf(at *map[geo.Region]string) value { return detours{at} }
@@ -19,7 +19,7 @@ func (v detours) decode(d *decoder, path string, n *yaml.Node) {
 		return
 	}
 	if len(n.Content)/2 > maxRegions {
-		d.fail(path, "names %d regions, at most %d fit", len(n.Content)/2, maxRegions)
+		d.fail(path, "names %d regions, the limit is %d", len(n.Content)/2, maxRegions)
 		return
 	}
 	*v.at = make(map[geo.Region]string, len(n.Content)/2)
@@ -33,7 +33,7 @@ func (v detours) decode(d *decoder, path string, n *yaml.Node) {
 			d.report(at, key.Line, "the region is %s, not text; put it in quotes if it is meant as written", kindOfKey(key))
 			continue
 		case twice:
-			d.report(at, key.Line, "stands here a second time, first in line %d; keep one", line)
+			d.report(at, key.Line, "is a duplicate, first defined in line %d; keep one", line)
 			continue
 		}
 		first[key.Value] = key.Line
@@ -43,7 +43,7 @@ func (v detours) decode(d *decoder, path string, n *yaml.Node) {
 	}
 }
 
-// kindOfKey is kindOf for a place where an alias can stand too.
+// kindOfKey is like kindOf but also handles aliases.
 func kindOfKey(n *yaml.Node) string {
 	if n.Kind == yaml.AliasNode {
 		return "an alias"
@@ -67,13 +67,13 @@ func (c *Config) validateVia(ps *Problems) {
 		at := join("link.via", keyText(string(r)))
 		switch {
 		case r == c.Region:
-			ps.add(at, "is this node's own region, to which it has no link; take it out")
+			ps.add(at, "is this node's own region, to which it has no link; remove it")
 		case string(r) == c.Node:
-			ps.add(at, "is this node itself; take it out")
+			ps.add(at, "is this node itself; remove it")
 		case string(r) == c.Broker.Witness, slices.Contains(c.Broker.Nodes, string(r)):
 			checkDialled(ps, at, c.Link.Via[r])
 		case !slices.Contains(c.Parties(), r):
-			ps.add(at, "%s is none of the deployment's regions (%s)", quote(string(r)), list(c.Parties()))
+			ps.add(at, "%s is not one of the deployment's regions (%s)", quote(string(r)), list(c.Parties()))
 		default:
 			checkDialled(ps, at, c.Link.Via[r])
 		}

@@ -7,31 +7,28 @@ import (
 )
 
 const (
-	// watched is how long entries must come in time before a clock is believed to be slow,
-	// or to have been set back, and inTime how much their delay may change meanwhile.
+	// observationWindow is how long entries must arrive with a steady delay before a clock is considered slow or set
+	// back. maxJitter is how much the delay may vary.
 	watched = time.Minute
 	inTime  = time.Second
 )
 
-// Clock is how an origin's clock goes, by the one of the region where its log is read. The
-// zero Clock knows of no difference.
+// Clock estimates the skew of an origin's clock relative to the local region's. The zero Clock has no skew.
 //
-// An entry comes here when it is stored, or later: one that comes earlier shows that the
-// clock is fast. A region that was away hands in what it has stored meanwhile, which is hours
-// late and says nothing of its clock.
+// An entry cannot arrive before it was stored, so an early arrival proves that the origin's clock is fast. A late
+// arrival proves nothing, because a region that was unreachable delivers its backlog hours late.
 type Clock struct {
 	off time.Duration
-	// stored and here are of the entry with which the present stretch began, least is the
-	// least difference since.
+	// stored and here are the timestamps of the window's first entry. least is the smallest difference since.
 	stored, here time.Time
 	least        time.Duration
 }
 
-// Off is how much is to be added to a time of the origin.
+// Off returns the offset to add to the origin's timestamps.
 func (c *Clock) Off() time.Duration { return c.off }
 
-// See takes in when an entry was stored, by the origin's clock, and when it came here, by
-// ours; behind the ones before it.
+// See records when an entry was stored at the origin and when it arrived here, each by its own clock. Entries must be
+// passed in order.
 func (c *Clock) See(stored, here time.Time) {
 	if here.IsZero() {
 		return
@@ -47,20 +44,20 @@ func (c *Clock) See(stored, here time.Time) {
 	if passed < watched {
 		return
 	}
-	// As much time has passed there as here: entries came as they were stored.
+	// The same time elapsed on both clocks, so the entries arrived in real time.
 	if apart := stored.Sub(c.stored) - passed; apart.Abs() <= inTime {
 		c.off = c.least
 	}
 	c.stored, c.here, c.least = stored, here, off
 }
 
-// shift is how many slices the clock of log n is behind that of the first log. It is the same
-// in whatever region both are read, and so what is in memory is of use there, too.
+// shift returns the skew of log n relative to the first log, in slices. It does not depend on the reading region, so
+// the cache stays valid after a move.
 func (h *Horizon) shift(n int) int64 {
 	return int64((h.clocks[n].off - h.clocks[0].off).Round(sliceWidth) / sliceWidth)
 }
 
-// common is the slice in which a key of log n is looked for, whatever that log's clock.
+// common returns the skew-corrected slice of a key from log n.
 func (h *Horizon) common(n int, k identity) slice {
 	if k.timed {
 		return k.slice
@@ -68,7 +65,7 @@ func (h *Horizon) common(n int, k identity) slice {
 	return slice(max(int64(k.slice)+h.shift(n), 0))
 }
 
-// where lists the stretches of log n in which keys of a common slice may stand.
+// where lists the ranges of log n that may contain keys of a skew-corrected slice.
 func (h *Horizon) where(n int, s slice) []geo.Range {
 	found := h.trails[n].where(s)
 	if by := h.shift(n); by != 0 {
@@ -77,11 +74,11 @@ func (h *Horizon) where(n int, s slice) []geo.Range {
 	return found
 }
 
-// samples are how far in front of the end of what was judged clocks are compared: some
-// before a region was away for hours, whatever it has handed in since.
+// samples are the distances from the processed end at which clocks are compared. Some are large enough to precede a
+// backlog from an outage of hours.
 var samples = []geo.Offset{16 << 20, 2 << 20, 256 << 10, 32 << 10, 4 << 10, 0}
 
-// compare returns what to read in order to learn how the clocks of all logs go.
+// compare returns the entries to read in order to estimate all logs' clock skew.
 func (h *Horizon) compare() (read []Stretch) {
 	for n, t := range h.trails {
 		last, end := geo.Offset(0), t.End()

@@ -8,14 +8,13 @@ import (
 	"geomq/geo"
 )
 
-// TestAClockIsKnownByWhatComesInTime: from an origin's log, whatever else comes.
 func TestAClockIsKnownByWhatComesInTime(t *testing.T) {
 	const fast, late = -time.Hour, 2 * time.Hour
 	type stretch struct {
-		off   time.Duration // of the origin's clock, as the log's region sees it
+		off   time.Duration // of the origin's clock, as seen locally
 		late  time.Duration // how long ago its first entry was stored
-		lasts time.Duration // of the origin's time
-		pace  int           // how much of that time comes in one of ours
+		lasts time.Duration // in the origin's time
+		pace  int           // origin time delivered per unit of local time
 	}
 	live := func(off time.Duration) stretch { return stretch{off: off, lasts: 3 * time.Minute, pace: 1} }
 	for name, c := range map[string]struct {
@@ -52,8 +51,7 @@ func TestAClockIsKnownByWhatComesInTime(t *testing.T) {
 	}
 }
 
-// TestAPlainKeyWhoseFirstCopyComesTwoHoursLater: its time is known by the clocks of the
-// regions alone, one of which is wrong. Thousands of others, more than there is room for, come in between.
+// The key's time comes only from region clocks, one of which is skewed. More keys than fit in memory arrive in between.
 func TestAPlainKeyWhoseFirstCopyComesTwoHoursLater(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
@@ -70,7 +68,7 @@ func TestAPlainKeyWhoseFirstCopyComesTwoHoursLater(t *testing.T) {
 	}{{atEast, 0, true}, {atEast, time.Hour, true}, {atEast, -time.Hour, false}, {atWest, time.Hour, false}, {atWest, -time.Hour, true}} {
 		t.Run(fmt.Sprintf("%s off by %s, restarts %v", c.wrong.Origin, c.off, c.restarts), func(t *testing.T) {
 			s := newShelf(HorizonConfig{Room: 5_000})
-			s.horizon.stretch /= 10 // as all here is a tenth of what it may be
+			s.horizon.stretch /= 10 // the test is scaled down by ten
 			publish := func(log geo.CommitLog, n int, at, here time.Time) Finding {
 				if log == c.wrong {
 					at = at.Add(c.off)
@@ -94,7 +92,7 @@ func TestAPlainKeyWhoseFirstCopyComesTwoHoursLater(t *testing.T) {
 				s.restart(t)
 			}
 			before := s.read
-			for n := lost; n < lost+100; n++ { // were sent again in other regions, seconds later
+			for n := lost; n < lost+100; n++ { // retried in other regions seconds later
 				if f := publish(atEast, n, when(n).Add(-2*time.Second), when(many)); f.Verdict != Repeat {
 					t.Fatalf("first copy %d: %s", n, f.Verdict)
 				}

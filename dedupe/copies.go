@@ -7,22 +7,22 @@ import (
 	"geomq/geo/entry"
 )
 
-// Copies finds the same message in other logs: the same Nats-Msg-Id, subject and body.
-// Whoever leaves an entry out since a copy of it was worked on leaves out nothing else: where
-// an id was given to another message, both count. Other headers don't matter, as a producer
-// may count its tries there. The zero Copies is ready; one goroutine uses it.
+// Copies finds duplicates of messages in other logs: entries with the same Nats-Msg-Id, subject and body. Comparing the
+// content ensures that a reused id never causes a different message to be skipped. Other headers are ignored, because a
+// producer may count retries in them.
+//
+// The zero value is ready to use. It is not safe for concurrent use.
 type Copies struct {
 	wanted map[string][]original // by key
 }
 
-// original is an entry whose copies are looked for.
+// original is an entry whose duplicates are wanted.
 type original struct {
 	offset  geo.Offset
 	content entry.Digest
 }
 
-// Want has copies of e be found, and tells whether it can have any: without an id of its
-// producer it has none.
+// Want adds e to the search. It returns false if e has no message id and therefore no duplicates.
 func (t *Copies) Want(e *entry.Entry) bool {
 	key := entry.Value(e.Header, entry.MessageID)
 	if len(key) == 0 {
@@ -35,8 +35,7 @@ func (t *Copies) Want(e *entry.Entry) bool {
 	return true
 }
 
-// Find returns the offsets of wanted entries of which e, an entry of another log, is a copy.
-// They are not wanted any more then.
+// Find returns the offsets of the wanted entries that e duplicates, and removes them from the search.
 func (t *Copies) Find(e *entry.Entry) (found []geo.Offset) {
 	key := entry.Value(e.Header, entry.MessageID)
 	same := t.wanted[string(key)]
@@ -57,14 +56,14 @@ func (t *Copies) Find(e *entry.Entry) (found []geo.Offset) {
 	return found
 }
 
-// Done tells whether nothing is wanted any more.
+// Done reports whether no entries are wanted.
 func (t *Copies) Done() bool { return len(t.wanted) == 0 }
 
-// content is the digest of what a message says, and to whom.
+// content returns the digest of a message's subject and body.
 func content(e *entry.Entry) entry.Digest {
 	h := sha256.New()
 	h.Write(e.Subject)
-	h.Write([]byte{0}) // in no subject
+	h.Write([]byte{0}) // cannot occur in a subject
 	h.Write(e.Body)
 	return entry.Digest(h.Sum(nil)[:len(entry.Digest{})])
 }

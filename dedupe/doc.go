@@ -1,34 +1,29 @@
-// Package dedupe recognises what is sent again.
+// Package dedupe detects duplicate entries.
 //
-// Every entry has an idempotency key: the Nats-Msg-Id that its producer gave
-// it, or else its place, "<log>/<epoch>/<offset>". A key can come twice for several
-// reasons, and the package tells them apart:
+// Every entry has an idempotency key: its Nats-Msg-Id, or else its position "<log>/<epoch>/<offset>". The package
+// distinguishes the reasons why a key can appear twice:
 //
-//   - a link sends an entry again, at the same offset: a resend, which a replica
-//     must not store twice;
-//   - a producer sent a message again so late that JetStream's duplicate window
-//     had forgotten it: a repeat, which stands at two offsets of the origin and
-//     therefore, since a replica equals its origin, of the replica too;
-//   - a producer that lost its acknowledgement sent the message again in another
-//     region: a repeat as well, which stands in two origins' logs.
+//   - A resend: a link delivers an entry again at the same offset. A replica must not store it twice.
+//   - A repeat within a log: a producer retried after JetStream's duplicate window expired. The message has two offsets
+//     at the origin, and therefore at every replica.
+//   - A repeat across logs: a producer lost its acknowledgement and retried in another region.
 //
-// A Recent remembers the newest entries of one CommitLog. It is a plain value
-// without clock or I/O, used by one goroutine. What it has forgotten it says so
-// about; it never guesses. It is the first of two locks: the second is the
-// expected sequence that every append to a replica carries.
+// Recent remembers the newest entries of one CommitLog, and reports when an entry is too old to classify. It is the
+// first of two safeguards; the second is the expected sequence on every append to a replica.
 //
-// A Horizon is for readers of all origins' logs together, who want each key once.
-// It is a plain value as well; what it has to read again, its caller reads.
+// Horizon deduplicates across all origins' logs, for readers that want each key once. Its caller reads any entries that
+// it needs again.
 //
-// What a Horizon can't know: a copy that no region has any more, because
-// retention has removed it, or that was never within what was judged; copies of a
-// key without a time of its own (anything but a UUIDv7) that were stored further
-// apart than its spread; how wrong a clock is from which nothing came in time yet, or
-// was before it was set; copies whose time has more keys than there is room for, which
-// it says (Finding.Unsure). In all these cases an entry counts as fresh: nothing is left out
-// that may be new.
+// Neither type uses a clock or does I/O, and neither is safe for concurrent use.
 //
-// Which copy is the fresh one is up to the order in which a reader comes to them,
-// so two regions may choose differently
-// (docs/design/keys.md).
+// # Limits
+//
+// When in doubt, a Horizon reports an entry as fresh, so it never drops a new message. It misses a duplicate if:
+//
+//   - the other copy was removed by retention or was never processed;
+//   - the key is not a UUIDv7 and the copies were stored further apart than Spread;
+//   - a clock's skew is unknown, because no entry has arrived in real time yet or the clock was reset;
+//   - the keys of that time do not fit in memory, which Finding.Unsure reports.
+//
+// Which copy is fresh depends on the read order, so two regions may choose differently. See docs/design/keys.md.
 package dedupe

@@ -7,92 +7,84 @@ import (
 )
 
 const (
-	// sliceWidth is how much time one slice of a Horizon's memory covers.
+	// sliceWidth is the time covered by one slice of a Horizon's cache.
 	sliceWidth = time.Minute
-	// defaultRoom takes about 80 MB where it is full.
+	// defaultMaxKeys uses about 80 MB when full.
 	defaultRoom   = 4_000_000
 	defaultSpread = 2 * time.Minute
 )
 
-// HorizonConfig bounds what a Horizon remembers.
+// HorizonConfig limits a Horizon's memory.
 type HorizonConfig struct {
-	// Room is how many keys are kept in memory, 4,000,000 if 0. What doesn't fit
-	// is read again when it is needed.
+	// Room is the maximum number of keys in memory, 4,000,000 by default. Evicted keys are read again when needed.
 	Room int
-	// Spread is how far apart two copies of a key without a time of its own may
-	// have been stored, 2 min if 0. It takes room for the keys of twice that
-	// time; where there is none, the spread shrinks to what there is room for.
+	// Spread is the maximum time between two copies of a key that has no timestamp, 2 min by default. It needs memory
+	// for the keys of twice that time, and shrinks if they do not fit.
 	Spread time.Duration
 }
 
-// Copy is an entry as a Horizon sees it.
+// Copy is the metadata of an entry that a Horizon needs.
 type Copy struct {
 	Place
-	// Key is the Nats-Msg-Id that the producer gave it, empty if it gave none.
+	// Key is the Nats-Msg-Id, if any.
 	Key string
-	// Stored is when its origin stored it, by the origin's clock; Here is when the region
-	// stored it where it is read, by that one's. From the two the Horizon learns how the
-	// clocks of regions differ. A UUIDv7 needs neither.
+	// Stored is the origin's timestamp and Here is the local region's. The Horizon estimates clock skew from them. A
+	// UUIDv7 key needs neither.
 	Stored, Here time.Time
 }
 
-// Place is where an entry stands.
+// Place is the position of an entry.
 type Place struct {
 	Log    geo.CommitLog
 	Offset geo.Offset
 }
 
-// Stretch is a part of a CommitLog.
+// Stretch is a range of a CommitLog.
 type Stretch struct {
 	Log geo.CommitLog
 	geo.Range
 }
 
-// Finding is what a Horizon says of a Copy.
+// Finding is a Horizon's result for a Copy.
 type Finding struct {
-	// Verdict is Fresh, Repeat, Resend (this offset was judged before) or
-	// Forgotten.
+	// Verdict is Fresh, Repeat, Resend (the offset was already processed) or Forgotten.
 	Verdict Verdict
-	// Read is what has to be read again before a Forgotten Copy can be judged.
+	// Read lists the ranges to read again before a Forgotten Copy can be classified.
 	Read []Stretch
-	// Sample says that Read only tells how clocks go: what of it isn't here is passed over,
-	// where anything else is waited for.
+	// Sample means that Read is only for estimating clock skew, so unavailable entries may be skipped. Otherwise the
+	// caller must wait for them.
 	Sample bool
-	// Unsure says of a Fresh one that the keys of its time don't all fit into
-	// memory, so that a copy may have been passed over.
+	// Unsure means that a Fresh result may have missed a duplicate, because the keys of its time do not fit in memory.
 	Unsure bool
 }
 
-// Horizon tells the first copy of a key from repeats over all CommitLogs of a
-// log. Its rule has no memory of its own: a key is known if and only if it stands
-// at an offset that was judged before. So the ends of what was judged, one per
-// CommitLog, say all there is to say; whoever saves them (Trail) and gives them
-// back (Resume) gets the same answers as if nothing had happened.
+// Horizon distinguishes the first copy of a key from repeats across all CommitLogs of a log. A key is known if and only
+// if it appears at an offset that was already processed. The only state is therefore one position per CommitLog: saving
+// it with Trail and restoring it with Resume gives the same results.
 //
-// What is in memory is a cache of the logs, cut into slices by the keys' own time.
-// That time is the same in all copies of a UUIDv7, whatever clocks the regions
-// have and however late a copy turns up. Other keys are of the time at which their origin
-// stored them, corrected by how its clock goes. A Horizon is used by one goroutine.
+// Memory is a cache of the logs, divided into time slices. A UUIDv7 is assigned by its embedded time, which is the same
+// in all copies regardless of clock skew or delay. Other keys are assigned by the origin's timestamp, corrected for
+// skew.
+//
+// A Horizon is not safe for concurrent use.
 type Horizon struct {
 	cfg    HorizonConfig
-	logs   []geo.CommitLog // in the order of their numbers
+	logs   []geo.CommitLog // by number
 	number map[geo.CommitLog]int
 	trails []Trail // by number
 	memory map[slice]*keys
 	clocks []Clock // by number
-	// compared says that clocks are known as far as the logs tell; comparing, that they are
-	// being read for it.
+	// compared means that clock skew has been estimated from the logs. comparing means that the samples are being read.
 	compared, comparing bool
-	// recalling are the slices that are being read again. They are of no use
-	// before all of it has been read.
+	// recalling holds the slices being reloaded. They are unusable until complete.
 	recalling map[slice]*keys
 	count     int // keys in memory and recalling
 	judged    uint64
-	center    slice  // of the key that is judged
-	stretch   uint64 // offsets in one stretch of a trail
+	center    slice  // the slice of the current key
+	stretch   uint64 // offsets per trail step
 }
 
-// NewHorizon returns a Horizon that has judged nothing yet.
+// NewHorizon returns a Horizon that has processed nothing.
 func NewHorizon(cfg HorizonConfig) *Horizon {
 	if cfg.Room <= 0 {
 		cfg.Room = defaultRoom
@@ -103,7 +95,7 @@ func NewHorizon(cfg HorizonConfig) *Horizon {
 	return &Horizon{cfg: cfg, number: map[geo.CommitLog]int{}, memory: map[slice]*keys{}, stretch: stretchSize}
 }
 
-// Resume says that a CommitLog was judged before, up to the end of t.
+// Resume restores a CommitLog's position from t.
 func (h *Horizon) Resume(log geo.CommitLog, t Trail) {
 	h.trails[h.numberOf(log)] = t.clone()
 	clear(h.memory)
@@ -111,10 +103,10 @@ func (h *Horizon) Resume(log geo.CommitLog, t Trail) {
 	h.Moved()
 }
 
-// Moved says that logs are read in another region from now on, whose clock is another.
+// Moved signals that the logs are now read in another region, with a different clock.
 func (h *Horizon) Moved() { h.compared, h.comparing = false, false }
 
-// Trail tells how far a CommitLog was judged. It is the caller's.
+// Trail returns a copy of a CommitLog's position.
 func (h *Horizon) Trail(log geo.CommitLog) Trail { return h.trails[h.numberOf(log)].clone() }
 
 func (h *Horizon) numberOf(log geo.CommitLog) int {
@@ -127,9 +119,8 @@ func (h *Horizon) numberOf(log geo.CommitLog) int {
 	return n
 }
 
-// Judge says what c is, the next entry of its CommitLog. Unless c is Forgotten
-// it counts as judged from then on. If it is, the caller hands everything in
-// Finding.Read that still exists to Recall, calls Recalled, and asks again.
+// Judge classifies c, the next entry of its CommitLog, and marks it as processed unless the result is Forgotten. In
+// that case the caller passes every existing entry in Finding.Read to Recall, calls Recalled, and tries again.
 func (h *Horizon) Judge(c Copy) Finding {
 	n := h.numberOf(c.Log)
 	if c.Offset <= h.trails[n].End() {
@@ -168,8 +159,7 @@ func (h *Horizon) Judge(c Copy) Finding {
 	return found
 }
 
-// lacking brings the slices from first to last into memory, as far as nothing has to
-// be read for it, and returns what has to be.
+// missing creates the empty slices from first to last and returns the ranges to read for those that are not cached.
 func (h *Horizon) lacking(first, last slice) []Stretch {
 	var wanted []slice
 	for s := first; s <= last; s++ {
@@ -190,7 +180,7 @@ func (h *Horizon) lacking(first, last slice) []Stretch {
 	return h.recall(wanted)
 }
 
-// stands tells whether a judged key may be of slice s.
+// mayContain reports whether a processed key may belong to slice s.
 func (h *Horizon) stands(s slice) bool {
 	for n := range h.trails {
 		if len(h.where(n, s)) > 0 {

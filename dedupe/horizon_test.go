@@ -19,7 +19,7 @@ var (
 	threeOfU = []geo.CommitLog{atEast, atWest, atSouth}
 )
 
-// keyOf is a UUIDv7 made at t; equal n and t make equal keys.
+// keyOf returns a deterministic UUIDv7 for t and n.
 func keyOf(t time.Time, n int) string {
 	var id uuid.UUID
 	ms := t.UnixMilli()
@@ -31,7 +31,7 @@ func keyOf(t time.Time, n int) string {
 	return id.String()
 }
 
-// shelf is a region's copy of some logs, and a reader of them.
+// testReader is a region's copy of some logs, with a Horizon.
 type shelf struct {
 	logs    map[geo.CommitLog][]Copy
 	horizon *Horizon
@@ -42,7 +42,7 @@ func newShelf(cfg HorizonConfig) *shelf {
 	return &shelf{logs: map[geo.CommitLog][]Copy{}, horizon: NewHorizon(cfg)}
 }
 
-// store puts an entry behind the others of its log.
+// store appends an entry to its log.
 func (s *shelf) store(log geo.CommitLog, key string, stored time.Time) Copy {
 	c := Copy{Place: Place{Log: log, Offset: geo.Offset(len(s.logs[log]) + 1)}, Key: key, Stored: stored}
 	s.logs[log] = append(s.logs[log], c)
@@ -63,7 +63,7 @@ func (s *shelf) judge(c Copy) Finding {
 	return f
 }
 
-// restart forgets everything but what a reader saves.
+// restart keeps only the saved Trails.
 func (s *shelf) restart(t interface{ Fatal(...any) }) {
 	next := NewHorizon(s.horizon.cfg)
 	next.stretch = s.horizon.stretch
@@ -77,9 +77,8 @@ func (s *shelf) restart(t interface{ Fatal(...any) }) {
 	s.horizon = next
 }
 
-// TestEachKeyIsFreshOnce compares with somebody who remembers every key for ever.
-// Clocks of regions are hours apart, producers' clocks too, memory has room for a
-// few keys, and the reader is started again at random.
+// The oracle remembers every key. Region and producer clocks are hours apart, memory holds few keys, and the reader
+// restarts at random.
 func TestEachKeyIsFreshOnce(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := newShelf(HorizonConfig{Room: rapid.IntRange(1, 60).Draw(t, "room")})
@@ -128,9 +127,8 @@ func TestEachKeyIsFreshOnce(t *testing.T) {
 	})
 }
 
-// TestTheFirstCopySurfacesTwoHoursLater: us-east takes an order and is lost before
-// anybody has it, with a clock that is an hour off; the producer sends the order
-// again in eu-west. When us-east returns it hands in its tail.
+// us-east, whose clock is an hour off, stores a message and fails before replicating it. The producer retries in
+// eu-west. The original arrives when us-east returns.
 func TestTheFirstCopySurfacesTwoHoursLater(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
@@ -139,7 +137,7 @@ func TestTheFirstCopySurfacesTwoHoursLater(t *testing.T) {
 	for _, off := range []time.Duration{0, time.Hour, -time.Hour} {
 		for _, restarts := range []bool{false, true} {
 			s := newShelf(HorizonConfig{Room: 500})
-			s.horizon.stretch /= 10 // as all here is a tenth of what it may be
+			s.horizon.stretch /= 10 // the test is scaled down by ten
 			lost := keyOf(noon.Add(off), 1)
 			if f := s.judge(s.store(atWest, lost, noon.Add(3*time.Second))); f.Verdict != Fresh {
 				t.Fatalf("the retry: %s", f.Verdict)
@@ -165,7 +163,7 @@ func TestTheFirstCopySurfacesTwoHoursLater(t *testing.T) {
 	}
 }
 
-// TestKeysWithoutATime are compared over a spread of origins' time.
+// Such keys are compared within Spread of the origin's time.
 func TestKeysWithoutATime(t *testing.T) {
 	s := newShelf(HorizonConfig{Spread: 10 * time.Minute})
 	for i, step := range []struct {
@@ -179,9 +177,9 @@ func TestKeysWithoutATime(t *testing.T) {
 		{atSouth, "order-1", 10 * time.Minute, Repeat},
 		{atSouth, "", 10 * time.Minute, Fresh},
 		{atSouth, "", 10 * time.Minute, Fresh},
-		{atSouth, "", 0, Resend}, // in place of a restart
+		{atSouth, "", 0, Resend}, // marks a restart
 		{atSouth, "order-1", 15 * time.Minute, Repeat},
-		{atSouth, "order-1", 4 * time.Hour, Fresh}, // beyond what can be known
+		{atSouth, "order-1", 4 * time.Hour, Fresh}, // beyond Spread
 	} {
 		if step.want == Resend {
 			s.restart(t)
@@ -193,8 +191,7 @@ func TestKeysWithoutATime(t *testing.T) {
 	}
 }
 
-// TestTheSpreadShrinksWhereThereIsNoRoom: copies that come soon after each other are
-// recognised at any rate.
+// Duplicates that are close in time are still detected.
 func TestTheSpreadShrinksWhereThereIsNoRoom(t *testing.T) {
 	s := newShelf(HorizonConfig{Room: 100})
 	for n := range 3000 { // 60 in a minute, of which five are needed at a time
@@ -214,7 +211,6 @@ func TestTheSpreadShrinksWhereThereIsNoRoom(t *testing.T) {
 	}
 }
 
-// TestMoreKeysInAMinuteThanThereIsRoomFor is what a Horizon can't know, and says.
 func TestMoreKeysInAMinuteThanThereIsRoomFor(t *testing.T) {
 	s := newShelf(HorizonConfig{Room: 10})
 	for n := range 20 {
@@ -260,8 +256,7 @@ func TestATrailStaysSmallAndLeavesNothingOut(t *testing.T) {
 	})
 }
 
-// TestWhatLiesInFrontOfTheBeginningIsNotKnown: somebody who begins in the middle
-// has not had what came before.
+// A reader that starts in the middle has not seen the earlier keys.
 func TestWhatLiesInFrontOfTheBeginningIsNotKnown(t *testing.T) {
 	s := newShelf(HorizonConfig{})
 	for n := range 3 {

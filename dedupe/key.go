@@ -21,23 +21,22 @@ func Key(log geo.CommitLog, epoch uint64, e *entry.Entry) string {
 	return log.Stream() + "/" + strconv.FormatUint(epoch, 10) + "/" + strconv.FormatUint(uint64(e.Offset), 10)
 }
 
-// slice numbers stretches of sliceWidth since 1970.
+// slice numbers the intervals of sliceWidth since 1970.
 type slice uint64
 
 func sliceOf(t time.Time) slice {
 	return slice(max(t.UnixMilli(), 0) / sliceWidth.Milliseconds())
 }
 
-// keyID tells the keys of a slice apart: at a million keys a second one is taken for another
-// in hundreds of millions of years.
+// keyID identifies a key within a slice. At a million keys per second, a collision takes hundreds of millions of years.
 type keyID [12]byte
 
-// identity is a key as a Horizon keeps it.
+// identity is a Horizon's representation of a key.
 type identity struct {
-	// id is the end of the UUID, whose beginning the slice tells, or of a SHA-256.
+	// id is the tail of a SHA-256, or of the UUID, whose head is implied by the slice.
 	id    keyID
 	slice slice
-	// timed says that the key tells its time, so that all copies are of one slice.
+	// timed means that the key embeds its time, so all copies are in one slice.
 	timed bool
 }
 
@@ -50,8 +49,7 @@ func identify(key string, stored time.Time) identity {
 	return identity{id: keyID(sum[20:]), slice: sliceOf(stored)}
 }
 
-// uuidv7 reads a UUID of version 7 in the one spelling that is usual: ids that
-// are written differently are different ids.
+// uuidv7 parses a version 7 UUID in canonical form only, because differently spelled ids are different ids.
 func uuidv7(key string) (uuid.UUID, bool) {
 	if len(key) != 36 || key[14] != '7' || strings.ContainsAny(key, "ABCDEF") {
 		return uuid.UUID{}, false

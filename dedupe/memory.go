@@ -6,23 +6,21 @@ import (
 	"geomq/geo"
 )
 
-// keys are those of one slice.
+// keys holds the keys of one slice.
 type keys struct {
 	ids  map[keyID]struct{}
-	used uint64 // the judgement that needed them last
-	// partial says that not all of them are here, since there is no room, and that no
-	// more are taken in.
+	used uint64 // the last lookup that needed them
+	// partial means that keys were dropped for lack of memory, and no more are added.
 	partial bool
 }
 
 func newKeys() *keys { return &keys{ids: map[keyID]struct{}{}} }
 
-// ahead is how many slices behind those that are needed are read along, where
-// they stand in the same stretches: a region that was away hands in hours of
-// entries, in the order of their time.
+// readAhead is the number of later slices that are loaded along with the needed ones if they are in the same ranges.
+// After an outage, a region delivers hours of entries in time order.
 const ahead = 30
 
-// recall begins the reading of slices that are wanted and returns what to read.
+// recall starts reloading the wanted slices and returns the ranges to read.
 func (h *Horizon) recall(wanted []slice) []Stretch {
 	h.abandon()
 	h.recalling = map[slice]*keys{}
@@ -50,7 +48,7 @@ func (h *Horizon) recall(wanted []slice) []Stretch {
 	return read
 }
 
-// covered tells whether all that may be of slice s lies in ranges.
+// covered reports whether ranges include every possible key of slice s.
 func (h *Horizon) covered(s slice, ranges []geo.Ranges) bool {
 	for n := range h.trails {
 		if slices.ContainsFunc(h.where(n, s), func(r geo.Range) bool { return !ranges[n].Covers(r) }) {
@@ -60,7 +58,7 @@ func (h *Horizon) covered(s slice, ranges []geo.Ranges) bool {
 	return true
 }
 
-// abandon forgets a reading that was not finished.
+// abandon discards an unfinished reload.
 func (h *Horizon) abandon() {
 	for _, k := range h.recalling {
 		h.count -= len(k.ids)
@@ -68,7 +66,7 @@ func (h *Horizon) abandon() {
 	h.recalling = nil
 }
 
-// Recall takes in an entry of what a Finding asked for.
+// Recall loads an entry that a Finding requested.
 func (h *Horizon) Recall(c Copy) {
 	n := h.numberOf(c.Log)
 	if h.comparing {
@@ -84,7 +82,7 @@ func (h *Horizon) Recall(c Copy) {
 	}
 }
 
-// Recalled says that all that a Finding asked for was handed to Recall.
+// Recalled signals that all requested entries were passed to Recall.
 func (h *Horizon) Recalled() {
 	h.comparing = false
 	for s, k := range h.recalling {
@@ -93,8 +91,7 @@ func (h *Horizon) Recalled() {
 	h.recalling = nil
 }
 
-// remember keeps a key, if need be in place of others that were not needed for
-// longest.
+// remember stores a key, evicting others if necessary.
 func (h *Horizon) remember(into *keys, id keyID) {
 	if _, known := into.ids[id]; known || into.partial {
 		return
@@ -109,8 +106,7 @@ func (h *Horizon) remember(into *keys, id keyID) {
 	h.count++
 }
 
-// evict gives up the slice that was not needed for longest; those that the
-// present judgement needs stay.
+// evict removes the least recently used slice that the current lookup does not need.
 func (h *Horizon) evict(into *keys) bool {
 	var from map[slice]*keys
 	var oldest slice
@@ -130,9 +126,8 @@ func (h *Horizon) evict(into *keys) bool {
 	return true
 }
 
-// shed gives up the keys of a slice that the present judgement needs, the furthest from
-// the time of its key: most copies come soon after each other. It returns false where
-// into itself is the next to go.
+// shed drops the keys of the needed slice that is furthest in time from the current key, because most duplicates are
+// close together. It returns false if that slice is into.
 func (h *Horizon) shed(into *keys) bool {
 	var furthest *keys
 	most := slice(0)

@@ -15,12 +15,11 @@ const (
 	perSecond = 2000 // in each of three regions
 	lostAfter = 10 * 60 * perSecond
 	backAfter = lostAfter + 2*3600*perSecond
-	retried   = 3 * perSecond // how much later clients of the lost region publish again
+	retried   = 3 * perSecond // retry delay of the failed region's clients
 )
 
-// busy gives the entry at an offset of a region's log. Each takes a message at each tick of
-// the clock; from the loss of us-east on, whose clock is an hour fast, eu-west takes those of
-// its clients, too.
+// busy returns the entry at an offset of a region's log. Each region stores one message per tick. After us-east, whose
+// clock is an hour fast, fails, eu-west also stores its clients' messages.
 func busy(log geo.CommitLog, offset geo.Offset) Copy {
 	tick, key := int(offset), string(log.Origin[:1])+strconv.Itoa(int(offset))
 	if log == atWest && tick > lostAfter {
@@ -39,8 +38,8 @@ func busy(log geo.CommitLog, offset geo.Offset) Copy {
 	return c
 }
 
-// TestSlowPlainKeysOfTwoHours: three regions take 2,000 messages a second each, under ids
-// without a time. What us-east had taken last and nobody had got comes two hours later.
+// Three regions each store 2,000 messages per second with plain ids. The unreplicated tail of us-east arrives two hours
+// later.
 func TestSlowPlainKeysOfTwoHours(t *testing.T) {
 	heap := func() uint64 {
 		runtime.GC()
@@ -72,7 +71,7 @@ func TestSlowPlainKeysOfTwoHours(t *testing.T) {
 			logs[2] = atWest
 		}
 		for _, log := range logs {
-			// What us-east's clients send first under the new address was theirs before, too.
+			// The first messages of us-east's clients after failover are retries.
 			again := log == atWest && tick > lostAfter && tick <= lostAfter+retried && (int(next[log])-lostAfter)%2 == 1
 			if f := judge(log); (f.Verdict == Repeat) != again || f.Unsure {
 				wrong++
@@ -92,7 +91,7 @@ func TestSlowPlainKeysOfTwoHours(t *testing.T) {
 	t.Logf("%.0f million keys, %.0f/s, at most %d MB; the last %d of us-east took %s, for which %d entries were read again",
 		float64(h.judged)/1e6, float64(h.judged)/took.Seconds(), most>>20, retried/2, time.Since(began), read)
 	if wrong > 0 {
-		t.Errorf("%d keys were judged wrongly", wrong)
+		t.Errorf("%d keys were misclassified", wrong)
 	}
 	if most > 120<<20 {
 		t.Errorf("they took %d MB", most>>20)

@@ -7,24 +7,22 @@ import (
 	"geomq/geo/entry"
 )
 
-// Verdict says what an entry that arrives is.
+// Verdict classifies an arriving entry.
 type Verdict int
 
-// The verdicts.
+// Classifications.
 const (
-	// Fresh is an entry at the next offset, with a key not seen lately.
+	// Fresh is an entry at the next offset whose key was not seen recently.
 	Fresh Verdict = iota
-	// Repeat is an entry at the next offset whose key stands at an earlier
-	// offset too: it is stored, and counted.
+	// Repeat is an entry at the next offset whose key also appears at an earlier offset. It is stored and counted.
 	Repeat
-	// Resend is an entry that is there already, the same at the same offset.
+	// Resend is an entry that is already stored at the same offset.
 	Resend
-	// Conflict is another entry at an offset that is taken: rule 2 is broken.
+	// Conflict is a different entry at an existing offset, which violates offset uniqueness.
 	Conflict
-	// Forgotten is an entry at an offset too old to be remembered: it can't be
-	// told from a conflict, so the caller compares it with what is stored.
+	// Forgotten is an entry at an offset too old to remember. The caller must compare it with the stored entry.
 	Forgotten
-	// Ahead is an entry beyond the next offset: something is missing before it.
+	// Ahead is an entry beyond the next offset, so there is a gap.
 	Ahead
 )
 
@@ -36,28 +34,27 @@ func (v Verdict) String() string { return verdicts[v] }
 type Recent struct {
 	seed maphash.Seed
 	last geo.Offset
-	ring []seen // entry at offset o stands at o % len(ring)
+	ring []seen // offset o is at index o % len(ring)
 	size int
-	keys map[uint64]geo.Offset // hash of an explicit key → its newest offset
+	keys map[uint64]geo.Offset // newest offset by hash of the message id
 }
 
 type seen struct {
 	offset geo.Offset
-	key    uint64 // 0 for an entry without a key of its own
+	key    uint64 // 0 without a message id
 	digest entry.Digest
 }
 
-// NewRecent returns a Recent of a log that ends at last and remembers up to size
-// entries from there on. Memory is taken as entries come, about 80 bytes each.
+// NewRecent returns a Recent for a log that ends at last. It remembers up to size entries, and allocates about 80 bytes
+// for each as it arrives.
 func NewRecent(last geo.Offset, size int) *Recent {
 	return &Recent{seed: maphash.MakeSeed(), last: last, size: max(size, 1), keys: make(map[uint64]geo.Offset)}
 }
 
-// Last is the newest offset that Recent knows of.
+// Last returns the newest known offset.
 func (r *Recent) Last() geo.Offset { return r.last }
 
-// Judge says what e is, whose digest is given, and remembers it if it is Fresh
-// or a Repeat.
+// Judge classifies e, which has the given digest, and remembers it if it is Fresh or a Repeat.
 func (r *Recent) Judge(e *entry.Entry, digest entry.Digest) Verdict {
 	switch {
 	case e.Offset > r.last+1:
@@ -74,8 +71,8 @@ func (r *Recent) Judge(e *entry.Entry, digest entry.Digest) Verdict {
 	return Fresh
 }
 
-// again judges an offset that is taken. A digest covers offset, time, header
-// (and so the key) and body: equal digests are one entry, others are two.
+// classifyExisting classifies an entry at an existing offset. A digest covers offset, time, header and body, so equal
+// digests mean the same entry.
 func (r *Recent) again(offset geo.Offset, digest entry.Digest) Verdict {
 	if len(r.ring) == 0 || offset == 0 {
 		return Forgotten
@@ -90,8 +87,7 @@ func (r *Recent) again(offset geo.Offset, digest entry.Digest) Verdict {
 	return Resend
 }
 
-// hash is that of the producer's key, 0 where it gave none: the place that
-// stands in for it never repeats.
+// hash returns the hash of the message id, or 0 if there is none. Position-based keys never repeat.
 func (r *Recent) hash(e *entry.Entry) uint64 {
 	id := entry.Value(e.Header, entry.MessageID)
 	if len(id) == 0 {

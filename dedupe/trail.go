@@ -10,38 +10,35 @@ import (
 	"geomq/geo"
 )
 
-// ErrTrail goes to callers of ParseTrail: the text was not written by Trail.String.
+// ErrTrail means that the argument of ParseTrail is malformed.
 var ErrTrail = errors.New("not a trail")
 
 const (
-	// stretchSize is how many offsets the newest stretches of a Trail cover.
+	// stretchSize is the number of offsets in each of a Trail's newest steps.
 	stretchSize = 8 * geo.BlockSize
 	maxSteps    = 64
 	maxTimes    = 8
 )
 
-// Trail tells how far a CommitLog was judged and, roughly, in which of its
-// stretches keys of which times stand: finely near the end, coarsely far behind,
-// never leaving one out. So a key of any time is found again by reading little,
-// though no clock is trusted. The empty Trail is that of a log of which nothing
-// was judged. It is a few kilobytes at most.
+// Trail is a CommitLog's processed position, with an approximate index from key times to offset ranges. The index is
+// fine near the end, coarse further back, and has no false negatives. Any key can therefore be found with little
+// reading and without trusting a clock. A Trail is at most a few kilobytes, and the empty Trail means that nothing was
+// processed.
 //
-// The first step is what lies in front of the first entry that was judged; it has
-// no times, and nothing is added to it.
+// The first step covers the offsets before the first processed entry. It has no times and never grows.
 type Trail []step
 
-// step is one stretch: from behind the step before to last.
+// step covers the offsets after the previous step, up to last.
 type step struct {
 	last geo.Offset
-	// times are the numbers of the slices that its keys are of, and some between.
+	// times is a superset of the slices of its keys.
 	times geo.Ranges
 }
 
-// TrailBehind is the Trail of a log of which nothing was judged yet, and nothing up
-// to offset ever will be.
+// TrailBehind returns a Trail that starts after offset and ignores everything up to it.
 func TrailBehind(offset geo.Offset) Trail { return Trail{{last: offset}} }
 
-// End is the last offset that was judged.
+// End returns the last processed offset.
 func (t Trail) End() geo.Offset {
 	if len(t) == 0 {
 		return 0
@@ -49,8 +46,7 @@ func (t Trail) End() geo.Offset {
 	return t[len(t)-1].last
 }
 
-// Extend takes in an entry without judging it: whoever knows how far a log was
-// judged, but has lost the Trail, gets it back by reading.
+// Extend adds an entry without classifying it, to rebuild a lost Trail from the log.
 func (t *Trail) Extend(c Copy) {
 	if c.Offset <= t.End() {
 		return
@@ -62,14 +58,14 @@ func (t *Trail) Extend(c Copy) {
 	t.add(c.Offset, identify(c.Key, c.Stored).slice, stretchSize)
 }
 
-// Pass says that everything up to offset was judged, where no entry stands there.
+// Pass advances the Trail over a hole, up to offset.
 func (t *Trail) Pass(offset geo.Offset) {
 	if offset > t.End() {
 		t.pass(offset, stretchSize)
 	}
 }
 
-// pass takes in offsets without a key.
+// pass advances over offsets without a key.
 func (t *Trail) pass(offset geo.Offset, size uint64) {
 	if len(*t) == 0 {
 		*t = Trail{{last: offset - 1}}
@@ -95,7 +91,7 @@ func (t *Trail) add(offset geo.Offset, s slice, size uint64) {
 	newest.times = fewer(newest.times.Add(geo.Range{First: at, Last: at}))
 }
 
-// begin is the offset in front of step n.
+// begin returns the offset before step n.
 func (t Trail) begin(n int) geo.Offset {
 	if n == 0 {
 		return 0
@@ -103,8 +99,7 @@ func (t Trail) begin(n int) geo.Offset {
 	return t[n-1].last
 }
 
-// coarsen makes one step of the two that are shortest for their distance from
-// the end.
+// coarsen merges the two steps that are shortest relative to their distance from the end.
 func (t *Trail) coarsen() {
 	steps := *t
 	at, least := 1, 2.0
@@ -122,7 +117,7 @@ func (t *Trail) coarsen() {
 	*t = append(append(steps[:at:at], both), steps[at+2:]...)
 }
 
-// fewer closes the smallest gaps until few ranges are left.
+// mergeRanges closes the smallest gaps until at most maxTimes ranges remain.
 func fewer(times geo.Ranges) geo.Ranges {
 	for len(times) > maxTimes {
 		at := 1
@@ -136,7 +131,7 @@ func fewer(times geo.Ranges) geo.Ranges {
 	return times
 }
 
-// where lists the stretches in which keys of slice s may stand.
+// where lists the ranges that may contain keys of slice s.
 func (t Trail) where(s slice) []geo.Range {
 	var found []geo.Range
 	for i := range t {
@@ -149,8 +144,7 @@ func (t Trail) where(s slice) []geo.Range {
 
 func (t Trail) clone() Trail { return slices.Clone(t) }
 
-// String writes the trail as "last:from-to+from-to" for each stretch, parted by
-// commas.
+// String formats each step as "last:from-to+from-to", separated by commas.
 func (t Trail) String() string {
 	var b strings.Builder
 	for i, s := range t {
@@ -168,7 +162,7 @@ func (t Trail) String() string {
 	return b.String()
 }
 
-// ParseTrail reads what String wrote. The error wraps ErrTrail.
+// ParseTrail parses the output of String. The error wraps ErrTrail.
 func ParseTrail(text string) (Trail, error) {
 	var t Trail
 	if text == "" {
@@ -178,7 +172,7 @@ func ParseTrail(text string) (Trail, error) {
 		last, times, timed := strings.Cut(part, ":")
 		end, err := strconv.ParseUint(last, 10, 64)
 		if err != nil || len(t) > 0 && geo.Offset(end) <= t.End() {
-			return nil, fmt.Errorf("%w: %q does not go on behind %d", ErrTrail, part, t.End())
+			return nil, fmt.Errorf("%w: %q does not continue after %d", ErrTrail, part, t.End())
 		}
 		s := step{last: geo.Offset(end)}
 		if timed {

@@ -17,15 +17,14 @@ import (
 	"geomq/geotest"
 )
 
-// machine is a Debian that runs its own systemd, on its own loopback, and has nothing but what
-// every Debian has.
+// machine is a minimal Debian container with its own systemd and loopback.
 type machine struct {
 	root string
-	// leader is its systemd, seen from here.
+	// leader is the host's process id for its systemd.
 	leader string
 }
 
-// cleanRoot may name a folder with such a Debian, from which machines are copied.
+// cleanRoot optionally names a prepared Debian root directory to copy.
 const cleanRoot = "GEOMQ_CLEAN_ROOT"
 
 // boot starts a machine that lives as long as the test.
@@ -76,13 +75,13 @@ func boot(t *testing.T) *machine {
 	return m
 }
 
-// run runs a line of sh as the machine's root, and gives what it prints.
+// run runs a shell command as root in the machine and returns its output.
 func (m *machine) run(line string) (string, error) {
 	out, err := exec.Command("nsenter", "-t", m.leader, "-a", "env", "-i", "HOME=/root", "PATH=/usr/sbin:/usr/bin:/sbin:/bin", "sh", "-c", line).CombinedOutput()
 	return strings.TrimSpace(string(out)), err
 }
 
-// does runs a line that has to succeed.
+// mustRun runs a command that must succeed.
 func (m *machine) does(t *testing.T, line string) string {
 	t.Helper()
 	out, err := m.run(line)
@@ -92,7 +91,7 @@ func (m *machine) does(t *testing.T, line string) string {
 	return out
 }
 
-// comesTo waits until a line succeeds and prints text.
+// await retries a command until it succeeds and prints text.
 func (m *machine) comesTo(t *testing.T, line, text string) {
 	t.Helper()
 	geotest.Await(t, time.Minute, func(context.Context) error {

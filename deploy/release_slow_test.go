@@ -23,13 +23,13 @@ import (
 	"geomq/geotest"
 )
 
-// made names a folder in which deploy/release has put a release.
+// releaseEnv names the directory that deploy/release wrote.
 const made = "GEOMQ_RELEASE"
 
 // platforms are those for which a release has a program.
 var platforms = []string{"linux_amd64", "linux_arm64", "darwin_amd64", "darwin_arm64"}
 
-// released is the one file of the release that pattern names.
+// released returns the only release file that matches pattern.
 func released(t *testing.T, pattern string) string {
 	t.Helper()
 	dir := os.Getenv(made)
@@ -43,8 +43,8 @@ func released(t *testing.T, pattern string) string {
 	return files[0]
 }
 
-// TestSlowTheArchives: the checksums hold for every file, each archive has a program for its platform, the one for this
-// machine works, and the list of what is inside has what that program says of itself.
+// The checksums must cover every file, each archive must match its platform, the native binary must work, and the SBOM
+// must list its modules.
 func TestSlowTheArchives(t *testing.T) {
 	dir, to := filepath.Dir(released(t, "checksums.txt")), t.TempDir()
 	files, err := os.ReadDir(dir)
@@ -99,8 +99,7 @@ func TestSlowTheArchives(t *testing.T) {
 	}
 }
 
-// TestSlowThePackage is installed on a machine of its own, where systemd runs the node as the unit
-// says. Nothing that happens to the program afterwards takes messages away.
+// The package is installed in a container where systemd runs the node. No later package operation may delete messages.
 func TestSlowThePackage(t *testing.T) {
 	deb := released(t, "geomq_*_"+runtime.GOARCH+".deb")
 	m := boot(t)
@@ -141,7 +140,7 @@ func TestSlowThePackage(t *testing.T) {
 	m.does(t, `cd /root && dpkg-deb -R geomq.deb next && sed -i 's/^Version: .*/Version: 99.0.0/' next/DEBIAN/control &&
 		sed -i 's/^# A log/# Each log/' next/etc/geomq/geomq.yaml && dpkg-deb -Znone -b next next.deb && dpkg --force-confold -i next.deb`)
 	if running != pid() {
-		t.Error("an upgrade has ended the node, whose turn it may not be")
+		t.Error("the upgrade restarted the node, which a rolling upgrade must control")
 	}
 	began := time.Now()
 	m.does(t, "systemctl restart geomq")
@@ -162,9 +161,8 @@ func TestSlowThePackage(t *testing.T) {
 	message()
 }
 
-// TestSlowTheOtherPackage has what the first one has, for distributions with RPM, and takes no messages away either.
-// The machine is a Debian, as only that is at hand: rpm knows nothing of its packages, and systemd is a script that
-// notes what it was told.
+// The RPM must have the same files as the Debian package and must not delete messages either. The test runs on Debian,
+// with rpm ignoring dependencies and a stub systemctl that logs its calls.
 func TestSlowTheOtherPackage(t *testing.T) {
 	needs(t, "rpm", "dpkg-deb", "mmdebstrap")
 	arch := map[string]string{"amd64": "x86_64", "arm64": "aarch64"}[runtime.GOARCH]
@@ -221,7 +219,7 @@ func TestSlowTheOtherPackage(t *testing.T) {
 	kept("/etc/geomq/geomq.yaml.rpmsave")
 }
 
-// later is a package of a later version, with another configuration to begin with, of what is installed in root.
+// later builds a newer package, with a different default configuration, from the files installed in root.
 func later(t *testing.T, root string) (pkg string) {
 	t.Helper()
 	to := t.TempDir()
@@ -237,7 +235,7 @@ func later(t *testing.T, root string) (pkg string) {
 	return filepath.Join(to, "later.rpm")
 }
 
-// TestSlowTheImage runs as it says itself, not as root, and keeps its data in /data.
+// The image must run with its own entrypoint, as non-root, with its data in /data.
 func TestSlowTheImage(t *testing.T) {
 	needs(t, "buildah")
 	image, dir := released(t, "geomq_*_image.tar"), t.TempDir()

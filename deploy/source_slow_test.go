@@ -16,11 +16,10 @@ import (
 	"geomq/geotest"
 )
 
-// address is where somebody's git server has geomq. Git is told that it is a folder, so nothing
-// is asked there; it is this machine in any case.
+// address is a git address for geomq. Git maps it to a local directory, so no request is sent.
 const address = "127.0.0.1/team/geomq.git"
 
-// program is somebody else's, and uses the Go client.
+// program is a third-party program that uses the Go client.
 const program = `package main
 
 import (
@@ -47,8 +46,8 @@ func main() {
 }
 `
 
-// TestSlowFromAGitAddress installs the program out of a clone, and builds a module of somebody
-// else that gets the client from the same address. The one publishes to the other.
+// The test installs geomq from a clone, builds a third-party module that gets the client from the same address, and
+// publishes with it.
 func TestSlowFromAGitAddress(t *testing.T) {
 	dir := t.TempDir()
 	repository := filepath.Join(dir, "geomq")

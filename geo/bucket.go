@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Bucket is the name of a KV bucket that all regions have, e.g. "conf". One of them is its home and
-// writes its log; NATS clients know the bucket as the stream KV_conf.
+// Bucket is the name of a KV bucket that is replicated to all regions, such as "conf". Only its home region writes its
+// log. NATS clients see it as the stream KV_conf.
 type Bucket string
 
 const (
@@ -22,25 +22,25 @@ func ParseBucket(text string) (Bucket, error) {
 	}
 	for _, c := range text {
 		if !isLower(c) && !isUpper(c) && !isDigit(c) && c != '_' && c != '-' {
-			return "", fmt.Errorf("%w: %q holds %q; allowed are letters, digits, '_' and '-'", ErrBucket, text, c)
+			return "", fmt.Errorf("%w: %q contains %q; use letters, digits, '_' and '-'", ErrBucket, text, c)
 		}
 	}
 	return Bucket(text), nil
 }
 
-// Stream is where NATS clients read the bucket.
+// Stream returns the name of the stream from which NATS clients read the bucket.
 func (b Bucket) Stream() string { return "KV_" + string(b) }
 
-// Topic is what they publish to that write it.
+// Topic returns the subject pattern to which clients publish writes.
 func (b Bucket) Topic() Topic { return Topic("$KV." + string(b) + ".>") }
 
-// Log is the bucket's log. Its number grows whenever the bucket gets another home, or is made anew: so no
-// offset of a log names two entries. No log of a configuration can be called so.
+// Log returns the name of the bucket's log. The number increases whenever the bucket changes its home or is recreated,
+// so that offsets are never reused. The name cannot collide with a configured log.
 func (b Bucket) Log(number uint64) LogName {
 	return LogName(fmt.Sprintf("%s%d=%s", bucketPrefix, number, b))
 }
 
-// Bucket is the one whose log has this name, and the log's number.
+// Bucket is the inverse of Bucket.Log. It reports false if n is not the log of a bucket.
 func (n LogName) Bucket() (b Bucket, number uint64, is bool) {
 	front, name, found := strings.Cut(string(n), "=")
 	digits, kv := strings.CutPrefix(front, bucketPrefix)
@@ -54,8 +54,8 @@ func (n LogName) Bucket() (b Bucket, number uint64, is bool) {
 	return b, number, true
 }
 
-// Compacted tells whether the log keeps the newest entries of each subject only, as a region's control log
-// and a bucket's do: an offset without an entry means nothing there.
+// Compacted reports whether the log keeps only the newest entries of each subject, as control logs and bucket logs do.
+// Gaps are normal in such a log.
 func (c CommitLog) Compacted() bool {
 	_, _, bucket := c.Log.Bucket()
 	return bucket || c.Control()

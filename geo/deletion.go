@@ -5,27 +5,26 @@ import (
 	"time"
 )
 
-// Deletion is the origin's record that entries of one block are removed on
-// purpose. It is written before they are, so that whoever misses them later
-// knows why. Deletions of a CommitLog are numbered from 1 without a gap, and
-// every holder keeps them at the same numbers.
+// Deletion records that the origin intentionally removes entries from one block. It is written before the removal, so
+// that the gap can always be explained. The deletions of a CommitLog are numbered consecutively from 1, identically in
+// every holder.
 type Deletion struct {
 	Number uint64
 	Block  Block
-	// Offsets are the entries' in ascending order, Digests those of the entries
-	// that stood there: with them the block's seal can still be proved.
+	// Offsets are the deleted offsets in ascending order, and Digests the digests of their entries, which keep the
+	// block's seal verifiable.
 	Offsets []Offset
 	Digests [][16]byte
-	// At is when the deletion was decided, in nanoseconds since 1970.
+	// At is the time of the deletion, in Unix nanoseconds.
 	At int64
-	// Reason is an operator's, for people.
+	// Reason is the operator's explanation.
 	Reason string
 }
 
-// When is At as a time.
+// When returns At as a time.Time.
 func (d Deletion) When() time.Time { return time.Unix(0, d.At) }
 
-// Validate says what contradicts itself in d; the error wraps ErrDeletion.
+// Validate returns an error wrapping ErrDeletion if d is inconsistent.
 func (d Deletion) Validate() error {
 	switch {
 	case d.Number == 0:
@@ -37,7 +36,7 @@ func (d Deletion) Validate() error {
 	}
 	for i, o := range d.Offsets {
 		if !d.Block.Range().Contains(o) || i > 0 && o <= d.Offsets[i-1] {
-			return fmt.Errorf("%w: offset %d is out of place in block %d", ErrDeletion, o, d.Block)
+			return fmt.Errorf("%w: offset %d is out of order or outside block %d", ErrDeletion, o, d.Block)
 		}
 	}
 	return nil

@@ -1,17 +1,14 @@
-// Package geo holds the words geomq speaks in: regions, logs, CommitLogs,
-// offsets and epochs. It depends on nothing but the standard library, and every
-// other package depends on it.
+// Package geo defines geomq's core types: regions, logs, CommitLogs, offsets and epochs. It depends only on the
+// standard library.
 //
-// Two rules shape all of these types.
+// Two rules shape these types:
 //
-//  1. A region writes only its own logs. Every other region holds a replica of
-//     them at the same offsets.
-//  2. An offset never names two entries in a log's life.
+// 1. A region writes only its own logs. Every other region holds a replica of them at the same offsets.
 //
-// All types here are plain values: they are safe to copy and to use from any
-// number of goroutines. Text from outside becomes one of them through a Parse
-// function, which is the only place where a name is judged.
+// 2. An offset is never reused for a different entry.
 //
-// Package geo/entry adds the canonical entry, package geo/gossip the discovery
-// of other regions' nodes.
+// All types are plain values that are safe to copy and to share between goroutines. External input is validated only by
+// the Parse functions.
+//
+// Package geo/entry defines the canonical entry, and package geo/gossip discovers the nodes of other regions.
 package geo

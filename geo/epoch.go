@@ -6,34 +6,31 @@ import (
 	"strings"
 )
 
-// Epoch is a stretch of a CommitLog's life under one writer.
+// Epoch is a range of a CommitLog's offsets that has a single writer.
 type Epoch struct {
-	// Number counts from 1 and grows with every epoch.
+	// Number starts at 1 and increases with every epoch.
 	Number uint64 `json:"number"`
-	// PrevEnd is the last offset of the epoch before.
+	// PrevEnd is the last offset of the previous epoch.
 	PrevEnd Offset `json:"prev_end"`
 	// First is the first offset that this epoch may use; the offsets between
 	// PrevEnd and First are holes.
 	First Offset `json:"first"`
-	// Generation counts from 1, and is set where the log's entries are spread over its
-	// queues in another way from this epoch on. All queues of a log have the same
-	// generations. An entry of one follows all entries of those before, in whichever
-	// queue they are.
+	// Generation is nonzero if the log's queue layout changes with this epoch, and starts at 1. All queues of a log
+	// share the same generations. An entry is ordered after all entries of earlier generations, in any queue.
 	Generation uint64 `json:"generation,omitempty"`
-	// Queues is how many numbered queues the log has had before the generation, and Sole
-	// whether it had one without a number.
+	// Queues is the number of numbered queues that the log had before this generation, and Sole whether it had an
+	// unnumbered queue.
 	Queues uint64 `json:"queues,omitempty"`
 	Sole   bool   `json:"sole,omitempty"`
 }
 
-// Epochs is a CommitLog's epoch table, oldest first. It travels in stream
-// metadata and in every handshake.
+// Epochs is a CommitLog's epoch table, oldest first. It is stored in stream metadata and sent in every handshake.
 type Epochs []Epoch
 
-// FirstEpochs is the table of a log that has just been created.
+// FirstEpochs returns the table of a new log.
 func FirstEpochs() Epochs { return Epochs{{Number: 1, PrevEnd: 0, First: 1}} }
 
-// Latest is the newest epoch, or the zero Epoch of an empty table.
+// Latest returns the newest epoch, or the zero Epoch if the table is empty.
 func (t Epochs) Latest() Epoch {
 	if len(t) == 0 {
 		return Epoch{}
@@ -41,8 +38,7 @@ func (t Epochs) Latest() Epoch {
 	return t[len(t)-1]
 }
 
-// At is the number of the epoch that o belongs to, 0 if none does, as for the
-// holes between two epochs.
+// At returns the number of the epoch that contains o, or 0 if none does.
 func (t Epochs) At(o Offset) uint64 {
 	for i := len(t) - 1; i >= 0; i-- {
 		switch {
@@ -55,7 +51,7 @@ func (t Epochs) At(o Offset) uint64 {
 	return 0
 }
 
-// Generation is the newest one; 0 is that of a log whose queues were never changed.
+// Generation returns the newest generation, or 0 if the queue layout has never changed.
 func (t Epochs) Generation() uint64 {
 	newest := uint64(0)
 	for _, e := range t {
@@ -64,7 +60,7 @@ func (t Epochs) Generation() uint64 {
 	return newest
 }
 
-// GenerationAt is the one that o belongs to.
+// GenerationAt returns the generation that contains o.
 func (t Epochs) GenerationAt(o Offset) uint64 {
 	at := uint64(0)
 	for _, e := range t {
@@ -75,8 +71,8 @@ func (t Epochs) GenerationAt(o Offset) uint64 {
 	return at
 }
 
-// Begin is the first offset that a generation, or a later one, may use; false where
-// the queue has not come to it.
+// Begin returns the first offset of the given generation or a later one. It reports false if the queue has not reached
+// that generation.
 func (t Epochs) Begin(generation uint64) (Offset, bool) {
 	for _, e := range t {
 		if e.Generation >= generation {
@@ -86,8 +82,7 @@ func (t Epochs) Begin(generation uint64) (Offset, bool) {
 	return 0, false
 }
 
-// Former lists the queues that the log of c, to which the table belongs, has had before
-// the generation of the entry at o.
+// Former returns the queues that c's log had before the generation that contains o. t must be c's table.
 func (t Epochs) Former(c CommitLog, o Offset) []CommitLog {
 	var last Epoch
 	for _, e := range t {
@@ -105,7 +100,7 @@ func (t Epochs) Former(c CommitLog, o Offset) []CommitLog {
 	return former
 }
 
-// Skipped is what lies between the epochs: holes for good.
+// Skipped returns the permanent gaps between epochs.
 func (t Epochs) Skipped() Ranges {
 	var skipped Ranges
 	for _, e := range t {
@@ -125,13 +120,12 @@ func (t Epochs) Comparable(r Range) Ranges {
 	return interior.Without(r)
 }
 
-// Between counts the offsets behind after, up to last, without those between two epochs,
-// which no entry has.
+// Between returns the number of offsets in (after, last], excluding the gaps between epochs.
 func (t Epochs) Between(after, last Offset) uint64 {
 	return t.Skipped().Without(Range{First: after + 1, Last: last}).Len()
 }
 
-// Extends tells whether t holds every epoch of older, unchanged and in front.
+// Extends reports whether older is a prefix of t.
 func (t Epochs) Extends(older Epochs) bool {
 	if len(older) > len(t) {
 		return false
@@ -144,14 +138,14 @@ func (t Epochs) Extends(older Epochs) bool {
 	return true
 }
 
-// Validate says what contradicts itself in t; the error wraps ErrEpochs.
+// Validate returns an error wrapping ErrEpochs if t is inconsistent.
 func (t Epochs) Validate() error {
 	if len(t) == 0 {
 		return fmt.Errorf("%w: it is empty", ErrEpochs)
 	}
 	for i, e := range t {
 		if e.Number == 0 || e.First == 0 || e.First <= e.PrevEnd {
-			return fmt.Errorf("%w: epoch %d begins at %d behind %d", ErrEpochs, e.Number, e.First, e.PrevEnd)
+			return fmt.Errorf("%w: epoch %d begins at %d, and the previous one ends at %d", ErrEpochs, e.Number, e.First, e.PrevEnd)
 		}
 		if i > 0 && (e.Number <= t[i-1].Number || e.PrevEnd+1 < t[i-1].First) {
 			return fmt.Errorf("%w: epoch %d does not follow epoch %d", ErrEpochs, e.Number, t[i-1].Number)
@@ -163,9 +157,8 @@ func (t Epochs) Validate() error {
 	return nil
 }
 
-// String writes the table as "number:prevEnd:first" parted by commas, the form
-// in which it stands in stream metadata. An epoch that begins a generation has
-// ":generation:queues:sole" behind.
+// String formats the table for stream metadata, as comma-separated "number:prevEnd:first". An epoch that starts a
+// generation has the suffix ":generation:queues:sole".
 func (t Epochs) String() string {
 	parts := make([]string, len(t))
 	for i, e := range t {
@@ -181,7 +174,7 @@ func (t Epochs) String() string {
 	return strings.Join(parts, ",")
 }
 
-// ParseEpochs reads what String wrote. The error wraps ErrEpochs.
+// ParseEpochs parses the output of String. The error wraps ErrEpochs.
 func ParseEpochs(text string) (Epochs, error) {
 	var table Epochs
 	for part := range strings.SplitSeq(text, ",") {
@@ -198,7 +191,7 @@ func ParseEpochs(text string) (Epochs, error) {
 			numbers[i] = n
 		}
 		if numbers[4] > MaxQueues || numbers[5] > 1 || len(fields) == 6 && numbers[3] == 0 {
-			return nil, fmt.Errorf("%w: %q names queues that can't be", ErrEpochs, part)
+			return nil, fmt.Errorf("%w: %q has an invalid queue layout", ErrEpochs, part)
 		}
 		table = append(table, Epoch{
 			Number: numbers[0], PrevEnd: Offset(numbers[1]), First: Offset(numbers[2]),

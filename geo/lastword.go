@@ -2,25 +2,21 @@ package geo
 
 import "time"
 
-// LastWord is what was heard of a CommitLog from its origin itself, before that fell
-// silent or until now. An origin goes on after its last word for an unknown time, so
-// what is derived from it is an estimate, never a bound.
+// LastWord is the last heartbeat received from a CommitLog's origin. The origin may have kept running for an unknown
+// time afterwards, so anything derived from it is an estimate and not a bound.
 type LastWord struct {
-	// At is when it came, by the clock of who heard it; zero where none has.
+	// At is when it arrived, by the receiver's clock, or zero if none has.
 	At time.Time `json:"at"`
-	// Last was the log's end.
+	// Last is the log's last offset at that time.
 	Last Offset `json:"last"`
-	// Unheard is about how many entries the origin took in until its next word was
-	// due, by its rate.
+	// Unheard estimates, from the origin's rate, how many entries it accepted before the next heartbeat was due.
 	Unheard uint64 `json:"unheard"`
-	// Window is the time from the newest entry that the listener holds, or from the
-	// last word where it held everything then, to when the next word was due. It is 0
-	// where that is not known.
+	// Window is the time from the receiver's newest entry, or from the heartbeat if it was caught up, until the next
+	// heartbeat was due. It is 0 if unknown.
 	Window time.Duration `json:"window"`
 }
 
-// Beyond estimates how many entries the origin had behind end, if it died before its next
-// word was due.
+// Beyond estimates how many entries the origin had after end, if it failed before its next heartbeat.
 func (w LastWord) Beyond(end Offset) uint64 {
 	if w.Last <= end {
 		return w.Unheard

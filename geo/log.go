@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// LogName names a set of topics with one policy, e.g. "ORDERS". One log per
-// name and region exists; each of its queues is a CommitLog.
+// LogName names a set of topics with one policy, e.g. "ORDERS". Each region has its own log of that name, and each
+// queue of a log is a CommitLog.
 type LogName string
 
 const (
@@ -17,22 +17,21 @@ const (
 	controlLog     = LogName("GEOMQ")
 )
 
-// ParseLogName returns text as a LogName, or an error wrapping ErrLogName. A
-// log name becomes part of a stream name: it holds letters, digits, '_' and
-// '-', does not begin with "GEOMQ", and does not end in "-<digits>", which is
-// how the stream of a queue ends.
+// ParseLogName returns text as a LogName, or an error wrapping ErrLogName. A log name is part of a stream name. It
+// consists of letters, digits, '_' and '-', does not start with "GEOMQ", and does not end in "-<digits>", which is the
+// suffix of a queue's stream.
 func ParseLogName(text string) (LogName, error) {
 	switch {
 	case text == "":
 		return "", fmt.Errorf("%w: it is empty", ErrLogName)
 	case len(text) > maxLogName:
-		return "", fmt.Errorf("%w: %q has %d characters, at most %d fit", ErrLogName, text, len(text), maxLogName)
+		return "", fmt.Errorf("%w: %q has %d characters, at most %d are allowed", ErrLogName, text, len(text), maxLogName)
 	case strings.HasPrefix(strings.ToUpper(text), reservedPrefix):
-		return "", fmt.Errorf("%w: %q begins with %s, which is kept for geomq's own streams", ErrLogName, text, reservedPrefix)
+		return "", fmt.Errorf("%w: %q begins with %s, which is reserved for geomq's own streams", ErrLogName, text, reservedPrefix)
 	}
 	for _, c := range text {
 		if !isLower(c) && !isUpper(c) && !isDigit(c) && c != '_' && c != '-' {
-			return "", fmt.Errorf("%w: %q holds %q; allowed are letters, digits, '_' and '-'", ErrLogName, text, c)
+			return "", fmt.Errorf("%w: %q contains %q; use letters, digits, '_' and '-'", ErrLogName, text, c)
 		}
 	}
 	if _, _, numbered := cutQueue(text); numbered {
@@ -44,12 +43,10 @@ func ParseLogName(text string) (LogName, error) {
 // Queue is the number of a queue within its log, or SoleQueue.
 type Queue int
 
-// SoleQueue is the queue of a log that has just one; its stream carries no
-// number.
+// SoleQueue is the queue of a single-queue log. Its stream name has no number.
 const SoleQueue Queue = -1
 
-// Label is the queue's number in subjects and in metric labels; a sole queue
-// counts as number 0.
+// Label returns the queue's number for subjects and metric labels. SoleQueue is "0".
 func (q Queue) Label() string {
 	if q == SoleQueue {
 		return "0"
@@ -57,17 +54,16 @@ func (q Queue) Label() string {
 	return strconv.Itoa(int(q))
 }
 
-// CommitLog identifies one queue of a log as one origin wrote it: a sequence of
-// entries at offsets 1, 2, 3, … that is held by one JetStream stream of the same
-// name in every region.
+// CommitLog identifies one queue of one origin's log: a sequence of entries at offsets 1, 2, 3, …, stored in a
+// JetStream stream with the same name in every region.
 type CommitLog struct {
 	Log    LogName
 	Queue  Queue
 	Origin Region
 }
 
-// Stream is the name of the JetStream stream that holds the CommitLog, e.g.
-// "ORDERS@us-east", or "ORDERS-0@us-east" where the log has several queues.
+// Stream returns the name of the JetStream stream, e.g. "ORDERS@us-east", or "ORDERS-0@us-east" if the log has several
+// queues.
 func (c CommitLog) Stream() string {
 	if c.Queue == SoleQueue {
 		return string(c.Log) + "@" + string(c.Origin)
@@ -75,21 +71,18 @@ func (c CommitLog) Stream() string {
 	return string(c.Log) + "-" + c.Queue.Label() + "@" + string(c.Origin)
 }
 
-// ControlLog is the log in which a region records what it decides, for all other
-// regions to read.
+// ControlLog returns the log in which a region records its decisions for all other regions.
 func ControlLog(region Region) CommitLog {
 	return CommitLog{Log: controlLog, Queue: SoleQueue, Origin: region}
 }
 
-// Control tells whether c is a region's control log. It keeps the last record of
-// each key, so that an offset without an entry means nothing there.
+// Control reports whether c is a control log. Control logs are compacted by key, so gaps are normal.
 func (c CommitLog) Control() bool { return c.Log == controlLog }
 
-// String is the stream's name.
+// String returns the stream name.
 func (c CommitLog) String() string { return c.Stream() }
 
-// ParseCommitLog takes a stream's name apart. The error wraps ErrCommitLog for
-// a stream that is not a CommitLog's.
+// ParseCommitLog parses a stream name. The error wraps ErrCommitLog if the stream is not a CommitLog.
 func ParseCommitLog(stream string) (CommitLog, error) {
 	name, region, ok := strings.Cut(stream, "@")
 	if !ok {
@@ -133,7 +126,7 @@ func cutQueue(name string) (base string, queue Queue, numbered bool) {
 	}
 	number, err := strconv.Atoi(name[at+1:])
 	if err != nil {
-		return name, SoleQueue, true // digits beyond any int: still numbered
+		return name, SoleQueue, true // overflows an int, but is still a numeric suffix
 	}
 	return name[:at], Queue(number), true
 }

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Names lists regions for people.
+// Names returns the regions as a comma-separated list.
 func Names(regions []Region) string {
 	var names []string
 	for _, r := range regions {
@@ -14,7 +14,7 @@ func Names(regions []Region) string {
 	return strings.Join(names, ", ")
 }
 
-// Entries is e.g. "1 entry" or "7 entries".
+// Entries formats a count, as in "1 entry" or "7 entries".
 func Entries[N ~int | ~int64 | ~uint64](n N) string {
 	if n == 1 {
 		return "1 entry"
@@ -22,7 +22,7 @@ func Entries[N ~int | ~int64 | ~uint64](n N) string {
 	return fmt.Sprintf("%d entries", n)
 }
 
-// Are is the verb that follows so many.
+// Are returns "is" or "are" to agree with n.
 func Are[N ~int | ~int64 | ~uint64](n N) string {
 	if n == 1 {
 		return "is"
@@ -30,7 +30,7 @@ func Are[N ~int | ~int64 | ~uint64](n N) string {
 	return "are"
 }
 
-// Streams lists CommitLogs for people.
+// Streams returns the stream names as a comma-separated list.
 func Streams(ids []CommitLog) string {
 	var names []string
 	for _, id := range ids {
@@ -39,7 +39,7 @@ func Streams(ids []CommitLog) string {
 	return strings.Join(names, ", ")
 }
 
-// List names all stretches of offsets for people.
+// List returns all ranges as a comma-separated list.
 func (s Ranges) List() string {
 	var all []string
 	for _, r := range s {
@@ -48,7 +48,7 @@ func (s Ranges) List() string {
 	return strings.Join(all, ", ")
 }
 
-// Brief names the first of many stretches for people.
+// Brief is like List, but abbreviates long lists.
 func (s Ranges) Brief() string {
 	const some = 5
 	text := s[:min(len(s), some)].List()

@@ -34,8 +34,7 @@ func TestLogNamesLeaveRoomForQueuesAndRegions(t *testing.T) {
 	}
 }
 
-// TestAStreamNamesOneCommitLog is rule 1 for names: two CommitLogs never share a
-// stream, and the stream tells which it is.
+// TestStreamNameIdentifiesCommitLog checks that stream names map one-to-one to CommitLogs.
 func TestAStreamNamesOneCommitLog(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		name := rapid.StringMatching(`[A-Z_][A-Za-z0-9_-]{0,20}`).Draw(t, "log")

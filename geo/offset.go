@@ -21,11 +21,10 @@ func GrowthBound(unknown time.Duration) Offset {
 // BlockSize is how many offsets one seal covers.
 const BlockSize = 1024
 
-// Block numbers the aligned stretches of BlockSize offsets. Block 0 holds the
-// offsets 1 to 1024.
+// Block is the index of an aligned range of BlockSize offsets. Block 0 holds the offsets 1 to 1024.
 type Block uint64
 
-// BlockOf is the block that holds o, which must not be 0.
+// BlockOf returns the block that holds o, which must not be 0.
 func BlockOf(o Offset) Block { return Block((o - 1) / BlockSize) }
 
 // Range returns the offsets of b, first and last included.
@@ -33,14 +32,13 @@ func (b Block) Range() Range {
 	return Range{First: Offset(b)*BlockSize + 1, Last: (Offset(b) + 1) * BlockSize}
 }
 
-// Range is a stretch of offsets, both ends included. It is empty where Last is
-// less than First.
+// Range is an inclusive range of offsets. It is empty if Last is less than First.
 type Range struct {
 	First Offset `json:"first"`
 	Last  Offset `json:"last"`
 }
 
-// Len is the number of offsets in r.
+// Len returns the number of offsets in r.
 func (r Range) Len() uint64 {
 	if r.Last < r.First {
 		return 0
@@ -48,10 +46,10 @@ func (r Range) Len() uint64 {
 	return uint64(r.Last-r.First) + 1
 }
 
-// Contains tells whether o lies in r.
+// Contains reports whether o is in r.
 func (r Range) Contains(o Offset) bool { return r.First <= o && o <= r.Last }
 
-// Intersect is the stretch that r and s share; it may be empty.
+// Intersect returns the offsets in both r and s. The result may be empty.
 func (r Range) Intersect(s Range) Range {
 	return Range{First: max(r.First, s.First), Last: min(r.Last, s.Last)}
 }

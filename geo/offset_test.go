@@ -56,7 +56,7 @@ func TestEpochTables(t *testing.T) {
 	}
 	for r, want := range map[Range]uint64{{99, 100}: 1, {99, 20000}: 2, {100, 19999}: 0, {150, 20001}: 2, {20000, 40009}: 15, {7, 7}: 0, {9, 7}: 0} {
 		if got := table.Between(r.First, r.Last); got != want {
-			t.Errorf("%d offsets behind %d up to %d have entries, want %d", got, r.First, r.Last, want)
+			t.Errorf("%d offsets after %d through %d have entries, want %d", got, r.First, r.Last, want)
 		}
 	}
 	if again, err := ParseEpochs(table.String()); err != nil || again.String() != table.String() {

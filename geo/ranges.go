@@ -2,8 +2,7 @@ package geo
 
 import "slices"
 
-// Ranges is a set of offsets: stretches in ascending order that neither overlap
-// nor touch. The zero Ranges is empty. It is not changed in place.
+// Ranges is an immutable set of offsets, as ascending ranges that neither overlap nor touch. The zero value is empty.
 type Ranges []Range
 
 // Add returns s with the offsets of r in it. It copies s: use Union to add many ranges.
@@ -22,10 +21,10 @@ func (s Ranges) Add(r Range) Ranges {
 	return append(append(merged, r), s[at:]...)
 }
 
-// Contains tells whether o is in s.
+// Contains reports whether o is in s.
 func (s Ranges) Contains(o Offset) bool { return s.Covers(Range{First: o, Last: o}) }
 
-// Covers tells whether every offset of r is in s.
+// Covers reports whether every offset of r is in s.
 func (s Ranges) Covers(r Range) bool {
 	if r.Len() == 0 {
 		return true
@@ -45,7 +44,7 @@ func (s Ranges) search(o Offset) int {
 	return at
 }
 
-// Intersect is the offsets of s that lie in r.
+// Intersect returns the offsets of s that are in r.
 func (s Ranges) Intersect(r Range) Ranges {
 	var shared Ranges
 	for _, have := range s[s.search(r.First):] {
@@ -59,7 +58,7 @@ func (s Ranges) Intersect(r Range) Ranges {
 	return shared
 }
 
-// Without is the offsets of r that are not in s.
+// Without returns the offsets of r that are not in s.
 func (s Ranges) Without(r Range) Ranges {
 	var left Ranges
 	for _, have := range s.Intersect(r) {
@@ -74,7 +73,7 @@ func (s Ranges) Without(r Range) Ranges {
 	return left
 }
 
-// Len is the number of offsets in s.
+// Len returns the number of offsets in s.
 func (s Ranges) Len() uint64 {
 	var n uint64
 	for _, r := range s {

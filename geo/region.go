@@ -2,9 +2,8 @@ package geo
 
 import "fmt"
 
-// Region is the name of a place with its own brokers. It is a DNS label in
-// lower case, e.g. "us-east", because it becomes part of host names, subjects
-// and stream names.
+// Region is the name of a site with its own brokers. It is a lower-case DNS label, e.g. "us-east", because it is used
+// in host names, subjects and stream names.
 type Region string
 
 // maxRegion is the longest DNS label (RFC 1035, section 2.3.4).
@@ -21,11 +20,11 @@ func ParseRegion(text string) (Region, error) {
 	case text[0] == '-' || text[len(text)-1] == '-':
 		return "", fmt.Errorf("%w: %q begins or ends with a hyphen", ErrRegion, text)
 	case text == "all":
-		return "", fmt.Errorf("%w: %q is kept for merged views (NAME@all)", ErrRegion, text)
+		return "", fmt.Errorf("%w: %q is reserved for merged views (NAME@all)", ErrRegion, text)
 	}
 	for _, c := range text {
 		if !isLower(c) && !isDigit(c) && c != '-' {
-			return "", fmt.Errorf("%w: %q holds %q; allowed are a-z, 0-9 and the hyphen", ErrRegion, text, c)
+			return "", fmt.Errorf("%w: %q contains %q; use a-z, 0-9 and the hyphen", ErrRegion, text, c)
 		}
 	}
 	return Region(text), nil

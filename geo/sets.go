@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Minus are the offsets of all that are not in some.
+// Minus returns the offsets in all but not in some.
 func Minus(all, some Ranges) (left Ranges) {
 	for _, r := range all {
 		left = append(left, some.Without(r)...)
@@ -13,7 +13,7 @@ func Minus(all, some Ranges) (left Ranges) {
 	return Union(left)
 }
 
-// OffsetsOf are the single offsets of ranges.
+// OffsetsOf expands ranges to individual offsets.
 func OffsetsOf(ranges Ranges) (offsets []Offset) {
 	for _, r := range ranges {
 		for o := r.First; o <= r.Last; o++ {
@@ -23,7 +23,7 @@ func OffsetsOf(ranges Ranges) (offsets []Offset) {
 	return offsets
 }
 
-// RangesOf are ascending offsets as ranges.
+// RangesOf converts ascending offsets to ranges.
 func RangesOf(offsets []Offset) (all Ranges) {
 	for _, o := range offsets {
 		if n := len(all); n > 0 && all[n-1].Last+1 == o {
@@ -35,7 +35,7 @@ func RangesOf(offsets []Offset) (all Ranges) {
 	return all
 }
 
-// Common are the offsets that are in a and in b.
+// Common returns the offsets in both a and b.
 func Common(a, b Ranges) (common Ranges) {
 	for _, r := range b {
 		common = append(common, a.Intersect(r)...)

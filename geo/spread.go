@@ -6,28 +6,25 @@ import (
 	"strings"
 )
 
-// MaxQueues is the most queues that a log can have.
+// MaxQueues is the maximum number of queues in a log.
 const MaxQueues = 64
 
-// Spread says how a log's entries are spread over its queues: by a key, which is
-// one token of the subject, all of it, or a header. Brokers of all regions agree on
-// it without asking each other. The zero Spread is that of a log with one queue.
+// Spread is a log's queue layout: how messages are partitioned by a key, which is a subject token, the whole subject,
+// or a header. All brokers compute the same mapping independently. The zero Spread is a single queue.
 type Spread struct {
-	// Queues is how many there are, numbered from 0; 0 is a sole queue without a
-	// number.
+	// Queues is the number of queues, which are numbered from 0. Zero means one unnumbered queue.
 	Queues int
-	// Key is which token of the subject is the key, counted from 1; 0 takes the
-	// whole subject. A subject that has no such token goes to any queue.
+	// Key is the position of the key token in the subject, starting at 1. Zero selects the whole subject. A subject
+	// without that token goes to any queue.
 	Key int
-	// Header names the header that is the key, in place of the subject; its case
-	// counts. An entry without it goes to any queue.
+	// Header is the case-sensitive name of a header to use as the key instead. A message without it goes to any queue.
 	Header string
 }
 
-// Several tells whether the log's queues are numbered.
+// Several reports whether the log's queues are numbered.
 func (s Spread) Several() bool { return s.Queues > 0 }
 
-// CommitLogs lists the queues of log as origin writes them.
+// CommitLogs returns the queues of an origin's log.
 func (s Spread) CommitLogs(log LogName, origin Region) []CommitLog {
 	if !s.Several() {
 		return []CommitLog{{Log: log, Queue: SoleQueue, Origin: origin}}
@@ -39,8 +36,7 @@ func (s Spread) CommitLogs(log LogName, origin Region) []CommitLog {
 	return all
 }
 
-// Of is the queue to which entries of a subject go; false where the subject doesn't
-// tell.
+// Of returns the queue for a subject. It reports false if the subject does not determine the queue.
 func (s Spread) Of(subject string) (Queue, bool) {
 	switch {
 	case !s.Several():
@@ -57,15 +53,14 @@ func (s Spread) Of(subject string) (Queue, bool) {
 	return s.OfKey([]byte(tokens[s.Key-1])), true
 }
 
-// OfKey is the queue of a key where there are several: what NATS' mapping function
-// "partition" makes of it.
+// OfKey returns the queue for a key, like the NATS mapping function "partition". The log must have numbered queues.
 func (s Spread) OfKey(key []byte) Queue {
 	h := fnv.New32a()
 	h.Write(key)
 	return Queue(h.Sum32() % uint32(s.Queues))
 }
 
-// String is what ParseSpread reads, e.g. "4 by token 3".
+// String formats s for ParseSpread, e.g. "4 by token 3".
 func (s Spread) String() string {
 	switch {
 	case !s.Several():
@@ -78,10 +73,10 @@ func (s Spread) String() string {
 	return fmt.Sprintf("%d by token %d", s.Queues, s.Key)
 }
 
-// MarshalText writes the spread as String does.
+// MarshalText encodes s like String.
 func (s Spread) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
-// UnmarshalText reads it; the error wraps ErrSpread.
+// UnmarshalText decodes s like ParseSpread.
 func (s *Spread) UnmarshalText(text []byte) (err error) {
 	*s, err = ParseSpread(string(text))
 	return err
@@ -94,7 +89,7 @@ func ParseSpread(text string) (Spread, error) {
 		return s, nil
 	}
 	number, key, _ := strings.Cut(text, " by ")
-	_, _ = fmt.Sscanf(number, "%d", &s.Queues) // judged below, like all of it
+	_, _ = fmt.Sscanf(number, "%d", &s.Queues) // validated below
 	if _, err := fmt.Sscanf(key, "header %s", &s.Header); err != nil {
 		_, _ = fmt.Sscanf(key, "token %d", &s.Key)
 	}

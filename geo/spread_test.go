@@ -27,8 +27,7 @@ func TestASpreadIsReadAsItIsWritten(t *testing.T) {
 	}
 }
 
-// TestKeysHaveQueuesForGood: entries that were written under a spread are looked
-// for by it.
+// TestKeyToQueueMappingIsStable pins the mapping, because stored messages are looked up by it.
 func TestKeysHaveQueuesForGood(t *testing.T) {
 	s := Spread{Queues: 4, Key: 3}
 	for subject, want := range map[string]Queue{"orders.created.1": 0, "orders.created.2": 1, "orders.paid.2.x": 1, "orders.created.ann": 0} {

@@ -17,7 +17,7 @@ func ParseTopic(text string) (Topic, error) {
 		return "", fmt.Errorf("%w: it is empty", ErrTopic)
 	}
 	if !utf8.ValidString(text) || strings.ContainsFunc(text, isSpaceOrControl) {
-		return "", fmt.Errorf("%w: %q holds white space or control characters", ErrTopic, text)
+		return "", fmt.Errorf("%w: %q contains white space or control characters", ErrTopic, text)
 	}
 	tokens := strings.Split(text, ".")
 	for i, token := range tokens {
@@ -30,7 +30,7 @@ func ParseTopic(text string) (Topic, error) {
 	}
 	switch first := tokens[0]; {
 	case first == ">" || first == "*":
-		return "", fmt.Errorf("%w: %q would capture NATS' own subjects; begin with a word", ErrTopic, text)
+		return "", fmt.Errorf("%w: %q would capture NATS' own subjects; begin with a literal token", ErrTopic, text)
 	case strings.HasPrefix(first, "$") || strings.HasPrefix(first, "_INBOX"):
 		return "", fmt.Errorf("%w: %q belongs to NATS", ErrTopic, text)
 	case strings.EqualFold(first, "geomq"):
@@ -41,7 +41,7 @@ func ParseTopic(text string) (Topic, error) {
 
 func isSpaceOrControl(r rune) bool { return r <= ' ' || r == 0x7f }
 
-// Overlaps tells whether some subject is captured by both t and u.
+// Overlaps reports whether any subject matches both t and u.
 func (t Topic) Overlaps(u Topic) bool {
 	a, b, moreA, moreB := string(t), string(u), true, true
 	for moreA && moreB {
@@ -58,7 +58,7 @@ func (t Topic) Overlaps(u Topic) bool {
 	return moreA == moreB
 }
 
-// Covers tells whether t captures every subject that u does.
+// Covers reports whether t captures every subject that u does.
 func (t Topic) Covers(u Topic) bool {
 	a, b, moreA, moreB := string(t), string(u), true, true
 	for moreA && moreB {
@@ -75,5 +75,5 @@ func (t Topic) Covers(u Topic) bool {
 	return moreA == moreB
 }
 
-// Matches tells whether t captures subject, which holds no wildcards.
+// Matches reports whether t captures subject, which must not contain wildcards.
 func (t Topic) Matches(subject string) bool { return t.Overlaps(Topic(subject)) }

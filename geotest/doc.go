@@ -1,7 +1,6 @@
-// Package geotest has what the tests of all packages share: waiting for a condition (Await), ports
-// that are kept for them, geomq as a child Process that can be killed the hard way, a proxy that
-// harms a path, and real Events. Whole deployments are harmed by package chaos.
+// Package geotest has shared test helpers: waiting for a condition (Await), reserved ports, geomq as a child Process, a
+// fault-injecting proxy, and realistic Events. Package chaos injects faults into whole deployments.
 //
-// Everything listens on loopback and ends with the test that started it. What takes a testing.TB
-// belongs to the goroutine of the test.
+// Everything listens on loopback and is stopped when its test ends. Functions that take a testing.TB must be called
+// from the test's goroutine.
 package geotest

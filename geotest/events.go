@@ -7,16 +7,14 @@ import (
 	"geomq/bench/events"
 )
 
-// EventsVariable names a file of NDJSON events, compressed with gzip or not, for
-// tests that want real ones.
+// EventsVariable is the environment variable that names an optionally gzipped NDJSON file of real events.
 const EventsVariable = "GEOMQ_EVENTS"
 
-// Event is one event and the key by which its producer orders it.
+// Event is a message body and its ordering key.
 type Event = events.Event
 
-// Events returns n events: those of the file that GEOMQ_EVENTS names, again with
-// other times, users and amounts where it holds fewer, or made-up edits of an
-// encyclopedia of about the same size and variety where it names none.
+// Events returns n events from the file named by GEOMQ_EVENTS, repeated with variations if it has fewer. If the
+// variable is not set, it generates similar events.
 func Events(t testing.TB, n int) []Event {
 	t.Helper()
 	all := make([]Event, 0, n)

@@ -7,9 +7,7 @@ import (
 	"testing"
 )
 
-// allowed says which packages of this module a package may import, itself and
-// what lies below it apart. A package that isn't listed here fails the test: it
-// has to find its place first.
+// allowed lists the other top-level packages that each package may import. An unlisted package fails the test.
 var allowed = map[string][]string{
 	"geo":        {},
 	"backup":     {"geo", "mirror", "broker", "configs", "admin", "node"},
@@ -28,13 +26,13 @@ var allowed = map[string][]string{
 	"deploy":     {},
 }
 
-// shared is what the jobs of a node are given. Each other folder under node holds one job: it knows
-// these, and never another job nor package node.
+// shared lists the packages that all features of a node may import. Every other directory under node is one feature,
+// which must not import another feature or package node.
 var shared = []string{
 	"geomq/node/deletions", "geomq/node/ends", "geomq/node/gate", "geomq/node/lead", "geomq/node/lifecycle", "geomq/node/logs", "geomq/node/marks", "geomq/node/reach", "geomq/node/requests", "geomq/node/space", "geomq/node/steps",
 }
 
-// job is the folder of the job to which a package belongs, or nothing.
+// feature returns the directory of the feature that a package belongs to, or "".
 func job(path string) string {
 	name, below := strings.CutPrefix(path, "geomq/node/")
 	name, _, _ = strings.Cut(name, "/")
@@ -44,10 +42,10 @@ func job(path string) string {
 	return ""
 }
 
-// private is the one package that knows what nats-server does not export.
+// private is the only package that may use nats-server's internals.
 const private = "geomq/broker/private"
 
-// foreign names libraries that only one package may know.
+// foreign lists the packages that may import each third-party library.
 var foreign = map[string][]string{
 	"github.com/nats-io/nats-server":   {"broker"},
 	"github.com/nats-io/nats.go":       {"broker", "client", "node", "chaos", "bench"},
@@ -71,20 +69,20 @@ func TestDependenciesPointInward(t *testing.T) {
 		from := top(fields[0])
 		may, known := allowed[from]
 		if !known {
-			t.Errorf("%s has no place among the packages", fields[0])
+			t.Errorf("%s is not listed in allowed", fields[0])
 		}
 		for _, to := range fields[1:] {
 			if strings.HasPrefix(to, "geomq/") && top(to) != from && !slices.Contains(may, top(to)) {
 				t.Errorf("%s imports %s", fields[0], to)
 			}
 			if to == "unsafe" && from == "broker" && fields[0] != private {
-				t.Errorf("%s looks into the server, which only %s may", fields[0], private)
+				t.Errorf("%s imports unsafe, which only %s may", fields[0], private)
 			}
 			if own := job(fields[0]); own != "" && strings.HasPrefix(to, "geomq/node") && job(to) != own && among(shared, to) == "" {
-				t.Errorf("%s imports %s, which is no part of its job", fields[0], to)
+				t.Errorf("%s imports %s, which is outside its feature", fields[0], to)
 			}
 			if among(shared, fields[0]) != "" && job(to) != "" {
-				t.Errorf("%s imports %s, though all jobs share it", fields[0], to)
+				t.Errorf("%s is shared by all features but imports %s", fields[0], to)
 			}
 			for library, users := range foreign {
 				if strings.HasPrefix(to, library) && !slices.Contains(users, from) {
@@ -96,14 +94,14 @@ func TestDependenciesPointInward(t *testing.T) {
 }
 
 func top(path string) string {
-	if path == "geomq/client/clienttest" { // it has the server, which package client must not bring
+	if path == "geomq/client/clienttest" { // it links the server, which package client must not
 		return "clienttest"
 	}
 	first, _, _ := strings.Cut(strings.TrimPrefix(path, "geomq/"), "/")
 	return first
 }
 
-// among is the folder in which a package lies, or nothing.
+// among returns the directory in dirs that contains the package, or "".
 func among(folders []string, path string) string {
 	at := slices.IndexFunc(folders, func(f string) bool { return path == f || strings.HasPrefix(path, f+"/") })
 	if at < 0 {

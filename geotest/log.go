@@ -7,10 +7,10 @@ import (
 	"testing"
 )
 
-// shownLines is how many lines of a log a failed test shows, of its beginning and of its end each.
+// shownLines is the number of first and of last log lines that a failed test prints.
 const shownLines = 150
 
-// Log is for nodes in this process. What they say is shown if the test fails.
+// Log returns a logger for in-process nodes. Its output is printed if the test fails.
 func Log(t testing.TB) *slog.Logger {
 	said := new(lines)
 	t.Cleanup(func() {
@@ -20,7 +20,7 @@ func Log(t testing.TB) *slog.Logger {
 			if len(all) > 2*shownLines {
 				all = append(append(all[:shownLines:shownLines], "…\n"), all[len(all)-shownLines:]...)
 			}
-			t.Logf("the nodes said:\n%s", strings.Join(all, ""))
+			t.Logf("node logs:\n%s", strings.Join(all, ""))
 		}
 	})
 	return slog.New(slog.NewTextHandler(said, nil))

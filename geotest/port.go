@@ -7,8 +7,7 @@ import (
 	"geomq/geo/ports"
 )
 
-// FreePort returns an address on loopback, host and port, that nothing listens on and
-// that is kept for this process and its children until it ends.
+// FreePort returns an unused loopback host:port that is reserved for this process and its children.
 func FreePort(t testing.TB) string {
 	t.Helper()
 	var address string
@@ -26,8 +25,7 @@ func NeedLoopbackRange(t testing.TB) {
 	}
 }
 
-// StartProxy listens on loopback and passes everything on to target, until the
-// test ends.
+// StartProxy starts a loopback proxy to target that runs until the test ends.
 func StartProxy(t testing.TB, target string) *proxy.Proxy {
 	t.Helper()
 	p, err := proxy.Listen(target)

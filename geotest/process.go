@@ -20,9 +20,7 @@ var (
 	buildErr  error
 )
 
-// Binary builds geomq from the module that the test belongs to, once for all
-// tests of a package, and returns the program's path. The environment variable
-// GEOMQ_BINARY names one that is built already.
+// Binary builds geomq once per test binary and returns its path. GEOMQ_BINARY overrides it with an existing binary.
 func Binary(t testing.TB) string {
 	t.Helper()
 	buildOnce.Do(func() {
@@ -34,8 +32,7 @@ func Binary(t testing.TB) string {
 			return
 		}
 		binary = filepath.Join(folder, "geomq")
-		// What is run is linked once for all packages and kept by the compiler, unlike what
-		// is built.
+		// Unlike go build, go run caches the linked binary, so all packages share one link step.
 		out, err := exec.Command("go", "run", "-exec", "cp", "geomq/cmd/geomq", binary).CombinedOutput()
 		if err != nil {
 			buildErr = fmt.Errorf("build geomq: %w\n%s", err, out)
@@ -47,7 +44,7 @@ func Binary(t testing.TB) string {
 	return binary
 }
 
-// Process is one run of geomq as a child process.
+// Process is a geomq child process.
 type Process struct{ *children.Process }
 
 // Start runs geomq with args. The process is killed when the test ends.
@@ -68,7 +65,7 @@ func StartCommand(t testing.TB, cmd *exec.Cmd) *Process {
 	return &Process{p}
 }
 
-// Run runs geomq to its end and returns its output and exit code.
+// Run runs geomq to completion and returns its output and exit code.
 func Run(t testing.TB, args ...string) (output string, code int) {
 	t.Helper()
 	p := Start(t, args...)
@@ -76,8 +73,7 @@ func Run(t testing.TB, args ...string) (output string, code int) {
 	return p.Output(), p.ExitCode()
 }
 
-// Wait returns when the process has ended; the test fails if that takes longer
-// than patience.
+// Wait waits for the process to exit, and fails the test after timeout.
 func (p *Process) Wait(t testing.TB, patience time.Duration) {
 	t.Helper()
 	select {
@@ -87,8 +83,7 @@ func (p *Process) Wait(t testing.TB, patience time.Duration) {
 	}
 }
 
-// Await returns when condition returns nil; the test fails with its last error
-// if that takes longer than patience.
+// Await waits until condition returns nil. After timeout it fails the test with the last error.
 func Await(t testing.TB, patience time.Duration, condition func(ctx context.Context) error) {
 	t.Helper()
 	if err := children.Until(t.Context(), patience, condition); err != nil {

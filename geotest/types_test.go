@@ -10,10 +10,9 @@ import (
 	"testing"
 )
 
-// mostFiles is in how many files a type may have methods: one that is in more has more than one job.
+// maxFiles limits the files in which a type has methods. A type that needs more has too many responsibilities.
 const mostFiles = 5
 
-// TestATypeCanBeReadWhole: a type's methods are in few files.
 func TestATypeCanBeReadWhole(t *testing.T) {
 	files := map[string]map[string]bool{} // by type
 	for _, root := range []string{"node", "broker"} {
@@ -45,12 +44,12 @@ func TestATypeCanBeReadWhole(t *testing.T) {
 	}
 	for name, in := range files {
 		if len(in) > mostFiles {
-			t.Errorf("%s has methods in %d files, and may in %d: give what it does there a type of its own", name, len(in), mostFiles)
+			t.Errorf("%s has methods in %d files, the limit is %d: split it into several types", name, len(in), mostFiles)
 		}
 	}
 }
 
-// receiver is the type whose method d is, or nothing.
+// receiver returns the receiver type of d, or "".
 func receiver(d ast.Decl) string {
 	f, ok := d.(*ast.FuncDecl)
 	if !ok || f.Recv == nil {

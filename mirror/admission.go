@@ -10,38 +10,39 @@ import (
 )
 
 const (
-	// leastAdmitted is how many links may always wait for one holder's answer.
+	// minAdmitted is the lower bound of the concurrency limit for one holder.
 	leastAdmitted = 8
-	// promptWithin is by how much a prompt answer may be later than the quickest. It is well below quickAnswer.
+	// promptMargin is how much slower than the fastest reply a reply may be and still count as prompt. It is well below
+	// handshakeTimeout.
 	promptWithin = 200 * time.Millisecond
-	// leastTry is for how long a try in vain counts, so that a holder that refuses at once is not tried without
-	// rest.
+	// minAttemptDuration is how long a failed attempt holds its slot, so that a holder that refuses immediately is not
+	// retried in a busy loop.
 	leastTry = 100 * time.Millisecond
 )
 
-// Admission bounds how many links of a node wait for the same holder's answer. Without it a thousand links
-// that try together are all answered too late, and all try again. Each prompt answer admits one link more, so
-// a long path is filled within a few round trips; each that doesn't come in time halves their number. The zero
-// Admission is ready for use, and nil admits everybody.
+// Admission limits how many links of a node wait for a reply from the same holder. Without it, a thousand links that
+// connect at once all time out and all retry. Each prompt reply raises the limit by one, so a high-latency path is
+// filled within a few round trips; each timeout halves it. The zero value is ready for use, and a nil Admission imposes
+// no limit.
 type Admission struct {
-	mu    sync.Mutex // guards lines, and all in them
+	mu    sync.Mutex // guards queues and their contents
 	lines map[destination]*line
 }
 
-// destination is what links wait for. Asks have lines of their own: they take less time than sessions to open.
+// destination identifies a wait queue. Queries have their own queues because they are faster than opening a session.
 type destination struct {
 	holder geo.Region
 	ask    bool
 }
 
-// line lasts while some link tries, or waits to.
+// waitQueue exists while any link is attempting to reach a destination or waiting to.
 type line struct {
 	trying, most int
-	quickest     time.Duration // of its answers; 0 before the first
-	waiting      list.List     // of chan struct{}, each closed when it is admitted
+	quickest     time.Duration // lowest reply latency; 0 before the first reply
+	waiting      list.List     // of chan struct{}, each closed on admission
 }
 
-// try is that of a link that was admitted.
+// attempt is the slot of an admitted link.
 type try struct {
 	admission *Admission
 	to        destination
@@ -49,7 +50,7 @@ type try struct {
 	over      bool
 }
 
-// admit waits until a link may try; the try is to be ended. It fails with ctx.
+// admit blocks until a slot is free or ctx is cancelled. The caller must end the attempt.
 func (a *Admission) admit(ctx context.Context, to destination) (*try, error) {
 	if a == nil {
 		return &try{over: true}, nil
@@ -83,18 +84,18 @@ func (a *Admission) admit(ctx context.Context, to destination) (*try, error) {
 	return nil, ctx.Err()
 }
 
-// advance admits those that there is room for. It needs mu.
+// advance admits waiters while slots are free. The caller holds mu.
 func (a *Admission) advance(to destination) {
 	l := a.lines[to]
 	for ; l.trying < l.most && l.waiting.Len() > 0; l.trying++ {
 		close(l.waiting.Remove(l.waiting.Front()).(chan struct{}))
 	}
 	if l.trying == 0 {
-		delete(a.lines, to) // the path may be another one next time
+		delete(a.lines, to) // the path may differ next time
 	}
 }
 
-// end makes room for the next link. Only the first call counts.
+// end releases the slot. Only the first call has an effect.
 func (t *try) end(answered bool) {
 	if t.over {
 		return

@@ -13,23 +13,23 @@ import (
 	"geomq/geo"
 )
 
-// crowd are the links of a node with many logs. All of them pull the world's, each into a replica of its own.
+// manyLinks simulates a node with many logs. All its links pull the world's log, each into its own replica.
 type crowd struct {
 	*regions
 	links []*Link
 	dials atomic.Int64
-	lines atomic.Int64 // of warnings
+	lines atomic.Int64 // warnings logged
 
 	mu    sync.Mutex
-	takes time.Duration // of the holder's only processor, for each hello
-	busy  time.Time     // until when that has work
+	takes time.Duration // time that the holder's single CPU needs per hello
+	busy  time.Time     // when that CPU is free again
 }
 
 const crowded = 300
 
-// inCrowd starts the links once setup has seen the world.
+// withManyLinks runs setup and then starts the links.
 func inCrowd(t *testing.T, relays []geo.Region, setup, test func(*crowd)) {
-	// In fake time two processors wait for each other at each tick: ten times as long, on a busy machine.
+	// In fake time, two processors synchronise at each tick, which takes ten times as long on a busy machine.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	withRelays(t, relays, func(r *regions) { r.origin.change(func() { r.origin.last, r.origin.entries = 0, nil }) }, func(r *regions) {
 		c := &crowd{regions: r}
@@ -52,7 +52,7 @@ func inCrowd(t *testing.T, relays []geo.Region, setup, test func(*crowd)) {
 		cfg.Admission.mu.Lock()
 		defer cfg.Admission.mu.Unlock()
 		for to, l := range cfg.Admission.lines {
-			t.Errorf("no link runs, but %d try and %d wait for %+v", l.trying, l.waiting.Len(), to)
+			t.Errorf("no link is running, but %d attempts are active and %d wait for %+v", l.trying, l.waiting.Len(), to)
 		}
 	})
 }
@@ -62,7 +62,7 @@ func (c *crowd) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// Dial has the holder work on a hello even if its sink has given up by then.
+// Dial makes the holder process a hello even if its sink has timed out.
 func (c *crowd) Dial(ctx context.Context, to geo.Region, hello []byte) (Conn, error) {
 	c.dials.Add(1)
 	c.mu.Lock()
@@ -123,7 +123,7 @@ func TestACrowdOfLinksThinsOutWhenItsHolderGetsSlow(t *testing.T) {
 }
 
 func TestACrowdOfLinksFillsALongPath(t *testing.T) {
-	const trip = 600 * time.Millisecond // of which those that are always admitted would take 38
+	const trip = 600 * time.Millisecond // minAdmitted alone would need 38 round trips
 	inCrowd(t, nil, func(c *crowd) { c.net.set(func() { c.net.delay = trip / 2 }) }, func(c *crowd) {
 		c.stream(7*trip, "us-east")
 	})
@@ -142,7 +142,7 @@ func TestACrowdOfLinksSparesItsNodeWhileTheHolderIsDead(t *testing.T) {
 			}
 		}
 		if waiting < crowded-leastAdmitted {
-			t.Errorf("only %d links say that they wait for a holder that is lost", waiting)
+			t.Errorf("only %d links report waiting for a lost holder", waiting)
 		}
 		c.revive("us-east")
 		c.stream(time.Second, "us-east")
@@ -166,7 +166,7 @@ func TestACrowdOfLinksFindsARelayAndComesBack(t *testing.T) {
 		before := c.asked("us-east")
 		time.Sleep(10 * time.Second)
 		if asks := c.asked("us-east") - before; asks > crowded {
-			t.Errorf("%d asks in 10 s at an origin that answers none", asks)
+			t.Errorf("%d queries in 10 s to an unresponsive origin", asks)
 		}
 		c.hole(false)
 		c.stream(5*time.Second, "us-east")

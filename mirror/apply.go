@@ -12,24 +12,23 @@ import (
 	"geomq/geo/producers"
 )
 
-// remembered is how many entries of a log a session recognises when they are
-// sent again; older ones are compared with the replica.
+// recentEntries is how many resent entries a session recognises from memory; older ones are compared with the replica.
 const remembered = 4096
 
-// batch is an unpacked frame on its way from unpack to apply, or another piece of
-// work that keeps its place among the frames.
+// batch is an unpacked frame passed from the unpack stage to the apply stage, or another action that must stay ordered
+// with the frames.
 type batch struct {
 	unpacker Unpacker
 	work     Action
 	entries  []entry.Entry
 	digests  []entry.Digest // of entries
-	fresh    []entry.Entry  // the part of entries that the replica lacks
+	fresh    []entry.Entry  // the entries that the replica does not have yet
 	more     bool
 	err      *Failed
 }
 
-// applyAll unpacks frames and appends their entries until the session ends. Two
-// batches take turns, so that one frame is unpacked while the other is applied.
+// applyAll unpacks frames and appends their entries until the session ends. It alternates between two batches, so that
+// one frame is unpacked while the other is applied.
 func (s *sinkSession) applyAll(ctx context.Context, appender Appender, last geo.Offset) {
 	free, full := make(chan *batch, 2), make(chan *batch, 2)
 	stream := new(unpackStream)
@@ -72,8 +71,7 @@ func (s *sinkSession) carryOut(ctx context.Context, appender Appender, b *batch)
 	return nil
 }
 
-// append appends the fresh entries of a frame. Those that have been deleted are
-// never shown here: their offsets become holes.
+// append appends the new entries of a frame. Deleted entries are never stored: their offsets become holes.
 func (s *sinkSession) append(ctx context.Context, appender Appender, b *batch, without geo.Ranges) error {
 	if len(b.fresh) == 0 {
 		s.wake() // nothing to apply, but the frame's credit is free again
@@ -101,7 +99,8 @@ func (s *sinkSession) append(ctx context.Context, appender Appender, b *batch, w
 	return appender.Append(ctx, rest, b.more)
 }
 
-// age has entries be as old here as at their origin, however late they come.
+// adjustAge sets the retention time of entries so that they have the same age here as at the origin, however late they
+// arrive.
 func (l *Link) age(entries []entry.Entry) {
 	l.clock.See(entries[len(entries)-1].When(), time.Now())
 	for i := range entries {
@@ -109,7 +108,7 @@ func (l *Link) age(entries []entry.Entry) {
 	}
 }
 
-// leave makes r, which comes next, a hole.
+// skip records r, which must follow the replica's end, as a hole.
 func (s *sinkSession) leave(ctx context.Context, appender Appender, r geo.Range) error {
 	s.handed = r.Last
 	s.applied.over(r)
@@ -120,8 +119,8 @@ func (s *sinkSession) leave(ctx context.Context, appender Appender, r geo.Range)
 	return nil
 }
 
-// delete removes what d names. What was handed over before must be there by
-// then, else it would come behind its deletion and stay.
+// delete removes the entries that d names. It first waits for pending appends, because an entry that was stored after
+// its deletion would survive it.
 func (s *sinkSession) delete(ctx context.Context, appender Appender, d geo.Deletion) error {
 	newest := min(s.handed, d.Offsets[len(d.Offsets)-1])
 	if err := s.applied.await(ctx, appender, newest); err != nil {
@@ -169,7 +168,7 @@ func (s *sinkSession) unpackAll(ctx context.Context, free, full chan *batch, rec
 	}
 }
 
-// unpack fills b with the entries of a frame and judges each of them.
+// unpack fills b with the entries of a frame and checks each for duplicates and conflicts.
 func (s *sinkSession) unpack(ctx context.Context, b *batch, a Apply, recent *dedupe.Recent, hasher *entry.Hasher) *Failed {
 	var err error
 	producers.First(func() {
@@ -208,10 +207,10 @@ func (s *sinkSession) judge(ctx context.Context, e *entry.Entry, digest entry.Di
 	case dedupe.Conflict:
 		return conflict(e.Offset)
 	}
-	return &Failed{CauseOffset, fmt.Sprintf("offset %d came before the one in front of it", e.Offset)}
+	return &Failed{CauseOffset, fmt.Sprintf("offset %d arrived before its predecessor", e.Offset)}
 }
 
-// compare looks up in the replica what came again.
+// compare checks a resent entry against the one stored in the replica.
 func (s *sinkSession) compare(ctx context.Context, offset geo.Offset, digest entry.Digest) *Failed {
 	stored, err := digestAt(ctx, s.replica, offset)
 	switch {
@@ -225,11 +224,10 @@ func (s *sinkSession) compare(ctx context.Context, offset geo.Offset, digest ent
 }
 
 func conflict(offset geo.Offset) *Failed {
-	return &Failed{CauseConflict, fmt.Sprintf("offset %d came again as another entry than the replica holds", offset)}
+	return &Failed{CauseConflict, fmt.Sprintf("offset %d was resent and differs from the entry in the replica", offset)}
 }
 
-// check compares blocks of the replica with the origin's seals and keeps those
-// that agree.
+// check verifies blocks of the replica against the origin's seals and stores the seals that match.
 func (s *sinkSession) check(ctx context.Context) {
 	for {
 		seal, _, ok := s.checks.take()
@@ -250,21 +248,20 @@ func (s *sinkSession) checkSeal(ctx context.Context, seal geo.Seal) *Failed {
 		}
 	}
 	if err := s.replica.PutSeal(ctx, seal); err != nil {
-		return &Failed{localCause(err), fmt.Sprintf("could not keep the seal of block %d: %v", seal.Block, err)}
+		return &Failed{localCause(err), fmt.Sprintf("could not store the seal of block %d: %v", seal.Block, err)}
 	}
 	s.link.stats.seals.Add(1)
 	return nil
 }
 
-// unproved is why a session ends over a block of the replica that could not be
-// proved equal to its seal.
+// verifyFailure converts the error from verifying a block against its seal into a session failure.
 func unproved(err error) *Failed {
 	var block *BlockError
 	switch {
 	case !errors.As(err, &block):
 		return &Failed{CauseLocal, err.Error()}
 	case block.Kind == Damaged:
-		return &Failed{CauseConflict, fmt.Sprintf("block %d (offsets %s) of %s is not what its origin sealed: find the entries with `geomq verify %s`",
+		return &Failed{CauseConflict, fmt.Sprintf("block %d (offsets %s) of %s does not match the origin's seal: find the entries with `geomq verify %s`",
 			block.Block, block.Block.Range(), block.Log, block.Log)}
 	}
 	return &Failed{block.Cause(), block.Error()}

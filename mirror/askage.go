@@ -16,7 +16,7 @@ func AskAge(ctx context.Context, a Asker, log geo.CommitLog, self geo.Region, of
 	if err != nil {
 		return 0, err
 	}
-	if s.Age == nil || s.Extent.First > offset { // else Age is that of a later entry
+	if s.Age == nil || s.Extent.First > offset { // otherwise Age belongs to a later entry
 		return 0, fmt.Errorf("%s does not know the age of offset %d of %s", log.Origin, offset, log)
 	}
 	return *s.Age + took/2, nil

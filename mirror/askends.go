@@ -13,21 +13,20 @@ import (
 )
 
 const (
-	// endsAtOnce is how many logs one Ask names, so that it stays below maxAsk.
+	// maxEndsPerAsk limits the logs named in one Ask, so that it stays below maxAsk.
 	endsAtOnce = 400
-	// asksAtOnce is how many logs are looked at, or asked for one by one, at the same time.
+	// maxConcurrentAsks limits how many logs are inspected or queried individually at the same time.
 	asksAtOnce = 32
 )
 
-// Ended is where the origin of a log ended, or before that, some time before the answer.
+// Ended is an upper bound on the last offset of a log at its origin, as of Ago before the reply.
 type Ended struct {
 	Last geo.Offset    `json:"last"`
 	Ago  time.Duration `json:"ago,omitempty"`
-	// Shut says that the origin, which tells this itself, has yet to open the log. One of an
-	// older version doesn't.
+	// Shut reports that the origin is still recovering the log. Only the origin sets it, and older versions never do.
 	Shut bool `json:"shut,omitempty"`
-	// Starved is for which part of the last seconds the link that asks, if it pulls from here, had
-	// not let come what was ready; absent where none does.
+	// Starved is the fraction of the last few seconds in which the source had data ready but no credit from the
+	// requesting link. It is absent if that link does not pull from this holder.
 	Starved *float64 `json:"starved,omitempty"`
 }
 
@@ -51,7 +50,7 @@ func (s *Sources) ends(ctx context.Context, logs []string, to geo.Region) []*End
 	return found
 }
 
-// together calls do for 0 to n − 1, several at a time, and returns when all have returned.
+// inParallel calls do for 0 to n-1 with bounded concurrency and waits for all calls.
 func together(n int, do func(int)) {
 	var all sync.WaitGroup
 	places := make(chan struct{}, asksAtOnce)
@@ -65,7 +64,7 @@ func together(n int, do func(int)) {
 	all.Wait()
 }
 
-// ageBehind is how old the first entry behind an offset is.
+// ageAfter returns the age of the first entry after an offset.
 func ageBehind(ctx context.Context, log HeldLog, behind geo.Offset) (*time.Duration, error) {
 	if cheap, can := innermost(log).(interface {
 		Entry(context.Context, geo.Offset) (entry.Entry, error)
@@ -74,7 +73,7 @@ func ageBehind(ctx context.Context, log HeldLog, behind geo.Offset) (*time.Durat
 			return ageOf(&e), nil
 		}
 	}
-	reader, err := log.Read(ctx, behind+1) // nothing stands right behind it
+	reader, err := log.Read(ctx, behind+1) // the next offset is a hole
 	if err != nil {
 		return nil, err
 	}
@@ -91,10 +90,9 @@ func ageOf(e *entry.Entry) *time.Duration {
 	return &age
 }
 
-// AskEnds asks region to where the origins of links' logs end, for all of them at once, and
-// has the links hear of it: LinkStatus.Lag counts from there. A relay tells what it knows. An
-// origin that doesn't know the question is asked log by log. The error is that of the first
-// question without an answer.
+// AskEnds queries region to for the origin's last offset of all the links' logs in batches, and updates the links:
+// LinkStatus.Lag is relative to that offset. A relay returns the latest value it knows. An origin that does not support
+// the batched query is queried log by log. AskEnds returns the error of the first query that fails.
 func AskEnds(ctx context.Context, a Asker, to geo.Region, links []*Link) error {
 	for some := range slices.Chunk(links, endsAtOnce) {
 		if err := askEnds(ctx, a, to, some); err != nil {
@@ -111,16 +109,16 @@ func askEnds(ctx context.Context, a Asker, to geo.Region, links []*Link) error {
 	}
 	request, err := json.Marshal(ask)
 	if err != nil {
-		return fmt.Errorf("ask %s where logs end: %w", to, err)
+		return fmt.Errorf("query %s for last offsets: %w", to, err)
 	}
 	asked := time.Now()
 	answer, err := a.Ask(ctx, to, request)
 	if err != nil {
-		return fmt.Errorf("ask %s where logs end: %w", to, err)
+		return fmt.Errorf("query %s for last offsets: %w", to, err)
 	}
 	var s Standing
 	if err := json.Unmarshal(answer, &s); err != nil || len(answer) > maxStanding || s.Region != to {
-		return fmt.Errorf("ask %s where logs end: %w: %d bytes from region %q", to, ErrMessage, len(answer), s.Region)
+		return fmt.Errorf("query %s for last offsets: %w: %d bytes from region %q", to, ErrMessage, len(answer), s.Region)
 	}
 	for i, ended := range s.Ends[:min(len(s.Ends), len(links))] {
 		if ended != nil {
@@ -136,8 +134,7 @@ func askEnds(ctx context.Context, a Asker, to geo.Region, links []*Link) error {
 	return nil
 }
 
-// askAge asks the origin for this log alone, and how old the first entry is that the replica
-// lacks.
+// askAge queries the origin for this log's last offset and for the age of the first entry that the replica is missing.
 func (l *Link) askAge(ctx context.Context, a Asker, to geo.Region) {
 	l.mu.Lock()
 	applied := l.status.Applied
@@ -145,7 +142,7 @@ func (l *Link) askAge(ctx context.Context, a Asker, to geo.Region) {
 	asked := time.Now()
 	s, _, err := askHolder(ctx, a, to, l.cfg.Log, Ask{Log: l.cfg.Log.Stream(), To: l.cfg.To, Behind: &applied})
 	if err != nil || !s.Exists || !s.Origin {
-		return // what isn't known stays so until the next time
+		return // the lag stays unknown until the next query
 	}
 	l.ended(endAt{asked, s.Extent.Last})
 	if s.Age != nil {
@@ -153,14 +150,14 @@ func (l *Link) askAge(ctx context.Context, a Asker, to geo.Region) {
 	}
 }
 
-// Stood tells whether it is known where the replica ends.
+// Stood reports whether the replica's last offset is known.
 func (l *Link) Stood() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.stood
 }
 
-// Stand tells a link that has yet to run where its replica ends; 0 if there is none.
+// Stand sets the replica's last offset before the link runs; 0 if there is no replica.
 func (l *Link) Stand(last geo.Offset) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -169,10 +166,10 @@ func (l *Link) Stand(last geo.Offset) {
 	}
 }
 
-// shutFor is how long the origin's word counts that it has yet to open the log.
+// recoveringTTL is how long the origin's report that it is still recovering the log remains valid.
 const shutFor = 3 * time.Second
 
-// hearOpen takes in whether the origin serves the log. A link that waits for that goes on.
+// setOriginReady records whether the origin serves the log, and wakes a link that is waiting for it.
 func (l *Link) hearOpen(open bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -184,19 +181,19 @@ func (l *Link) hearOpen(open bool) {
 		l.shut = time.Time{}
 		select {
 		case l.opens <- struct{}{}:
-		default: // it has yet to take in the last one
+		default: // a signal is already pending
 		}
 	}
 }
 
-// Shut tells whether the origin said lately that it has yet to open the log.
+// Shut reports whether the origin recently said that it is still recovering the log.
 func (l *Link) Shut() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return time.Since(l.shut) < shutFor
 }
 
-// hearStarved takes in what its source says of the link.
+// setStarved records the credit starvation that the link's source reported.
 func (l *Link) hearStarved(from geo.Region, part *float64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -208,7 +205,7 @@ func (l *Link) hearStarved(from geo.Region, part *float64) {
 	}
 }
 
-// ended takes in where the log's origin ended when.
+// recordEnd records a sample of the origin's last offset.
 func (l *Link) ended(e endAt) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -216,15 +213,15 @@ func (l *Link) ended(e endAt) {
 	l.ends = l.ends.add(e, l.status.Applied)
 }
 
-// vague tells whether the origin has to be asked for this log alone; always, if it answers
-// nothing else. Before the replica was looked at there is nothing to ask.
+// needsAgeQuery reports whether the origin must be queried for this log individually. always is set if the origin does
+// not support batched queries. The result is false until the replica's last offset is known.
 func (l *Link) vague(always bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.stood && (always || l.ends.vague(l.status.Applied))
 }
 
-// Ended is where the log's origin ended at a moment, as it told last; false where nobody knows.
+// Ended returns the most recent sample of the origin's last offset and its time. ok is false if there is none.
 func (l *Link) Ended() (last geo.Offset, at time.Time, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -10,72 +10,65 @@ import (
 	"geomq/geo"
 )
 
-// maxAsk and maxStanding bound what is read of an ask and of its answer, in
-// bytes. An answer's size is that of the log's epoch table.
+// maxAsk and maxStanding limit the size of a query and of its reply, in bytes. The size of a reply is dominated by the
+// log's epoch table.
 const (
 	maxAsk      = 64 << 10
 	maxStanding = maxHandshake
 )
 
-// Ask asks a holder how far it has a log. It travels as JSON; fields are added,
-// never renamed.
+// Ask is a query for the state of a log at a holder. It is sent as JSON; fields may be added but never renamed.
 type Ask struct {
 	// Log is the stream name of the CommitLog.
 	Log string `json:"log"`
-	// To is the region that asks.
+	// To is the requesting region.
 	To geo.Region `json:"to"`
-	// After asks for the deletions behind this number; absent, for none.
+	// After, if set, requests the deletions with a higher number.
 	After *uint64 `json:"after,omitempty"`
-	// Lacking asks for what the holder lacks itself.
+	// Lacking requests the offsets that are missing at the holder.
 	Lacking bool `json:"lacking,omitempty"`
-	// Beyond asks for an answer once the log ends behind this offset, or after
-	// beyondPatience; absent, for one at once. A holder of an older version answers
-	// at once in any case.
+	// Beyond, if set, delays the reply until the log's last offset exceeds it or longPollTimeout has passed. Older
+	// holders always reply immediately.
 	Beyond *geo.Offset `json:"beyond,omitempty"`
-	// Behind asks how old the first entry behind this offset is.
+	// Behind requests the age of the first entry after this offset.
 	Behind *geo.Offset `json:"behind,omitempty"`
-	// Ends asks where the origins of these logs end, in place of all else.
+	// Ends requests the origin's last offset of each of these logs. If it is set, the single-log fields are ignored.
 	Ends []string `json:"ends,omitempty"`
 }
 
-// Standing is a holder's answer to an Ask, as JSON.
+// Standing is a holder's reply to an Ask, sent as JSON.
 type Standing struct {
 	Region geo.Region `json:"region"`
-	// Exists is false where the holder has no such log; then Extent is not set.
+	// Exists is false if the holder has no such log, in which case Extent is not set.
 	Exists bool       `json:"exists"`
 	Extent geo.Extent `json:"extent"`
-	// Origin says that the log is this region's own.
+	// Origin reports whether the holder is the log's origin.
 	Origin bool `json:"origin"`
-	// Ready says that the holder serves links of the log: an origin does so once
-	// it has opened the log.
+	// Ready reports whether the holder serves the log to links. An origin does once it has recovered the log.
 	Ready bool `json:"ready"`
-	// Deletions is the number of the last deletion that the holder knows; one of
-	// an older version does not tell and leaves it 0.
+	// Deletions is the number of the last deletion that the holder knows. Older versions leave it 0.
 	Deletions uint64 `json:"deletions,omitempty"`
-	// Flushed says that what the holder has is on its disk.
+	// Flushed reports whether the holder's entries are synced to disk.
 	Flushed bool `json:"flushed,omitempty"`
-	// Deleted are those behind Ask.After as links carry them, the first ones if
-	// there are many.
+	// Deleted holds the deletions after Ask.After in wire format, or the first ones if there are many.
 	Deleted [][]byte `json:"deleted,omitempty"`
-	// Looked says that the holder has told in Lacking, as it was asked to, which
-	// offsets within Extent hold no entry for no known reason. It does not where
-	// there are too many stretches.
+	// Looked reports whether Lacking is valid. Lacking lists, on request, the offsets within Extent that are missing
+	// for no recorded reason. Looked is false if there are too many ranges.
 	Looked  bool       `json:"looked,omitempty"`
 	Lacking geo.Ranges `json:"lacking,omitempty"`
-	// Heard is the last word that the holder had of the log's origin; nil where it had
-	// none since it was started, or is of an older version.
+	// Heard is the last heartbeat that the holder received from the log's origin. It is nil if there was none since the
+	// holder started, or if the holder runs an older version.
 	Heard *geo.LastWord `json:"heard,omitempty"`
-	// Age answers Ask.Behind; nil where there is no such entry, or nobody can tell.
+	// Age answers Ask.Behind. It is nil if there is no such entry or its age is unknown.
 	Age *time.Duration `json:"age,omitempty"`
-	// Ends answers Ask.Ends, in its order; nil for logs of which nothing is known. A holder
-	// of an older version has a Problem with the question.
+	// Ends answers Ask.Ends in the same order, with nil for unknown logs. Older holders reply with a Problem instead.
 	Ends []*Ended `json:"ends,omitempty"`
-	// Problem says why the holder could not tell; then only Region is set.
+	// Problem is the reason why the query failed. If it is set, only Region is set as well.
 	Problem string `json:"problem,omitempty"`
 }
 
-// Answer answers one Ask. Whatever ask holds, the answer is a Standing as JSON;
-// what can't be answered has a Problem. It takes lookPatience at most.
+// Answer handles one Ask. It returns a Standing as JSON for any input, with Problem set on failure, and takes at most
+// inspectTimeout.
 func (s *Sources) Answer(ctx context.Context, ask []byte) []byte {
 	standing, err := s.standing(ctx, ask)
 	if err != nil {
@@ -83,7 +76,7 @@ func (s *Sources) Answer(ctx context.Context, ask []byte) []byte {
 	}
 	text, err := json.Marshal(standing)
 	if err != nil || len(text) > maxStanding {
-		text, _ = json.Marshal(Standing{Region: s.Region, Problem: "the answer is too long"}) // two strings: can't fail
+		text, _ = json.Marshal(Standing{Region: s.Region, Problem: "the reply is too long"}) // two strings: cannot fail
 	}
 	return text
 }
@@ -91,7 +84,7 @@ func (s *Sources) Answer(ctx context.Context, ask []byte) []byte {
 func (s *Sources) standing(ctx context.Context, ask []byte) (Standing, error) {
 	var a Ask
 	if len(ask) > maxAsk {
-		return Standing{}, fmt.Errorf("%w: an ask of %d bytes", ErrMessage, len(ask))
+		return Standing{}, fmt.Errorf("%w: a query of %d bytes", ErrMessage, len(ask))
 	}
 	if err := json.Unmarshal(ask, &a); err != nil {
 		return Standing{}, fmt.Errorf("%w: %w", ErrMessage, err)
@@ -142,16 +135,17 @@ func (s *Sources) standing(ctx context.Context, ask []byte) (Standing, error) {
 }
 
 const (
-	// beyondPatience is how long an Ask that names an offset may wait for it. A path
-	// that is cut shows by silence, so it is short.
+	// longPollTimeout is how long an Ask may wait for an offset. It is short because a partition can only be detected
+	// by a missing reply.
 	beyondPatience = 500 * time.Millisecond
-	// A log's end is looked at again after firstLook, and then ever later up to
-	// lastLook: most of what is waited for comes at once, or not for long.
+	// The log's end is polled with backoff from minPollInterval to maxPollInterval: an awaited entry usually arrives
+	// either immediately or much later.
 	firstLook = time.Millisecond
 	lastLook  = 16 * time.Millisecond
 )
 
-// extentBeyond waits a while until log ends behind an offset, unless that is nil.
+// extentBeyond returns the extent of log. If beyond is not nil, it first waits up to longPollTimeout for the log to
+// grow past it.
 func extentBeyond(ctx context.Context, log HeldLog, beyond *geo.Offset) (geo.Extent, error) {
 	began := time.Now()
 	for pause := firstLook; ; pause = min(2*pause, lastLook) {
@@ -167,11 +161,10 @@ func extentBeyond(ctx context.Context, log HeldLog, beyond *geo.Offset) (geo.Ext
 	}
 }
 
-// mostLacking is how many stretches of lacking offsets an answer tells of, since it
-// has to fit into one message.
+// maxMissingRanges limits the missing ranges in a reply, which must fit in one message.
 const mostLacking = 256
 
-// innermost is the log that others wrap.
+// innermost unwraps log.
 func innermost(log HeldLog) HeldLog {
 	for {
 		wrapped, is := log.(interface{ Unwrap() HeldLog })
@@ -182,7 +175,7 @@ func innermost(log HeldLog) HeldLog {
 	}
 }
 
-// lackingOf is what a log lacks for no known reason, if it can tell.
+// missingOf returns the offsets that log is missing for no recorded reason, if log supports the query.
 func lackingOf(ctx context.Context, log HeldLog) (lacking geo.Ranges, looked bool, err error) {
 	s, can := innermost(log).(interface {
 		Lacking(context.Context) (geo.Ranges, error)
@@ -196,38 +189,35 @@ func lackingOf(ctx context.Context, log HeldLog) (lacking geo.Ranges, looked boo
 	return lacking, true, nil
 }
 
-// deletedRoom is what the deletions of an answer take before the last of them, in
-// bytes: with that one, the longest, and as base64 they leave the epochs room.
+// maxDeletedBytes limits the size of the deletions in a reply, not counting the last one. It leaves space for the epoch
+// table even if the last one has the maximum size, after base64 encoding.
 const deletedRoom = 4 << 10
 
-// AskHolder asks region to how far it has log, for region self, and returns how
-// long the answer took. A Standing with a Problem is an answer. The error wraps
-// ErrMessage for an answer that contradicts itself, ErrNoSource where nobody
-// answers asks, else what a says.
+// AskHolder queries region to for the state of log on behalf of region self, and also returns the latency of the query.
+// A Standing with a Problem is not an error. The error wraps ErrMessage if the reply is inconsistent, ErrNoSource if
+// there is no responder, and otherwise the error of a.
 func AskHolder(ctx context.Context, a Asker, to geo.Region, log geo.CommitLog, self geo.Region) (Standing, time.Duration, error) {
 	return askHolder(ctx, a, to, log, Ask{Log: log.Stream(), To: self})
 }
 
-// AskWhole does what AskHolder does, and asks for what the holder lacks, too.
+// AskWhole is like AskHolder but also requests the offsets that are missing at the holder.
 func AskWhole(ctx context.Context, a Asker, to geo.Region, log geo.CommitLog, self geo.Region) (Standing, time.Duration, error) {
 	return askHolder(ctx, a, to, log, Ask{Log: log.Stream(), To: self, Lacking: true})
 }
 
-// AskBeyond does what AskHolder does, and lets the holder wait up to half a second
-// until its log ends behind an offset.
+// AskBeyond is like AskHolder but lets the holder wait up to half a second for its log to grow past an offset.
 func AskBeyond(ctx context.Context, a Asker, to geo.Region, log geo.CommitLog, self geo.Region, beyond geo.Offset) (Standing, error) {
 	standing, _, err := askHolder(ctx, a, to, log, Ask{Log: log.Stream(), To: self, Beyond: &beyond})
 	return standing, err
 }
 
-// AskDeletions asks region to, for region self, for its deletions of log behind
-// number after: the first of them, and the number of the last that it knows. Where
-// that is higher, it is asked again. Errors are those of AskHolder; a Problem is one,
-// too.
+// AskDeletions queries region to, on behalf of region self, for the deletions of log that are numbered higher than
+// after. It returns the first batch and the number of the last deletion that the holder knows; if that is higher, the
+// caller queries again. Errors are as for AskHolder, except that a Problem is an error too.
 func AskDeletions(ctx context.Context, a Asker, to geo.Region, log geo.CommitLog, self geo.Region, after uint64) ([]geo.Deletion, uint64, error) {
 	standing, _, err := askHolder(ctx, a, to, log, Ask{Log: log.Stream(), To: self, After: &after})
 	if err == nil && standing.Problem != "" {
-		err = fmt.Errorf("%s can't tell what was deleted of %s: %s", to, log, standing.Problem)
+		err = fmt.Errorf("%s cannot list the deletions of %s: %s", to, log, standing.Problem)
 	}
 	if err != nil {
 		return nil, 0, err
@@ -237,7 +227,7 @@ func AskDeletions(ctx context.Context, a Asker, to geo.Region, log geo.CommitLog
 		m, err := Decode(note)
 		d, ok := m.(*DeletionNote)
 		if err == nil && (!ok || d.Deletion.Number <= after) {
-			err = fmt.Errorf("%w: it is no deletion behind number %d", ErrMessage, after)
+			err = fmt.Errorf("%w: expected a deletion after number %d", ErrMessage, after)
 		}
 		if err != nil {
 			return nil, 0, fmt.Errorf("the deletions of %s in %s: %w", log, to, err)
@@ -250,17 +240,17 @@ func AskDeletions(ctx context.Context, a Asker, to geo.Region, log geo.CommitLog
 func askHolder(ctx context.Context, a Asker, to geo.Region, log geo.CommitLog, ask Ask) (Standing, time.Duration, error) {
 	request, err := json.Marshal(ask)
 	if err != nil {
-		return Standing{}, 0, fmt.Errorf("ask %s for %s: %w", to, log, err)
+		return Standing{}, 0, fmt.Errorf("query %s for %s: %w", to, log, err)
 	}
 	began := time.Now()
 	answer, err := a.Ask(ctx, to, request)
 	took := time.Since(began)
 	if err != nil {
-		return Standing{}, took, fmt.Errorf("ask %s for %s: %w", to, log, err)
+		return Standing{}, took, fmt.Errorf("query %s for %s: %w", to, log, err)
 	}
 	standing, err := parseStanding(answer, to, log)
 	if err != nil {
-		return Standing{}, took, fmt.Errorf("the answer of %s for %s: %w", to, log, err)
+		return Standing{}, took, fmt.Errorf("the reply of %s for %s: %w", to, log, err)
 	}
 	return standing, took, nil
 }
@@ -279,11 +269,11 @@ func parseStanding(answer []byte, to geo.Region, log geo.CommitLog) (Standing, e
 	case s.Problem != "":
 		return Standing{Region: s.Region, Problem: s.Problem}, nil
 	case s.Origin != (log.Origin == to):
-		return s, fmt.Errorf("%w: it confuses who is the log's origin", ErrMessage)
+		return s, fmt.Errorf("%w: it disagrees on which region is the log's origin", ErrMessage)
 	case !s.Exists:
 		return Standing{Region: s.Region, Origin: s.Origin}, nil
 	case s.Extent.First > s.Extent.Last+1:
-		return s, fmt.Errorf("%w: it begins at %d behind its end %d", ErrMessage, s.Extent.First, s.Extent.Last)
+		return s, fmt.Errorf("%w: its first offset %d is after its last offset %d", ErrMessage, s.Extent.First, s.Extent.Last)
 	}
 	if err := s.Extent.Epochs.Validate(); err != nil {
 		return s, fmt.Errorf("%w: %w", ErrMessage, err)

@@ -9,8 +9,7 @@ import (
 	"geomq/geo"
 )
 
-// TestAHolderTellsItsDeletions: an origin that forgot what it deleted gets all of it
-// back, however much that is, and one deletion is as long as they come.
+// An origin that lost its deletion records gets all of them back, over several pages and including one of maximum size.
 func TestAHolderTellsItsDeletions(t *testing.T) {
 	log := newMemLog(1)
 	log.publish(rand.New(rand.NewPCG(1, 1)), 3*geo.BlockSize)
@@ -27,13 +26,13 @@ func TestAHolderTellsItsDeletions(t *testing.T) {
 	asker := direct{sources: sourcesOf(log)}
 	standing, _, err := AskHolder(t.Context(), asker, "us-east", ordersLog, "eu-west")
 	if err != nil || standing.Deletions != uint64(len(log.deletions)) || len(standing.Deleted) != 0 {
-		t.Fatalf("it tells of %d deletions and %d unasked: %v", standing.Deletions, len(standing.Deleted), err)
+		t.Fatalf("it reports %d deletions and sends %d unrequested: %v", standing.Deletions, len(standing.Deleted), err)
 	}
 	var got []geo.Deletion
 	for last := uint64(1); uint64(len(got)) < last; {
 		var some []geo.Deletion
 		if some, last, err = AskDeletions(t.Context(), asker, "us-east", ordersLog, "eu-west", uint64(len(got))); err != nil || len(some) == 0 {
-			t.Fatalf("behind %d of %d: %v", len(got), last, err)
+			t.Fatalf("after %d of %d: %v", len(got), last, err)
 		}
 		got = append(got, some...)
 	}
@@ -43,24 +42,23 @@ func TestAHolderTellsItsDeletions(t *testing.T) {
 		}
 	}
 	if some, last, err := AskDeletions(t.Context(), asker, "us-east", ordersLog, "eu-west", 1000); err != nil || len(some) != 0 || last != uint64(len(got)) {
-		t.Errorf("behind the last: %v, %d, %v", some, last, err)
+		t.Errorf("after the last: %v, %d, %v", some, last, err)
 	}
 	old := direct{answer: func([]byte) ([]byte, error) {
 		return []byte(`{"region":"us-east","exists":true,"origin":true,"extent":{"first":1,"last":5,"epochs":[{"number":1,"first":1}]}}`), nil
 	}}
 	if some, last, err := AskDeletions(t.Context(), old, "us-east", ordersLog, "eu-west", 0); err != nil || len(some) != 0 || last != 0 {
-		t.Errorf("an older version tells of %v, %d: %v", some, last, err)
+		t.Errorf("an older version reports %v, %d: %v", some, last, err)
 	}
 	garbled := direct{answer: func([]byte) ([]byte, error) {
 		return []byte(`{"region":"us-east","exists":true,"origin":true,"deletions":1,"deleted":["AAAA"],"extent":{"first":1,"last":5,"epochs":[{"number":1,"first":1}]}}`), nil
 	}}
 	if _, _, err := AskDeletions(t.Context(), garbled, "us-east", ordersLog, "eu-west", 0); err == nil {
-		t.Error("what is no deletion is taken for one")
+		t.Error("an invalid deletion was accepted")
 	}
 }
 
-// TestAnotherDeletionAtTheSameNumber: an origin that forgot a deletion and gave its
-// number to another one is not followed, and nothing of the replica is touched.
+// If an origin lost a deletion and reused its number, the link halts and the replica is unchanged.
 func TestAnotherDeletionAtTheSameNumber(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.origin.publish(w.rand, 100)
@@ -79,9 +77,9 @@ func TestAnotherDeletionAtTheSameNumber(t *testing.T) {
 			t.Errorf("it halts with %q", s.Reason)
 		}
 		if w.replica().at(50).Subject == nil {
-			t.Error("the other deletion was carried out")
+			t.Error("the conflicting deletion was executed")
 		}
-		// The reason is a person's and does not count, as links cut it short.
+		// The reason is excluded from the comparison, because links truncate it.
 		w.origin.change(func() {
 			w.origin.deletions = w.replica().deletions[:2:2]
 			w.origin.deletions[1].Reason = strings.Repeat("x", 3000)

@@ -13,7 +13,7 @@ import (
 	"geomq/geo"
 )
 
-// direct carries asks to one Sources, or to whatever answer says.
+// direct sends queries to one Sources, or to the answer function if it is set.
 type direct struct {
 	sources *Sources
 	answer  func([]byte) ([]byte, error)
@@ -95,7 +95,7 @@ func TestAnswersThatContradictThemselvesAreRefused(t *testing.T) {
 	} {
 		a := direct{answer: func([]byte) ([]byte, error) { return []byte(answer), nil }}
 		if got, _, err := AskHolder(t.Context(), a, "us-east", ordersLog, "eu-west"); !errors.Is(err, ErrMessage) {
-			t.Errorf("%s: taken as %+v (%v)", name, got, err)
+			t.Errorf("%s: accepted as %+v (%v)", name, got, err)
 		}
 	}
 }
@@ -114,7 +114,7 @@ func FuzzStanding(f *testing.F) {
 	f.Fuzz(func(t *testing.T, answer []byte) {
 		s, err := parseStanding(answer, "us-east", ordersLog)
 		if err == nil && s.Exists && s.Extent.Epochs.Validate() != nil {
-			t.Errorf("%+v was taken", s)
+			t.Errorf("%+v was accepted", s)
 		}
 		var back Standing
 		if err := json.Unmarshal(sources.Answer(context.Background(), answer), &back); err != nil || back.Region != "us-east" {
@@ -135,7 +135,7 @@ func TestAnOriginThatIsNotReadyServesNoLink(t *testing.T) {
 			return ""
 		})
 		if w.replica() != nil {
-			t.Error("a replica was made of a log that is not open")
+			t.Error("a replica was created for a log that is not open")
 		}
 		w.calm.Store(true)
 		w.caughtUp()

@@ -7,26 +7,25 @@ import (
 )
 
 const (
-	// heldTrips is for how many round trips a credit should last: the path takes one, another goes by
-	// until the source hears of room, and entries wait to be written.
+	// creditRoundTrips is how many round trips a credit window should cover: one for the data, one until the source
+	// learns of new credit, and the rest for entries waiting to be written.
 	heldTrips = 4
-	// mostCredit is up to how many times its credit a link may have under way. Brokers give up on
-	// who has not taken 64 MiB.
+	// maxCreditFactor limits a link's bytes in flight to this multiple of its configured credit. Brokers disconnect a
+	// client that has 64 MiB pending.
 	mostCredit = 3
 )
 
-// Bank is what links may have under way together beyond their credit. A link borrows from it while
-// it is behind and its path is so long and wide that the credit would hold it up. The zero Bank, and
-// nil, lend nothing.
+// Bank is a pool of credit that the links of a node share in addition to their own. A link borrows from it while it
+// lags and the bandwidth-delay product of its path exceeds its own credit. A zero or nil Bank is empty.
 type Bank struct {
 	mu   sync.Mutex
 	left uint64 // uncompressed bytes
 }
 
-// NewBank returns a Bank of so many uncompressed bytes.
+// NewBank returns a credit pool of the given number of uncompressed bytes.
 func NewBank(bytes uint64) *Bank { return &Bank{left: bytes} }
 
-// lend makes a loan as large as wanted, or as there is left, and returns it.
+// resize changes a share of the pool to wanted, or to as much as is available, and returns its new size.
 func (r *Bank) lend(loan, wanted uint64) uint64 {
 	if r == nil || loan == wanted {
 		return loan
@@ -39,7 +38,7 @@ func (r *Bank) lend(loan, wanted uint64) uint64 {
 	return loan
 }
 
-// borrow has the machine know what the bank lends for now.
+// updateCredit refreshes the sink's share of the credit pool.
 func (s *sinkSession) borrow(ctx context.Context) {
 	was := s.loan
 	if s.loan = s.bank.lend(was, s.machine.wants(s.rate())); s.loan != was {
@@ -47,8 +46,8 @@ func (s *sinkSession) borrow(ctx context.Context) {
 	}
 }
 
-// rate is how many uncompressed bytes a second the path carries. Until two heartbeats have told, it
-// may be what came since the Welcome, once that says something.
+// rate estimates the throughput of the path in uncompressed bytes per second. Until two heartbeats have provided a
+// measurement, it also considers the bytes received since the Welcome, once there are enough of them.
 func (s *sinkSession) rate() float64 {
 	path, received := s.machine.cfg.Pace, s.machine.received
 	if path.rates[0] > 0 || received < s.machine.cfg.Credit/8 {

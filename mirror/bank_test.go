@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// longPath is a world in which a credit lasts for a fraction of a round trip.
+// longPath sets up a path on which the credit lasts for a fraction of a round trip.
 func longPath(w *world) {
 	w.cfg.Frame = 64 << 10
 	w.net.delay = 100 * time.Millisecond
 	w.write(12_000, 2000)
 }
 
-// TestALongWidePathTakesMoreThanItsCredit: what is borrowed for 24 MB is given back.
+// A link borrows credit to transfer 24 MB and returns it afterwards.
 func TestALongWidePathTakesMoreThanItsCredit(t *testing.T) {
 	t.Parallel()
 	caughtUp := func(bank *Bank) (took time.Duration) {
@@ -24,17 +24,17 @@ func TestALongWidePathTakesMoreThanItsCredit(t *testing.T) {
 				s := w.link.Status()
 				most = max(most, s.Credit)
 				if s.Used > s.Credit {
-					t.Errorf("%d bytes are under way of %d", s.Used, s.Credit)
+					t.Errorf("%d bytes are in flight with a credit of %d", s.Used, s.Credit)
 				}
 				return w.behind()
 			})
 			took = time.Since(start)
 			if lent := most > w.cfg.Credit; lent != (bank != nil) {
-				t.Errorf("up to %d bytes might be under way with a credit of %d", most, w.cfg.Credit)
+				t.Errorf("up to %d bytes were allowed in flight with a credit of %d", most, w.cfg.Credit)
 			}
 			w.within(time.Second, func() string {
 				if s := w.link.Status(); s.Credit != w.cfg.Credit || s.State != StateStreaming {
-					return fmt.Sprintf("%s, and %d bytes may be under way", s.State, s.Credit)
+					return fmt.Sprintf("%s, with a credit of %d bytes", s.State, s.Credit)
 				}
 				return ""
 			})
@@ -45,21 +45,21 @@ func TestALongWidePathTakesMoreThanItsCredit(t *testing.T) {
 	bank := NewBank(8 << 20)
 	alone, lent := caughtUp(nil), caughtUp(bank)
 	if 2*lent > alone {
-		t.Errorf("it took %s with a bank, %s without", lent, alone)
+		t.Errorf("it took %s with a credit pool, %s without", lent, alone)
 	}
 	if bank.left != 8<<20 {
 		t.Errorf("%d bytes are left of %d", bank.left, 8<<20)
 	}
 }
 
-// TestALinkThatEndsGivesItsLoanBack in the middle of catching up.
+// The link is stopped while it is catching up.
 func TestALinkThatEndsGivesItsLoanBack(t *testing.T) {
 	bank := NewBank(1 << 20)
 	inWorld(t, longPath, func(w *world) {
 		w.link.Tune(Tuning{Credit: w.cfg.Credit, Frame: w.cfg.Frame, Codec: w.cfg.Codec, Bank: bank})
 		w.within(10*time.Second, func() string {
 			if s := w.link.Status(); s.Credit != 2<<20 {
-				return fmt.Sprintf("%d bytes may be under way", s.Credit)
+				return fmt.Sprintf("the credit is %d bytes", s.Credit)
 			}
 			return ""
 		})
@@ -72,7 +72,6 @@ func TestALinkThatEndsGivesItsLoanBack(t *testing.T) {
 	}
 }
 
-// TestABankLendsNoMoreThanItHas to all links together.
 func TestABankLendsNoMoreThanItHas(t *testing.T) {
 	r := NewBank(100)
 	a, b := r.lend(0, 60), r.lend(0, 60)
@@ -80,6 +79,6 @@ func TestABankLendsNoMoreThanItHas(t *testing.T) {
 		t.Errorf("100 bytes were lent as %d and %d", a, b)
 	}
 	if a, b = r.lend(a, 0), r.lend(b, 60); a != 0 || b != 60 {
-		t.Errorf("one gave back all but %d, the other has %d", a, b)
+		t.Errorf("the first link kept %d, the second has %d", a, b)
 	}
 }

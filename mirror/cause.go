@@ -2,49 +2,49 @@ package mirror
 
 import "slices"
 
-// Cause says in one word why something was refused or a session ended. Causes
-// are metric labels and part of the wire format: they are never renamed.
+// Cause is a one-word reason why a session was refused or ended. Causes are metric labels and part of the wire format,
+// so they are never renamed.
 type Cause string
 
-// Causes that a new session mends.
+// Transient link errors, after which the link reconnects.
 const (
-	CauseDone      Cause = "done"       // one side is being closed
+	CauseDone      Cause = "done"       // one side is shutting down
 	CauseLost      Cause = "lost"       // the connection broke
-	CauseSilent    Cause = "silent"     // nothing heard from the peer
-	CauseDamaged   Cause = "damaged"    // checksum or format wrong
+	CauseSilent    Cause = "silent"     // the peer timed out
+	CauseDamaged   Cause = "damaged"    // bad checksum or format
 	CauseSession   Cause = "session"    // a message of another session
 	CauseNumber    Cause = "number"     // a frame or seal missing, repeated or out of order
 	CauseOffset    Cause = "offset"     // a frame that does not continue the log
-	CauseProtocol  Cause = "protocol"   // a message that has no place there
-	CauseCredit    Cause = "credit"     // more under way than granted
+	CauseProtocol  Cause = "protocol"   // an unexpected message
+	CauseCredit    Cause = "credit"     // more bytes in flight than granted
 	CauseNoLog     Cause = "no_log"     // the holder has no such log (yet)
-	CauseAnswering Cause = "unanswered" // no source answers in that region
-	CauseLocal     Cause = "local"      // our own broker refused or failed
-	CauseFenced    Cause = "fenced"     // the replica's end is not where we thought
-	CauseStale     Cause = "stale"      // the holder has yet to hear of an epoch that the sink knows
+	CauseAnswering Cause = "unanswered" // no source responds in that region
+	CauseLocal     Cause = "local"      // the local broker rejected a request or failed
+	CauseFenced    Cause = "fenced"     // the replica's last offset is not the expected one
+	CauseStale     Cause = "stale"      // the holder does not yet know an epoch that the sink knows
 )
 
-// Causes that halt a link until something changes, most of them by a person.
+// Errors that halt a link until something changes. Most need an operator.
 const (
 	CauseVersion  Cause = "version"  // no common protocol version
 	CauseEpochs   Cause = "epochs"   // the epoch tables contradict each other
 	CauseAhead    Cause = "ahead"    // the replica has more than its holder
-	CauseConflict Cause = "conflict" // one offset, two entries (rule 2 broken)
-	CauseTrimmed  Cause = "trimmed"  // retention removed what the replica lacks
-	CauseGap      Cause = "gap"      // the holder lacks an offset for no known reason
-	CauseRefused  Cause = "refused"  // the replica can't be what it must be
-	CauseDenied   Cause = "denied"   // the holder's configuration does not give the log to the sink's region
+	CauseConflict Cause = "conflict" // two different entries at one offset
+	CauseTrimmed  Cause = "trimmed"  // retention removed entries that the replica is missing
+	CauseGap      Cause = "gap"      // the holder is missing an offset for no recorded reason
+	CauseRefused  Cause = "refused"  // the replica cannot be created or configured as required
+	CauseDenied   Cause = "denied"   // the holder's configuration does not replicate the log to the sink's region
 )
 
-// known are the causes of this build.
+// knownCauses lists the causes that this build defines.
 var known = []Cause{
 	CauseDone, CauseLost, CauseSilent, CauseDamaged, CauseSession, CauseNumber, CauseOffset, CauseProtocol, CauseCredit,
 	CauseNoLog, CauseAnswering, CauseLocal, CauseFenced, CauseStale,
 	CauseVersion, CauseEpochs, CauseAhead, CauseConflict, CauseTrimmed, CauseGap, CauseRefused, CauseDenied,
 }
 
-// told is c as a peer named it, or CauseProtocol for a cause that this build
-// does not know: a peer can't make up metric labels.
+// sanitized returns c, or CauseProtocol if this build does not know c, so that a peer cannot create arbitrary metric
+// labels.
 func (c Cause) told() Cause {
 	if slices.Contains(known, c) {
 		return c
@@ -52,14 +52,13 @@ func (c Cause) told() Cause {
 	return CauseProtocol
 }
 
-// Contradicts tells whether c says that replica and holder are not the same log
-// any more, so that what the replica holds says nothing about the holder's.
+// Contradicts reports whether c means that replica and holder have diverged, so that the replica's contents imply
+// nothing about the holder's.
 func (c Cause) Contradicts() bool {
 	return c == CauseEpochs || c == CauseAhead || c == CauseConflict
 }
 
-// Halts tells whether a link that ended for c waits for a change instead of
-// trying again at once.
+// Halts reports whether a link that failed with c waits for a change instead of retrying immediately.
 func (c Cause) Halts() bool {
 	switch c {
 	case CauseVersion, CauseEpochs, CauseAhead, CauseConflict, CauseTrimmed, CauseGap, CauseRefused, CauseDenied:

@@ -15,8 +15,8 @@ var (
 	chaosRuns = flag.Int("chaos.runs", 20, "how many schedules to run")
 )
 
-// TestWhateverThePathDoesTheReplicaIsTheOrigin runs random schedules of faults.
-// A failure names its seed, which -chaos.seed runs again.
+// TestReplicaMatchesOriginUnderNetworkFaults runs random fault schedules. A failure prints its seed, which -chaos.seed
+// replays.
 func TestWhateverThePathDoesTheReplicaIsTheOrigin(t *testing.T) {
 	seen := map[Cause]uint64{}
 	for run := range *chaosRuns {
@@ -32,7 +32,7 @@ func TestWhateverThePathDoesTheReplicaIsTheOrigin(t *testing.T) {
 	t.Logf("sessions ended: %v", seen)
 	for _, cause := range []Cause{CauseLost, CauseSilent, CauseDamaged, CauseSession, CauseNumber, CauseLocal} {
 		if *chaosSeed == 0 && *chaosRuns >= 100 && seen[cause] == 0 {
-			t.Errorf("no schedule met %s: the faults don't bite", cause)
+			t.Errorf("no schedule caused %s: the faults have no effect", cause)
 		}
 	}
 }
@@ -54,7 +54,7 @@ func chaos(t *testing.T, seed uint64, seen map[Cause]uint64) {
 		for cause, n := range s.Refused {
 			seen[cause] += n
 			if cause.Halts() {
-				t.Errorf("%d sessions ended for %s, which no fault of the path explains: %s", n, cause, s.Reason)
+				t.Errorf("%d sessions ended with %s, which no network fault explains: %s", n, cause, s.Reason)
 			}
 		}
 	})
@@ -75,7 +75,7 @@ func prepareChaos(w *world, r *rand.Rand) {
 	}
 }
 
-// misfortune changes what the path does from now on.
+// injectFault changes the network's behaviour at random.
 func misfortune(w *world, r *rand.Rand) {
 	switch r.IntN(8) {
 	case 0:

@@ -21,15 +21,15 @@ const (
 	frameHeader = 1 + 8 + 8 + 8 + 4 + 4 + 1
 	// FrameOverhead is how many bytes a frame has beyond its payload.
 	FrameOverhead = frameHeader + checksumLen
-	// maxAbsent is as many holes as a block has offsets.
+	// maxAbsent is the maximum number of holes in a block.
 	maxAbsent = geo.BlockSize
-	// maxBlock is the last block whose offsets are all numbers of 64 bits.
+	// maxBlock is the last block whose offsets all fit in 64 bits.
 	maxBlock = 1<<54 - 2
 	// maxCause is longer than any Cause.
 	maxCause = 64
-	// maxReason is how much of a deletion's reason travels, in bytes.
+	// maxReason is the length in bytes to which a deletion's reason is truncated on the wire.
 	maxReason = 1 << 10
-	// maxGaps is how many given-up stretches a Hello names at most.
+	// maxGaps limits the accepted gaps that a Hello lists.
 	maxGaps = 512
 )
 
@@ -60,7 +60,7 @@ func Encode(dst []byte, m Message) []byte {
 	default:
 		text, err := json.Marshal(m)
 		if err != nil {
-			panic(fmt.Sprintf("mirror: a %s that can't be written as JSON: %v", m.Kind(), err)) // plain fields only: can't be
+			panic(fmt.Sprintf("mirror: cannot encode %s as JSON: %v", m.Kind(), err)) // unreachable: plain fields only
 		}
 		dst = append(dst, text...)
 	}
@@ -104,15 +104,14 @@ func appendDeletion(dst []byte, m *DeletionNote) []byte {
 	return append(dst, d.Reason[:min(len(d.Reason), maxReason)]...)
 }
 
-// Decode reads one message. What it returns points into data. The error wraps
-// ErrMessage.
+// Decode parses one message. The result aliases data. The error wraps ErrMessage.
 func Decode(data []byte) (Message, error) {
 	if len(data) < 1+checksumLen {
 		return nil, fmt.Errorf("%w: %d bytes", ErrMessage, len(data))
 	}
 	body, sum := data[:len(data)-checksumLen], data[len(data)-checksumLen:]
 	if crc32.Checksum(body, castagnoli) != binary.LittleEndian.Uint32(sum) {
-		return nil, fmt.Errorf("%w: checksum of %d bytes is wrong", ErrMessage, len(data))
+		return nil, fmt.Errorf("%w: checksum mismatch in %d bytes", ErrMessage, len(data))
 	}
 	kind, body := Kind(body[0]), body[1:]
 	var m Message
@@ -217,14 +216,14 @@ func decodeHole(b []byte) Message {
 	return h
 }
 
-// deletionHeader is session, number, the deletion's number, block, time and how
-// many offsets it names; deletionEach is what each of these takes.
+// deletionHeader is the size of session, number, deletion number, block, time and offset count; deletionEach is the
+// size per offset.
 const (
 	deletionHeader = 5*8 + 4
 	deletionEach   = 8 + 16
 )
 
-// decodeDeletion makes room for no more than there are bytes.
+// decodeDeletion allocates no more than the input length justifies.
 func decodeDeletion(b []byte) Message {
 	if len(b) < deletionHeader {
 		return nil
@@ -255,7 +254,7 @@ func decodeDeletion(b []byte) Message {
 
 func number(b []byte, i int) uint64 { return binary.LittleEndian.Uint64(b[8*i:]) }
 
-// deletionSize is what d counts for in the credit: its length on the wire.
+// deletionSize returns the credit that d consumes, which is its length on the wire.
 func deletionSize(d *geo.Deletion) uint64 {
 	return uint64(1 + deletionHeader + len(d.Offsets)*deletionEach + min(len(d.Reason), maxReason) + checksumLen)
 }

@@ -84,7 +84,7 @@ func TestEveryMessageComesBackAsItWent(t *testing.T) {
 		front := rapid.SliceOfN(rapid.Byte(), 0, 8).Draw(t, "front")
 		data := Encode(bytes.Clone(front), m)
 		if !bytes.HasPrefix(data, front) {
-			t.Fatal("Encode overwrote what stood before")
+			t.Fatal("Encode overwrote the existing content of dst")
 		}
 		got, err := Decode(data[len(front):])
 		if err != nil {
@@ -94,7 +94,7 @@ func TestEveryMessageComesBackAsItWent(t *testing.T) {
 			f.Payload, m.(*Frame).Payload = nil, nil
 		}
 		if !reflect.DeepEqual(got, m) {
-			t.Fatalf("came back as %+v, went as %+v", got, m)
+			t.Fatalf("decoded %+v, want %+v", got, m)
 		}
 	})
 }
@@ -115,7 +115,7 @@ func samples() []Message {
 	}
 }
 
-// sampleDeletion names offsets of one block.
+// sampleDeletion returns a deletion of offsets in one block.
 func sampleDeletion(number uint64, offsets ...geo.Offset) geo.Deletion {
 	return geo.Deletion{Number: number, Block: geo.BlockOf(offsets[0]), Offsets: offsets, Digests: make([][16]byte, len(offsets)), At: 5, Reason: "asked for"}
 }
@@ -137,18 +137,18 @@ func TestAFlippedBitOrACutIsRefusedInEveryMessage(t *testing.T) {
 			damaged := bytes.Clone(data)
 			damaged[bit/8] ^= 1 << (bit % 8)
 			if _, err := Decode(damaged); !errors.Is(err, ErrMessage) {
-				t.Fatalf("%s: bit %d of %d flipped and taken (%v)", m.Kind(), bit, 8*len(data), err)
+				t.Fatalf("%s: accepted with bit %d of %d flipped (%v)", m.Kind(), bit, 8*len(data), err)
 			}
 		}
 		for n := range data {
 			if _, err := Decode(data[:n]); !errors.Is(err, ErrMessage) {
-				t.Fatalf("%s: cut to %d of %d bytes and taken (%v)", m.Kind(), n, len(data), err)
+				t.Fatalf("%s: accepted when truncated to %d of %d bytes (%v)", m.Kind(), n, len(data), err)
 			}
 		}
 	}
 }
 
-// signed gives a body of foreign bytes a right checksum.
+// signed appends a valid checksum to arbitrary bytes.
 func signed(body []byte) []byte {
 	return binary.LittleEndian.AppendUint32(bytes.Clone(body), crc32.Checksum(body, castagnoli))
 }
@@ -203,7 +203,7 @@ func TestFieldsThatContradictThemselvesAreRefused(t *testing.T) {
 		"endless hello":                 signed(append([]byte{byte(KindHello)}, bytes.Repeat([]byte(" "), maxHandshake+1)...)),
 	} {
 		if m, err := Decode(data); !errors.Is(err, ErrMessage) {
-			t.Errorf("%s: taken as %+v (%v)", name, m, err)
+			t.Errorf("%s: accepted as %+v (%v)", name, m, err)
 		}
 	}
 }
@@ -236,19 +236,19 @@ func FuzzDecode(f *testing.F) {
 		var err error
 		used := least(func() { m, err = Decode(signed(body)) })
 		if limit := uint64(64<<10 + 64*len(body)); used > limit {
-			t.Errorf("%d bytes made Decode take %d", len(body), used)
+			t.Errorf("%d bytes made Decode allocate %d", len(body), used)
 		}
 		if err != nil {
 			return
 		}
 		again, err := Decode(Encode(nil, m))
 		if err != nil || again.Kind() != m.Kind() || again.Of() != m.Of() {
-			t.Errorf("%+v does not survive being sent: %v", m, err)
+			t.Errorf("%+v does not survive a round trip: %v", m, err)
 		}
 	})
 }
 
-// TestSizesOnTheWire holds the table of docs/design/links.md to the code.
+// TestSizesOnTheWire checks the table in docs/design/links.md.
 func TestSizesOnTheWire(t *testing.T) {
 	for size, m := range map[int]Message{
 		38: &Frame{}, 45: &SealNote{}, 53: &SealNote{Seal: geo.Seal{Absent: make([]geo.Offset, 1)}}, 69: &Beat{}, 29: &Credit{}, 13: &Bye{},

@@ -9,7 +9,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// Codec is a compression of frames.
+// Codec identifies a compression algorithm for frames.
 type Codec byte
 
 // The codecs. Their numbers are part of the wire format.
@@ -22,7 +22,7 @@ const (
 var codecNames = [...]string{None: "none", S2: "s2", Zstd: "zstd", zstdStream: "zstd-stream", zstdFirst: "zstd-first", zstdNext: "zstd-next", zstdStrong: "zstd-strong",
 	zstdShapes: "zstd-shapes", shapesFirst: "shapes-first"}
 
-// String is the name that configuration and handshake use.
+// String returns the name used in the configuration and the handshake.
 func (c Codec) String() string {
 	if int(c) < len(codecNames) {
 		return codecNames[c]
@@ -30,7 +30,7 @@ func (c Codec) String() string {
 	return fmt.Sprintf("codec %d", byte(c))
 }
 
-// ParseCodec finds a codec by its name, as configuration and handshake use it.
+// ParseCodec returns the codec with the given configuration or handshake name.
 func ParseCodec(name string) (Codec, bool) {
 	for i, n := range codecNames {
 		if c := Codec(i); n == name && !c.streamed() {
@@ -40,16 +40,13 @@ func ParseCodec(name string) (Codec, bool) {
 	return None, false
 }
 
-// MaxRaw is the longest frame payload before compression, in bytes: the largest
-// entry that any region may have (8 MiB) and its envelope. Nothing bigger is
-// ever allocated for a frame, whatever its header says.
+// MaxRaw is the maximum uncompressed frame payload in bytes: the largest entry that any region allows (8 MiB) plus its
+// envelope. No larger buffer is allocated for a frame, whatever its header claims.
 const MaxRaw = 8<<20 + 256<<10
 
-// One encoder and one decoder serve all links of the process: both are safe for
-// concurrent EncodeAll and DecodeAll, and a link of its own pair would cost
-// megabytes while idle. Measured on 39,244 real events in frames of 256 KiB, the
-// default level takes 79 bytes an event at 600,000 events a second, the fastest
-// 82 bytes at 720,000.
+// All links of the process share one encoder and one decoder. Both are safe for concurrent EncodeAll and DecodeAll, and
+// a pair per link would cost megabytes while idle. Measured on 39,244 real events in 256 KiB frames, the default level
+// yields 79 bytes per event at 600,000 events/s, and the fastest level 82 bytes at 720,000 events/s.
 var (
 	encoder = sync.OnceValue(func() *zstd.Encoder {
 		e, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedDefault), zstd.WithEncoderCRC(false), zstd.WithWindowSize(512<<10))
@@ -81,8 +78,8 @@ func (c Codec) compress(dst, raw []byte) []byte {
 	return append(dst, raw...)
 }
 
-// expand undoes compress into dst[:0]. It refuses a result of any other length
-// than raw before it takes memory for it; the error wraps ErrFrame.
+// decompress decompresses packed into dst[:0]. It rejects a result whose length is not raw before allocating memory for
+// it. The error wraps ErrFrame.
 func (c Codec) expand(dst, packed []byte, raw int) ([]byte, error) {
 	if raw < 0 || raw > MaxRaw {
 		return nil, fmt.Errorf("%w: %d bytes, at most %d are allowed", ErrFrame, raw, MaxRaw)
@@ -106,17 +103,16 @@ func (c Codec) expand(dst, packed []byte, raw int) ([]byte, error) {
 		return nil, fmt.Errorf("%w: %s: %w", ErrFrame, c, err)
 	}
 	if len(dst) != raw {
-		return nil, fmt.Errorf("%w: %d bytes expand to %d, not %d", ErrFrame, len(packed), len(dst), raw)
+		return nil, fmt.Errorf("%w: %d bytes decompress to %d, not %d", ErrFrame, len(packed), len(dst), raw)
 	}
 	return dst, nil
 }
 
-// errLength says that a payload is of another length than its frame claims.
-var errLength = errors.New("not the length it claims")
+// errLength indicates that a payload's length differs from the one in its frame header.
+var errLength = errors.New("length does not match the header")
 
-// expandZstd leaves room for raw bytes and no more: the decoder takes no memory
-// beyond it. Our encoder writes the length in front unless it is under 256, so
-// that a payload that contradicts its frame is refused before room is made.
+// decompressZstd limits the decoder's output to raw bytes. Our encoder records the content size unless it is under 256,
+// so a payload that contradicts its frame is rejected before allocation.
 func expandZstd(dst, packed []byte, raw int) ([]byte, error) {
 	var header zstd.Header
 	if err := header.Decode(packed); err != nil {
@@ -132,7 +128,7 @@ func expandZstd(dst, packed []byte, raw int) ([]byte, error) {
 	if err == nil && len(out) > raw {
 		err = errLength
 	}
-	if err != nil { // what came before the mistake may be longer than there is room for
+	if err != nil { // partial output may exceed the limit
 		return nil, err
 	}
 	return out, nil

@@ -10,8 +10,8 @@ import (
 	"geomq/geo/producers"
 )
 
-// TestASourcePacksStronglyWhileThePathLimits plays a link whose frames take 2 ms to pack quickly and 4 ms
-// strongly, and whose path changes.
+// The test simulates frames that take 2 ms with fast and 4 ms with strong compression, on a path whose bandwidth
+// changes.
 func TestASourcePacksStronglyWhileThePathLimits(t *testing.T) {
 	const ms = time.Millisecond
 	synctest.Test(t, func(t *testing.T) {
@@ -20,7 +20,7 @@ func TestASourcePacksStronglyWhileThePathLimits(t *testing.T) {
 		defer p.packer.Close()
 		for _, c := range []struct {
 			name      string
-			path      time.Duration // for a frame
+			path      time.Duration // transfer time per frame
 			producers bool
 			strong    bool
 		}{
@@ -44,13 +44,13 @@ func TestASourcePacksStronglyWhileThePathLimits(t *testing.T) {
 				}
 			}
 			if strong := strongly.busy.Load() == 1; strong != c.strong || strong == (quickly.busy.Load() == 1) {
-				t.Errorf("%s: %d strong streams and %d quick ones", c.name, strongly.busy.Load(), quickly.busy.Load())
+				t.Errorf("%s: %d strong streams and %d fast ones", c.name, strongly.busy.Load(), quickly.busy.Load())
 			}
 		}
 	})
 }
 
-// TestASinkGetsNothingThatItDidNotOffer, however long its source has waited.
+// The negotiated codec applies however long the source has waited.
 func TestASinkGetsNothingThatItDidNotOffer(t *testing.T) {
 	for _, agreed := range []Codec{None, S2, Zstd, zstdStream} {
 		if p := (packing{codec: agreed, effort: effort{strong: true}}); p.choose() != agreed {

@@ -8,30 +8,29 @@ import (
 	"geomq/geo"
 )
 
-// endAt says that a log ended at last, or before that, at a moment of our own clock.
+// endSample records that a log's last offset was at most last at a time of the local clock.
 type endAt struct {
 	at   time.Time
 	last geo.Offset
 }
 
-// ends are what is known of where a log's origin ended when, from the earliest on. Each is
-// further than the one before. They tell how old an entry can be that a replica lacks without
-// comparing two regions' clocks: it came after the log had ended where the replica does.
+// endHistory holds samples of the origin's last offset, in increasing order of both time and offset. It bounds the age
+// of an entry that a replica is missing without comparing the clocks of two regions: the entry was written after the
+// origin's log ended where the replica ends now.
 type ends []endAt
 
-// mostEnds bounds what is kept for a replica that is far behind: the first 17 minutes. What came
-// later the origin is asked for.
+// maxEndSamples limits the history of a replica that lags far behind to the first 17 minutes. The origin is queried for
+// the age of later entries.
 const mostEnds = 1024
 
-// vagueTime is how far apart two moments may be: a little more than two questions are.
+// maxSampleGap is the largest useful interval between two samples, slightly more than the query interval.
 const vagueTime = 1500 * time.Millisecond
 
-// add takes in another moment, and forgets what says nothing any more about a replica that
-// ends at applied.
+// add inserts a sample and drops those that are irrelevant for a replica whose last offset is applied.
 func (e ends) add(n endAt, applied geo.Offset) ends {
 	next := sort.Search(len(e), func(i int) bool { return e[i].at.After(n.at) })
 	if next < len(e) && e[next].last <= n.last {
-		return e // it was no further later on
+		return e // a later sample has no higher offset
 	}
 	from := next
 	for from > 0 && e[from-1].last >= n.last {
@@ -39,7 +38,7 @@ func (e ends) add(n endAt, applied geo.Offset) ends {
 	}
 	e = slices.Replace(e, from, next, n)
 	if first := e.reached(applied); first > 0 {
-		e = slices.Clone(e[first:]) // a long list isn't kept
+		e = slices.Clone(e[first:]) // release the large backing array
 	}
 	if len(e) > mostEnds {
 		e = slices.Delete(e, mostEnds-1, len(e)-1)
@@ -47,21 +46,20 @@ func (e ends) add(n endAt, applied geo.Offset) ends {
 	return e
 }
 
-// reached is the last moment at which the log ended where a replica does now, or before; -1 if
-// none is known.
+// reached returns the index of the last sample at or below applied, or -1 if there is none.
 func (e ends) reached(applied geo.Offset) int {
 	return sort.Search(len(e), func(i int) bool { return e[i].last > applied }) - 1
 }
 
-// vague tells whether the origin should be asked how old the first entry is behind applied:
-// nothing is known of the time when it came, or too little, as after a restart.
+// imprecise reports whether the origin should be queried for the age of the first entry after applied, because the
+// samples do not bound it tightly enough, as after a restart.
 func (e ends) vague(applied geo.Offset) bool {
 	i := e.reached(applied)
 	return i < 0 || i+1 < len(e) && e[i].last < applied && e[i+1].at.Sub(e[i].at) > vagueTime
 }
 
-// lag is how old the oldest entry may be that the origin has acknowledged and a replica lacks
-// that ends at applied; false where that is not known.
+// lag returns an upper bound on the age of the oldest entry that the origin has acknowledged after applied. It returns
+// false if the bound is unknown.
 func (e ends) lag(applied geo.Offset, now time.Time) (time.Duration, bool) {
 	i := e.reached(applied)
 	if i < 0 {

@@ -11,13 +11,13 @@ import (
 	"geomq/geo"
 )
 
-// observer stands outside: it knows when each entry was acknowledged, and from when on it could
-// be read at the replica. It compares that with what the link says of its lag.
+// observer knows when each entry was acknowledged and when it became readable at the replica. It compares that with the
+// lag that the link reports.
 type observer struct {
 	*world
-	trip time.Duration // of a question
-	deaf bool          // the origin answers none
-	old  bool          // it is of a version that doesn't know where all logs end
+	trip time.Duration // of a query
+	deaf bool          // the origin answers no queries
+	old  bool          // the origin's version does not support Ask.Ends
 }
 
 // Ask implements Asker.
@@ -39,7 +39,7 @@ func (o *observer) Ask(ctx context.Context, _ geo.Region, request []byte) ([]byt
 	return answer, nil
 }
 
-// truth is the age of the oldest entry that the replica lacks, 0 if it lacks none.
+// truth returns the age of the oldest entry that the replica is missing, or 0.
 func (o *observer) truth() time.Duration {
 	next := geo.Offset(1)
 	if r := o.replica(); r != nil {
@@ -52,7 +52,7 @@ func (o *observer) truth() time.Duration {
 	return time.Since(time.Unix(0, e.Time))
 }
 
-// watch asks each second, writes so many entries a second, and compares for that long.
+// watch queries every second, writes rate entries per second, and checks the reported lag for the given time.
 func (o *observer) watch(length time.Duration, rate int, bounded bool) {
 	o.t.Helper()
 	ctx, stop := context.WithCancel(context.Background())
@@ -62,7 +62,7 @@ func (o *observer) watch(length time.Duration, rate int, bounded bool) {
 	asking.Go(func() {
 		for ctx.Err() == nil {
 			asking, cancel := context.WithTimeout(ctx, 2*time.Second)
-			_ = AskEnds(asking, o, "us-east", []*Link{o.link}) // silence shows in the lag
+			_ = AskEnds(asking, o, "us-east", []*Link{o.link}) // a failure shows in the lag
 			cancel()
 			time.Sleep(time.Second)
 		}
@@ -86,11 +86,11 @@ func TestLagIsTheAgeOfTheOldestEntryThatIsLacking(t *testing.T) {
 		o.watch(10*time.Second, 0, true) // idle
 		o.watch(10*time.Second, 40, true)
 		w.narrow(20_000)
-		o.watch(time.Minute, 40, true) // twice what the path carries
+		o.watch(time.Minute, 40, true) // twice the path's bandwidth
 		w.restartLink()
 		o.watch(10*time.Second, 5, true)
 		w.narrow(0)
-		w.net.set(func() { w.net.hole = true }) // of the link; questions pass
+		w.net.set(func() { w.net.hole = true }) // only the link; queries still pass
 		o.watch(20*time.Second, 5, true)
 		o.deaf = true
 		o.watch(20*time.Second, 5, false)
@@ -101,8 +101,7 @@ func TestLagIsTheAgeOfTheOldestEntryThatIsLacking(t *testing.T) {
 	})
 }
 
-// TestALinkWaitsForAnOriginToOpen without connecting again and again, and goes on as soon as it
-// hears that the log is open.
+// The link does not reconnect repeatedly, and resumes as soon as it learns that the log is open.
 func TestALinkWaitsForAnOriginToOpen(t *testing.T) {
 	o, open := &observer{}, atomic.Bool{}
 	inWorld(t, func(w *world) {
@@ -120,8 +119,8 @@ func TestALinkWaitsForAnOriginToOpen(t *testing.T) {
 			ask()
 		}
 		w.net.set(func() {
-			if w.net.dials > 2 { // it may have tried before it was told
-				t.Errorf("it has connected %d times to an origin that said it isn't open", w.net.dials)
+			if w.net.dials > 2 { // it may have tried before the first reply
+				t.Errorf("it has connected %d times to an origin that reported that it is not open", w.net.dials)
 			}
 		})
 		open.Store(true)
@@ -138,7 +137,7 @@ func TestAnOldOriginIsAskedLogByLog(t *testing.T) {
 	})
 }
 
-// TestEndsTellWhatAllOfThemWould: what is forgotten makes no difference.
+// Dropping samples does not change the result.
 func TestEndsTellWhatAllOfThemWould(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
 	for range 200 {
@@ -148,7 +147,7 @@ func TestEndsTellWhatAllOfThemWould(t *testing.T) {
 		for range 50 {
 			now, last = now.Add(time.Second), last+geo.Offset(r.IntN(3))
 			applied = max(applied, last-min(last, geo.Offset(r.IntN(5))))
-			e := endAt{now.Add(-time.Duration(r.IntN(3000)) * time.Millisecond), last} // a relay's word may be late
+			e := endAt{now.Add(-time.Duration(r.IntN(3000)) * time.Millisecond), last} // a relay's sample may be stale
 			all, kept = append(all, e), kept.add(e, applied)
 			var want time.Time
 			for _, e := range all {
@@ -163,7 +162,7 @@ func TestEndsTellWhatAllOfThemWould(t *testing.T) {
 	}
 }
 
-// TestADayBehindTakesLittleMemory: where too little is kept, the origin is asked.
+// If too few samples are kept, the origin is queried instead.
 func TestADayBehindTakesLittleMemory(t *testing.T) {
 	var e ends
 	began := time.Now()
@@ -175,9 +174,9 @@ func TestADayBehindTakesLittleMemory(t *testing.T) {
 	}
 	now := began.Add(24 * time.Hour)
 	if lag, _ := e.lag(15, now); lag != now.Sub(began)-time.Second || e.vague(15) {
-		t.Errorf("%s, vague: %t", lag, e.vague(15))
+		t.Errorf("%s, imprecise: %t", lag, e.vague(15))
 	}
 	if lag, known := e.lag(400_005, now); !known || lag < now.Sub(began.Add(40_001*time.Second)) || !e.vague(400_005) {
-		t.Errorf("%s, vague: %t", lag, e.vague(400_005))
+		t.Errorf("%s, imprecise: %t", lag, e.vague(400_005))
 	}
 }

@@ -7,17 +7,17 @@ import (
 	"geomq/geo"
 )
 
-// Errors that end a link's session. The runner opens a new session after each
-// of them; a caller only sees them in Status and in the log.
+// Errors that end a link's session. The link reconnects after each of them; callers see them only in Status and in the
+// log.
 var (
-	// ErrMessage says that a received message is damaged or none of ours.
+	// ErrMessage indicates that a received message is corrupt or not part of the protocol.
 	ErrMessage = errors.New("damaged message")
-	// ErrFrame says that a frame's payload does not hold what its header says.
+	// ErrFrame indicates that a frame's payload does not match its header.
 	ErrFrame = errors.New("damaged frame")
 )
 
-// GapError says that a holder lacks offsets that a log must have. The link of
-// that log halts: a person decides, since going on would lose entries silently.
+// GapError indicates that a holder is missing offsets of a log. The link halts until an operator decides, because
+// continuing would lose entries silently.
 type GapError struct {
 	Log     geo.CommitLog
 	Missing geo.Range
@@ -25,5 +25,5 @@ type GapError struct {
 }
 
 func (e *GapError) Error() string {
-	return fmt.Sprintf("offsets %s of %s are missing at %s and nothing says why: compare its holders with `geomq verify %s`", e.Missing, e.Log, e.At, e.Log)
+	return fmt.Sprintf("offsets %s of %s are missing at %s for no recorded reason: compare its holders with `geomq verify %s`", e.Missing, e.Log, e.At, e.Log)
 }

@@ -16,8 +16,8 @@ import (
 	"geomq/geo/entry"
 )
 
-// events names a file of real events for what measures; made-up ones take its
-// place where neither the flag nor GEOMQ_EVENTS names one.
+// events names a file of real events for measurements. Synthetic events are used if neither the flag nor GEOMQ_EVENTS
+// is set.
 var events = flag.String("events", os.Getenv("GEOMQ_EVENTS"), "NDJSON file, gzip, of events with a field page")
 
 // wireGoals are bytes per real event.
@@ -38,7 +38,7 @@ func (as packedAs) String() string {
 	return as.codec.String()
 }
 
-// realEvents are the file's lines as entries of a log, or nil without the file.
+// realEvents returns the file's lines as entries, or nil if there is no file.
 func realEvents(t testing.TB) []entry.Entry {
 	t.Helper()
 	if *events == "" {
@@ -99,7 +99,7 @@ func madeUpEvents() []entry.Entry {
 	return spaced(entries)
 }
 
-// pack makes frames as a source that is far behind does.
+// pack builds frames like a source that is catching up.
 func pack(entries []entry.Entry, as packedAs) (frames []*Frame) {
 	p := Packer{shapes: as.shapes}
 	defer p.Close()
@@ -128,9 +128,8 @@ func TestRealEventsAreSmallOnTheWire(t *testing.T) {
 	}
 }
 
-// TestMadeUpEventsStaySmallOnTheWire notices a layout that costs more: of each
-// event 40 bytes are a random comment in hexadecimal, about 40 more can't be
-// guessed either.
+// TestSyntheticEventsAreSmallOnTheWire detects a less compact layout. Each event has a random comment of 40 bytes in
+// hexadecimal, and about 40 more incompressible bytes.
 func TestMadeUpEventsStaySmallOnTheWire(t *testing.T) {
 	const limit = 72
 	entries := madeUpEvents()
@@ -142,7 +141,7 @@ func TestMadeUpEventsStaySmallOnTheWire(t *testing.T) {
 	}
 }
 
-// onTheWire is how many bytes each of the entries takes. They have to come out as they went in.
+// onTheWire returns the wire bytes per entry, and checks that the entries round-trip.
 func onTheWire(t *testing.T, entries []entry.Entry, as packedAs) float64 {
 	t.Helper()
 	var u Unpacker

@@ -8,38 +8,38 @@ import (
 	"geomq/geo"
 )
 
-// flowSpan is how long ago what counted has faded to a third.
+// flowSpan is the time constant of the exponential moving averages.
 const flowSpan = 5 * time.Second
 
-// Flow is how a link went of late: rates, and parts of the time from 0 to 1.
+// Flow holds a link's recent rates, and fractions of time from 0 to 1.
 type Flow struct {
-	Applied float64 // entries per second that the replica got
-	Written float64 // entries per second that the origin got
-	Wire    float64 // bytes per second that came
-	Unpaid  float64 // while what an order lets come was used up
-	Full    float64 // while half of the window was here and not applied yet
-	// Starved is while the source had a frame ready that it could not send; less than 0 where it
-	// doesn't tell.
+	Applied float64 // entries per second applied to the replica
+	Written float64 // entries per second written at the origin
+	Wire    float64 // bytes per second received
+	Unpaid  float64 // fraction of time blocked on an operator's rate limit
+	Full    float64 // fraction of time in which half of the window was received but not yet applied
+	// Starved is the fraction of time in which the source had a frame ready that it could not send. It is negative if
+	// the source does not report it.
 	Starved float64
 }
 
-// fade lets a mean follow what was so for a while.
+// updateAverage adds a value that held for the given duration to a moving average.
 func fade(mean *float64, now float64, took time.Duration) {
 	*mean += (now - *mean) * -math.Expm1(-took.Seconds()/flowSpan.Seconds())
 }
 
-// meter keeps a Flow.
+// meter computes a Flow.
 type meter struct {
 	flow         Flow
-	at           time.Time // of the last look
-	unpaid, full float64   // 1 if it was so then
-	counted      time.Time // when what follows was
+	at           time.Time // of the last sample
+	unpaid, full float64   // 1 if true at the last sample
+	counted      time.Time // when entries and wire were read
 	entries      uint64
 	wire         uint64
-	told         endAt // by the origin
+	told         endAt // last reported by the origin
 }
 
-// look takes in how a session stands.
+// sample records the current state of a session.
 func (m *meter) look(now time.Time, unpaid, full bool, totals *stats) {
 	took := min(now.Sub(m.at), flowSpan)
 	fade(&m.flow.Unpaid, m.unpaid, took)
@@ -56,7 +56,7 @@ func (m *meter) look(now time.Time, unpaid, full bool, totals *stats) {
 	m.counted, m.entries, m.wire = now, entries, wire
 }
 
-// hear takes in where the origin ends, as it has told.
+// recordEnd records the last offset that the origin reported.
 func (m *meter) hear(e endAt) {
 	took := e.at.Sub(m.told.at)
 	if took < time.Second {
@@ -68,7 +68,7 @@ func (m *meter) hear(e endAt) {
 	m.told = e
 }
 
-// now is the Flow; of a link that does not run only what its origin does is known.
+// now returns the current Flow. For a link that is not running, only Written is known.
 func (m *meter) now() Flow {
 	if time.Since(m.at) > flowSpan {
 		return Flow{Written: m.flow.Written, Starved: -1}
@@ -83,15 +83,15 @@ func count(b bool) int {
 	return 0
 }
 
-// starving is for which part of the time a source had a frame ready that it could not send.
+// starving measures the fraction of time in which a source had a frame ready that it could not send.
 type starving struct {
-	mu   sync.Mutex // guards what follows
+	mu   sync.Mutex // guards the fields below
 	part float64
 	at   time.Time
 	now  bool
 }
 
-// note takes in how it is from now on.
+// set records whether the source is blocked from now on.
 func (s *starving) note(now bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -106,7 +106,7 @@ func (s *starving) bring() float64 {
 	return s.part
 }
 
-// of is a session's part, for whom it feeds.
+// starved returns the starvation of the session that serves log to a region, or nil if there is none.
 func (s *Sources) starved(log string, to geo.Region) *float64 {
 	session, ok := s.sessions.Load(feeding{log, to})
 	if !ok {
@@ -119,7 +119,7 @@ func (s *Sources) starved(log string, to geo.Region) *float64 {
 	return &part
 }
 
-// feeding names a session by what it gives to whom.
+// sessionKey identifies a source session by log and sink region.
 type feeding struct {
 	log string
 	to  geo.Region

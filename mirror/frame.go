@@ -8,21 +8,20 @@ import (
 	"geomq/geo/entry"
 )
 
-// A frame's payload before compression is eight columns, one behind the other:
+// An uncompressed frame payload consists of eight consecutive columns:
 //
-//	times      since the entry before (varint); the first since 1970
-//	subjects   length of the subject (uvarint)
-//	headers    length of the header plus 1, or 0 without one (uvarint)
-//	bodies     length of the body (uvarint)
-//	prefixes   bytes at the header's front that are those of the header before it
-//	suffixes   the same at its end (both uvarint, only of entries with a header)
-//	middles    what is left of each header
-//	texts      subject and body of each entry
+//	times     delta to the previous entry (varint); the first is Unix time
+//	subjects  length of the subject (uvarint)
+//	headers   length of the header plus 1, or 0 if there is none (uvarint)
+//	bodies    length of the body (uvarint)
+//	prefixes  length of the prefix shared with the previous header
+//	suffixes  length of the shared suffix (both uvarint, only for entries with a header)
+//	middles   the rest of each header
+//	texts     subject and body of each entry
 //
-// The length of each but the last stands in front of it (uvarint). Offsets are
-// not written: entry i of a frame stands at First + i. Numbers are kept apart
-// from text, and headers apart from bodies, because both compress better that
-// way; headers of one log are much alike and cost next to nothing so.
+// Each column but the last is prefixed with its length (uvarint). Offsets are implicit: entry i has offset First + i.
+// Numbers are separated from text, and headers from bodies, because that compresses better. The headers of one log are
+// similar and cost almost nothing in this form.
 
 const (
 	columnTimes = iota
@@ -32,30 +31,29 @@ const (
 	columnPrefixes
 	columnSuffixes
 	columnMiddles
-	columns // how many have a length in front
+	columns // number of length-prefixed columns
 )
 
-// MaxEntries is how many entries a frame holds at most. A tiny payload can
-// expand to a long table of empty entries; this bounds what they cost.
+// MaxEntries is the maximum number of entries in a frame. It bounds the memory that a tiny payload of empty entries can
+// expand to.
 const MaxEntries = 4096
 
-// Packer collects consecutive entries for a frame. It is used by one goroutine
-// at a time; the zero Packer is ready.
+// Packer collects consecutive entries for a frame. It is not safe for concurrent use. The zero value is ready for use.
 type Packer struct {
 	first    geo.Offset
 	count    uint32
 	lastTime int64
-	header   []byte // the newest one, copied
+	header   []byte // copy of the most recent header
 	size     int
 	columns  [columns][]byte
 	texts    []byte
 	raw      []byte
-	packed   []byte // scratch of Pack
+	packed   []byte // scratch buffer for Pack
 	stream   packStream
-	shapes   bool // streams are written by shapes
+	shapes   bool // streams use the shapes encoding
 }
 
-// Add appends e, whose offset must follow the one before.
+// Add appends e, whose offset must be consecutive with the previous entry's.
 func (p *Packer) Add(e *entry.Entry) {
 	if p.count == 0 {
 		p.first, p.lastTime, p.header = e.Offset, 0, p.header[:0]
@@ -87,8 +85,7 @@ func (p *Packer) addHeader(header []byte) {
 	p.header = append(p.header[:0], header...)
 }
 
-// shared counts the bytes that a and b have in common at the front, and of what
-// is left then at the end.
+// shared returns the lengths of the common prefix and the non-overlapping common suffix of a and b.
 func shared(a, b []byte) (prefix, suffix int) {
 	most := min(len(a), len(b))
 	for prefix < most && a[prefix] == b[prefix] {
@@ -100,14 +97,14 @@ func shared(a, b []byte) (prefix, suffix int) {
 	return prefix, suffix
 }
 
-// Size is what the collected entries occupy in memory, in bytes. The frame's
-// payload is shorter, but for its few bytes of lengths.
+// Size returns the in-memory size of the collected entries in bytes. Apart from a few length bytes, the frame's payload
+// is smaller.
 func (p *Packer) Size() int { return p.size }
 
-// Count is the number of entries collected.
+// Count returns the number of entries collected.
 func (p *Packer) Count() int { return int(p.count) }
 
-// Next is the offset that the next entry must have, 0 while there is none.
+// Next returns the offset that the next entry must have, or 0 if the Packer is empty.
 func (p *Packer) Next() geo.Offset {
 	if p.count == 0 {
 		return 0
@@ -115,20 +112,19 @@ func (p *Packer) Next() geo.Offset {
 	return p.first + geo.Offset(p.count)
 }
 
-// Pack returns what was collected as a frame without session and number, and
-// begins anew. A payload that codec would make longer is left uncompressed.
+// Pack returns the collected entries as a frame without session and number, and resets the Packer. A payload that codec
+// would enlarge is left uncompressed.
 func (p *Packer) Pack(codec Codec) *Frame {
 	return p.pack(p.gather(codec))
 }
 
-// pack compresses what was gathered as a frame of its own.
+// pack compresses the gathered columns as a standalone frame.
 func (p *Packer) pack(f *Frame) *Frame {
 	p.Close()
 	if f.Codec == zstdStream || f.Codec == zstdStrong {
 		f.Codec = Zstd
 	}
-	// An encoder takes memory for the worst case: it gets a buffer that is used
-	// again, and the frame what it needs.
+	// The encoder allocates for the worst case, so it writes to a reused buffer and the frame gets an exact copy.
 	packed := p.raw
 	if f.Codec != None {
 		p.packed = f.Codec.compress(p.packed[:0], p.raw)
@@ -140,9 +136,8 @@ func (p *Packer) pack(f *Frame) *Frame {
 	return p.finish(f, packed)
 }
 
-// PackFull is Pack for a frame behind which another one follows at once: where
-// sink and source have agreed on it, such frames in a row are one stream
-// (stream.go).
+// PackFull is like Pack for a frame that is immediately followed by another. If sink and source negotiated it,
+// consecutive such frames form one compression stream (see stream.go).
 func (p *Packer) PackFull(codec Codec) *Frame {
 	f := p.gather(codec)
 	if (codec == zstdStream || codec == zstdStrong) && len(p.raw) <= maxStreamed {
@@ -153,7 +148,7 @@ func (p *Packer) PackFull(codec Codec) *Frame {
 	return p.pack(f)
 }
 
-// packStream compresses what was gathered as a part of the stream, and says in f which.
+// packStream compresses the gathered columns as part of the stream and sets the codec of f accordingly.
 func (p *Packer) packStream(f *Frame, first bool) []byte {
 	numbers := p.raw[:len(p.raw)-len(p.texts)]
 	switch {
@@ -178,10 +173,10 @@ func (p *Packer) packStream(f *Frame, first bool) []byte {
 	return p.stream.next(binary.AppendUvarint(nil, uint64(len(front)+len(back))), front, back)
 }
 
-// Close gives back what a stream holds. The Packer may be used again.
+// Close releases the stream's resources. The Packer may be reused.
 func (p *Packer) Close() { p.stream.end() }
 
-// gather puts the columns together in p.raw.
+// gather concatenates the columns in p.raw.
 func (p *Packer) gather(codec Codec) *Frame {
 	p.raw = p.raw[:0]
 	for _, column := range p.columns {
@@ -191,7 +186,7 @@ func (p *Packer) gather(codec Codec) *Frame {
 	return &Frame{First: p.first, Count: p.count, Raw: uint32(len(p.raw)), Codec: codec}
 }
 
-// finish begins anew.
+// finish sets the payload of f and resets the Packer.
 func (p *Packer) finish(f *Frame, packed []byte) *Frame {
 	f.Payload = bytes.Clone(packed)
 	for i := range p.columns {
@@ -202,8 +197,8 @@ func (p *Packer) finish(f *Frame, packed []byte) *Frame {
 	return f
 }
 
-// shrink empties b and gives an unusually large buffer back, so that a link
-// that once carried a large entry does not keep its memory.
+// shrink empties b and drops an unusually large buffer, so that one large entry does not pin memory for the life of a
+// link.
 func shrink(b []byte) []byte {
 	if cap(b) > 1<<20 {
 		return nil

@@ -21,16 +21,15 @@ import (
 
 var codecs = []Codec{None, S2, Zstd}
 
-// allocated is how many bytes f takes from the heap. It counts for the whole
-// process, so tests that use it don't run in parallel with others.
+// allocated returns the heap bytes that f allocates. It measures the whole process, so tests that use it must not run
+// in parallel.
 func allocated(f func()) uint64 {
 	before := heapTotal()
 	f()
 	return heapTotal() - before
 }
 
-// least is the least that f, which keeps nothing, takes in three goes: while
-// fuzzing, the fuzzer's own goroutines take memory at the same time.
+// minAllocated returns the minimum of three runs of f, because the fuzzer's own goroutines allocate concurrently.
 func least(f func()) uint64 { return min(allocated(f), allocated(f), allocated(f)) }
 
 func heapTotal() uint64 {
@@ -145,7 +144,7 @@ func zstdOf(t *testing.T, raw []byte, options ...zstd.EOption) []byte {
 	return e.EncodeAll(raw, nil)
 }
 
-// streamed is a zstd stream without its length in front.
+// streamed returns a zstd stream without a content size.
 func streamed(t *testing.T, raw []byte) []byte {
 	t.Helper()
 	var out bytes.Buffer
@@ -201,7 +200,7 @@ func TestDecompressionBombsAreRefusedBeforeTheyTakeMemory(t *testing.T) {
 }
 
 func TestATableOfEmptyEntriesTakesLittle(t *testing.T) {
-	const entries = 2 << 20 // 8 MiB of table, some hundred bytes packed
+	const entries = 2 << 20 // 8 MiB of table, a few hundred bytes compressed
 	raw := rawOf(make([]byte, entries), make([]byte, entries), make([]byte, entries), make([]byte, entries))
 	f := &Frame{First: 1, Count: entries, Raw: uint32(len(raw)), Codec: Zstd, Payload: Zstd.compress(nil, raw)}
 	var u Unpacker
@@ -212,7 +211,7 @@ func TestATableOfEmptyEntriesTakesLittle(t *testing.T) {
 	}
 }
 
-// rawOf puts columns together as a Packer does; those not given are empty.
+// rawOf concatenates columns like a Packer. Omitted columns are empty.
 func rawOf(given ...[]byte) (raw []byte) {
 	for i := range columns + 1 {
 		var column []byte
@@ -228,7 +227,7 @@ func rawOf(given ...[]byte) (raw []byte) {
 }
 
 func TestHeadersThatRepeatThemselvesTakeLittle(t *testing.T) {
-	const entries = 4000 // of which each repeats a header of 60 KB
+	const entries = 4000 // each repeats a 60 KB header
 	long := make([]byte, 60_000)
 	lengths, prefixes := binary.AppendUvarint(nil, 60_001), binary.AppendUvarint(nil, 0)
 	for range entries - 1 {
@@ -283,7 +282,7 @@ func FuzzUnpack(f *testing.F) {
 		f.Add(byte(s.Codec), uint64(s.First), s.Count, s.Raw, s.Payload)
 	}
 	f.Add(byte(Zstd), uint64(1), uint32(1<<31), uint32(MaxRaw), []byte{0x28, 0xb5, 0x2f, 0xfd})
-	// Its first block says that it expands to more than its header does.
+	// Its first block claims to expand to more than its header states.
 	f.Add(byte(Zstd), uint64(11), uint32(5), uint32(625), []byte("(\xb5/\xfd@0q\x0120\x000"))
 	f.Add(byte(zstdFirst), uint64(1), uint32(1), uint32(MaxRaw), []byte{0x28, 0xb5, 0x2f, 0xfd})
 	f.Add(byte(zstdNext), uint64(1), uint32(1), uint32(1), []byte{1, 0, 0})

@@ -4,20 +4,18 @@ import (
 	"geomq/geo"
 )
 
-// holes is what one side of a link knows of offsets without an entry. Nobody
-// takes another's word for it: the source explains by its own, the sink believes
-// by its own.
+// holes is one side's knowledge of the offsets that have no entry. Neither side trusts the other: the source explains
+// holes from its own records, and the sink verifies them against its own.
 type holes struct {
-	// compacted says that any offset may be without an entry.
+	// compacted means that any offset may be a hole.
 	compacted bool
 	skipped   geo.Ranges // between epochs
 	deleted   Offsets
-	gaps      geo.Ranges // given up by the sink's operator
+	gaps      geo.Ranges // accepted as lost by the sink's operator
 }
 
-// explain takes the front of r apart into stretches that are known to be holes,
-// and why; left is what remains from the first offset on that no one explains,
-// and is empty if nothing remains. What lies behind it has not been looked at.
+// explain splits the front of r into known holes with their reasons. left is the rest of r from the first unexplained
+// offset, which is not examined further; it is empty if all of r is explained.
 func (h *holes) explain(r geo.Range) (known []Hole, left geo.Range) {
 	for left = r; left.Len() > 0; {
 		hole := h.front(left)
@@ -30,13 +28,13 @@ func (h *holes) explain(r geo.Range) (known []Hole, left geo.Range) {
 	return known, left
 }
 
-// covers tells whether all of r is known to be a hole.
+// covers reports whether all of r is known to be a hole.
 func (h *holes) covers(r geo.Range) bool {
 	_, left := h.explain(r)
 	return left.Len() == 0
 }
 
-// front is the longest hole that begins where r does and ends within it.
+// front returns the longest hole that is a prefix of r.
 func (h *holes) front(r geo.Range) Hole {
 	if h.compacted {
 		return Hole{First: r.First, Last: r.Last, Why: WhyCompacted}
@@ -51,8 +49,7 @@ func (h *holes) front(r geo.Range) Hole {
 	return Hole{First: s.First, Last: s.Last, Why: WhyAccepted}
 }
 
-// from is the stretch of set that begins where r does, within r; empty if none
-// does.
+// from returns the prefix of r that is in set, which may be empty.
 func from(set geo.Ranges, r geo.Range) geo.Range {
 	for _, s := range set {
 		if s.Contains(r.First) {
@@ -62,15 +59,14 @@ func from(set geo.Ranges, r geo.Range) geo.Range {
 	return geo.Range{First: r.First, Last: r.First - 1}
 }
 
-// add takes in a deletion.
+// add records a deletion.
 func (h *holes) add(d *geo.Deletion) {
 	for _, o := range d.Offsets {
 		h.deleted.add(o)
 	}
 }
 
-// count is how many offsets of r are known to hold no entry, but for what is
-// compacted.
+// count returns how many offsets of r are known holes, ignoring compaction.
 func (h *holes) count(r geo.Range) uint64 {
 	sure := h.skipped
 	for _, gap := range h.gaps {

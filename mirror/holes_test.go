@@ -13,8 +13,7 @@ import (
 	"geomq/geo"
 )
 
-// matched waits until the replica has all that its origin has: entries, holes,
-// epochs, deletions, seals.
+// matched waits until the replica equals its origin in entries, holes, epochs, deletions and seals.
 func (w *world) matched() {
 	w.t.Helper()
 	w.recorded()
@@ -51,7 +50,7 @@ func (w *world) recorded() {
 	})
 }
 
-// unsealed names a whole block of origin's that replica has no equal seal of.
+// unsealed describes a complete block of origin for which replica has no matching seal.
 func unsealed(origin, replica *memLog) string {
 	skipped := origin.table().Skipped()
 	want, seals := map[geo.Block]geo.Seal{}, map[geo.Block]geo.Seal{}
@@ -93,7 +92,7 @@ func TestAnEpochThatBeginsWhileStreamingIsTakenOver(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		w.origin.publish(w.rand, 1500)
 		w.matched()
-		w.origin.reopen(1500, 12_000) // nothing was lost, but nobody could know
+		w.origin.reopen(1500, 12_000) // nothing was lost, but the origin could not know that
 		w.origin.publish(w.rand, 1500)
 		w.matched()
 		if got := w.replica().ledger(); len(got) != 0 {
@@ -112,7 +111,7 @@ func TestAnEpochWithoutEntriesReachesTheReplica(t *testing.T) {
 		w.matched()
 		w.origin.reopen(10, 12_000)
 		w.matched()
-		w.restartLink() // no entry is awaited where both logs end in a hole
+		w.restartLink() // the handshake must not wait for an entry if both logs end in a hole
 		w.within(200*time.Millisecond, func() string {
 			if w.link.Status().State != StateStreaming {
 				return "the link does not stream"
@@ -128,10 +127,10 @@ func TestADeletionWaitsForTheEntriesItNames(t *testing.T) {
 		w.origin.publish(w.rand, 100)
 	}, func(w *world) {
 		time.Sleep(100 * time.Millisecond)
-		w.origin.withdraw(true, 50, 99) // both are on their way into the replica
+		w.origin.withdraw(true, 50, 99) // both are in flight to the replica
 		time.Sleep(1500 * time.Millisecond)
 		if end := w.replica().end(); end != 0 {
-			t.Fatalf("the replica ends at %d: nothing is under way", end)
+			t.Fatalf("the replica ends at %d: nothing is in flight", end)
 		}
 		w.matched()
 		if n := w.link.Status().Sessions; n != 1 {
@@ -150,7 +149,7 @@ func TestWhatAnEpochLeavesBehindGoesToTheLedger(t *testing.T) {
 		w.stopLink()
 		<-w.linkDone
 		lost := w.origin.at(2000)
-		w.origin.reopen(1990, 20_000) // the replica can't be reached, and has 1991…3000
+		w.origin.reopen(1990, 20_000) // the replica is unreachable and has 1991…3000
 		w.origin.publish(w.rand, 2000)
 		w.startLink()
 		w.matched()
@@ -159,7 +158,7 @@ func TestWhatAnEpochLeavesBehindGoesToTheLedger(t *testing.T) {
 			t.Errorf("%d entries are in the ledger", len(got))
 		}
 		if e := w.replica().retired[9]; !sameEntry(&e, &lost) {
-			t.Error("the ledger has another entry than the replica had")
+			t.Error("the ledger entry differs from the one that the replica had")
 		}
 	})
 }
@@ -206,7 +205,7 @@ func TestDeletedEntriesGoAndTheirBlocksStayProved(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		w.origin.publish(w.rand, 500)
 		w.caughtUp()
-		w.origin.withdraw(true, 1, 2, 300) // had by the replica
+		w.origin.withdraw(true, 1, 2, 300) // already replicated
 		w.origin.withdraw(true, 500)       // its last entry
 		w.matched()
 		w.origin.publish(w.rand, 2000)
@@ -214,8 +213,8 @@ func TestDeletedEntriesGoAndTheirBlocksStayProved(t *testing.T) {
 		w.stopLink()
 		<-w.linkDone
 		w.origin.publish(w.rand, 1000)
-		w.origin.withdraw(true, 2400, 2401, 2600) // partly had
-		w.origin.withdraw(true, 3100, 3499, 3500) // not had, and the log's end
+		w.origin.withdraw(true, 2400, 2401, 2600) // partly replicated
+		w.origin.withdraw(true, 3100, 3499, 3500) // not replicated, and at the log's end
 		w.startLink()
 		w.matched()
 		if s := w.link.Status(); s.Refused[CauseGap]+s.Refused[CauseConflict] > 0 {
@@ -227,7 +226,7 @@ func TestDeletedEntriesGoAndTheirBlocksStayProved(t *testing.T) {
 func TestAReplicaMadeBehindDeletionsHasThemToo(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.origin.publish(w.rand, 3000)
-		for o := geo.Offset(1); o < 3000; o += 10 { // more than one answer holds
+		for o := geo.Offset(1); o < 3000; o += 10 { // more than one page
 			w.origin.withdraw(true, o)
 		}
 	}, func(w *world) {
@@ -238,7 +237,7 @@ func TestAReplicaMadeBehindDeletionsHasThemToo(t *testing.T) {
 	})
 }
 
-// TestADeletionThatIsRecordedButNotCarriedOut: the origin died between the two.
+// The origin crashed between recording a deletion and executing it.
 func TestADeletionThatIsRecordedButNotCarriedOut(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.origin.publish(w.rand, 100)
@@ -247,11 +246,11 @@ func TestADeletionThatIsRecordedButNotCarriedOut(t *testing.T) {
 		w.caughtUp()
 		for _, o := range []geo.Offset{40, 41, 60} {
 			if e := w.replica().at(o); e.Subject != nil {
-				t.Errorf("the deleted entry at %d is shown", o)
+				t.Errorf("the deleted entry at %d is visible", o)
 			}
 			w.replica().mu.Lock()
 			if _, ok := w.replica().shown[o]; ok {
-				t.Errorf("the deleted entry at %d was shown for a while", o)
+				t.Errorf("the deleted entry at %d was briefly visible", o)
 			}
 			w.replica().mu.Unlock()
 		}
@@ -289,8 +288,8 @@ func TestWhatAPowerCutBringsBackIsTakenOutAgain(t *testing.T) {
 	})
 }
 
-// What a session that made holes had on its way when it was broken off comes in while
-// the next one looks: that is no entry of an earlier life, and nothing for a ledger.
+// Fillers of an interrupted session may arrive while the next session inspects the replica. They are not orphaned
+// entries and must not go to the ledger.
 func TestFillersThatComeInLateAreNoEntries(t *testing.T) {
 	inWorld(t, func(w *world) { w.origin.publish(w.rand, 100) }, func(w *world) {
 		w.caughtUp()
@@ -363,8 +362,7 @@ func TestACompactedControlLogIsFollowed(t *testing.T) {
 	})
 }
 
-// TestAnEpochOfAControlLogIsNotTakenForCompaction: the replica would have the new epoch's
-// entries, and know nothing of the epoch.
+// Otherwise the replica would have the new epoch's entries without knowing the epoch.
 func TestAnEpochOfAControlLogIsNotTakenForCompaction(t *testing.T) {
 	inWorld(t, control, func(w *world) {
 		w.origin.publish(w.rand, 20)
@@ -399,16 +397,15 @@ func TestADeletionThatFailsIsToldAndTriedAgain(t *testing.T) {
 		w.origin.publish(w.rand, 10)
 		time.Sleep(5 * time.Second)
 		if n := w.link.Status().Refused[CauseLocal]; n == 0 {
-			t.Error("nobody hears that a deletion fails")
+			t.Error("the failed deletion was not reported")
 		}
 		failing.Store(false)
 		w.matched()
 	})
 }
 
-// TestWhateverHappensToTheLogTheReplicaIsTheOrigin runs random schedules of
-// deletions, new epochs and power cuts on a path with faults. -chaos.seed runs one
-// again.
+// TestReplicaMatchesOriginUnderLogFaults runs random schedules of deletions, new epochs and power cuts over a faulty
+// network. -chaos.seed replays one.
 func TestWhateverHappensToTheLogTheReplicaIsTheOrigin(t *testing.T) {
 	t.Parallel()
 	ledgers := 0
@@ -424,7 +421,7 @@ func TestWhateverHappensToTheLogTheReplicaIsTheOrigin(t *testing.T) {
 	}
 	t.Logf("%d entries went to ledgers", ledgers)
 	if *chaosSeed == 0 && ledgers == 0 {
-		t.Error("no schedule retired an entry: the epochs don't bite")
+		t.Error("no schedule retired an entry: the epochs have no effect")
 	}
 }
 
@@ -460,8 +457,7 @@ func upheaval(t *testing.T, seed uint64) (ledger int) {
 			w.origin.remove(d.Offsets...)
 		}
 		w.recorded()
-		// Entries that came back while as many others were taken out half way are
-		// found when a session begins behind both.
+		// If some entries reappeared while as many others were half removed, only a later session detects them.
 		w.restartLink()
 		w.streaming()
 		w.matched()
@@ -481,7 +477,7 @@ func upheaval(t *testing.T, seed uint64) (ledger int) {
 	return ledger
 }
 
-// deed is what befalls the log itself, at its origin or in the replica.
+// mutateLog applies a random deletion, new epoch or power cut.
 func deed(w *world, r *rand.Rand) {
 	end := w.origin.end()
 	switch r.IntN(4) {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// TestAnIdleLinkDoesNotGrow lets a link idle for two hours of fake time.
+// The link is idle for two hours of fake time.
 func TestAnIdleLinkDoesNotGrow(t *testing.T) {
 	inWorld(t, func(w *world) { w.origin.publish(w.rand, 3000) }, func(w *world) {
 		w.caughtUp()
@@ -21,7 +21,7 @@ func TestAnIdleLinkDoesNotGrow(t *testing.T) {
 		if got := runtime.NumGoroutine(); got > goroutines {
 			t.Errorf("%d goroutines, before it were %d", got, goroutines)
 		}
-		// Both sides, the Sealer and the stand-ins for broker and network.
+		// This includes both sides, the Sealer, and the fake broker and network.
 		if each := (heapTotal() - began) / 7200; each > 16<<10 {
 			t.Errorf("%d bytes are allocated per heartbeat", each)
 		}

@@ -9,43 +9,40 @@ import (
 	"geomq/geo/entry"
 )
 
-// Errors that implementations of the interfaces below return for the runners to
-// act on.
+// Errors that implementations of the interfaces below return, and that links and sources act on.
 var (
-	// ErrNoLog says that this cluster does not hold the log (yet).
+	// ErrNoLog indicates that this cluster does not hold the log (yet).
 	ErrNoLog = errors.New("no such log here")
-	// ErrFenced says that an append was refused because the replica's end is
-	// not where the appender thought. The session ends; the next one begins
-	// from the replica's own end.
-	ErrFenced = errors.New("the replica's end is elsewhere")
-	// ErrStream says that a replica's stream exists and can't be one, or can't
-	// be made. The link halts until a person has changed something.
-	ErrStream = errors.New("unfit stream")
-	// ErrSealed says that a block has another seal than the one to be kept. The
-	// link halts: either the origin's history or the replica's is not the log's.
-	ErrSealed = errors.New("block is sealed otherwise")
-	// ErrNoSource says that nothing in the holder's region answers for links.
+	// ErrFenced indicates that an append was rejected because the replica's last offset is not the expected one. The
+	// session ends, and the next one resumes at the replica's actual end.
+	ErrFenced = errors.New("the replica ends at an unexpected offset")
+	// ErrStream indicates that a replica's stream cannot be created, or exists and is unusable as a replica. The link
+	// halts until an operator intervenes.
+	ErrStream = errors.New("unusable stream")
+	// ErrSealed indicates that a block already has a different seal. The link halts, because origin and replica have
+	// diverged.
+	ErrSealed = errors.New("block already has a different seal")
+	// ErrNoSource indicates that no source is listening in the holder's region.
 	ErrNoSource = errors.New("no source answers")
 )
 
-// Reader gives a log's entries in ascending order of offsets.
+// Reader returns a log's entries in offset order.
 type Reader interface {
-	// Next waits until there is at least one entry and returns all that have
-	// arrived. They are valid until the following call. A context that ends
-	// makes it return the context's error, and loses nothing.
+	// Next blocks until at least one entry is available and returns all available entries. They are valid until the
+	// next call. If ctx is cancelled, Next returns its error and loses no entries.
 	Next(ctx context.Context) ([]entry.Entry, error)
 	Close() error
 }
 
-// HeldLog is a CommitLog in this cluster, origin's or replica's, to read from.
+// HeldLog is a readable CommitLog in this cluster, either origin or replica.
 type HeldLog interface {
 	Extent(ctx context.Context) (geo.Extent, error)
-	// Read starts at from, or at the first offset behind it that exists.
+	// Read starts at the first existing offset at or after from.
 	Read(ctx context.Context, from geo.Offset) (Reader, error)
-	// Seals returns the seals kept here of the blocks first to last, ascending.
+	// Seals returns the stored seals of blocks first to last, in ascending order.
 	Seals(ctx context.Context, first, last geo.Block) ([]geo.Seal, error)
-	// Deletions returns what is recorded here of entries that the origin removed
-	// on purpose: those with numbers above after, ascending, at most 256.
+	// Deletions returns up to 256 records of entries that the origin deleted, with numbers above after, in ascending
+	// order.
 	Deletions(ctx context.Context, after uint64) ([]geo.Deletion, error)
 }
 
@@ -55,59 +52,54 @@ type Holder interface {
 	Held(ctx context.Context, log geo.CommitLog) (HeldLog, error)
 }
 
-// SealedLog is a CommitLog whose seals are kept here.
+// SealedLog is a CommitLog whose seals are stored in this cluster.
 type SealedLog interface {
 	HeldLog
-	// Unsealed is the first block without a seal here.
+	// Unsealed returns the first block without a stored seal.
 	Unsealed(ctx context.Context) (geo.Block, error)
-	// PutSeal keeps a seal for good. It is idempotent, and returns ErrSealed if
-	// the block has another seal already.
+	// PutSeal stores a seal permanently. It is idempotent, and returns ErrSealed if the block already has a different
+	// seal.
 	PutSeal(ctx context.Context, seal geo.Seal) error
 }
 
-// OriginLog is a CommitLog of this region, to seal.
+// OriginLog is a CommitLog that this region writes and seals.
 type OriginLog interface {
 	SealedLog
-	// DropSeals removes the seals of blocks that end behind last.
+	// DropSeals removes the seals of blocks that end after last.
 	DropSeals(ctx context.Context, last geo.Offset) error
 	// TrimSeals removes the seals of blocks that end before first.
 	TrimSeals(ctx context.Context, first geo.Offset) error
 }
 
-// Replica is a CommitLog of another region in this cluster, to write to.
+// Replica is the writable local copy of another region's CommitLog.
 type Replica interface {
 	SealedLog
-	// Append opens the way in behind last, which must be the replica's end.
-	// applied is called from one goroutine with each new end of the replica.
+	// Append returns an Appender that writes after last, which must be the replica's last offset. applied is called
+	// from a single goroutine with each new last offset.
 	Append(ctx context.Context, last geo.Offset, applied func(geo.Offset)) (Appender, error)
-	// Trim removes what lies before first.
+	// Trim removes the entries before first.
 	Trim(ctx context.Context, first geo.Offset) error
-	// SetEpochs records a table that extends the one known here.
+	// SetEpochs stores an epoch table that extends the current one.
 	SetEpochs(ctx context.Context, epochs geo.Epochs) error
-	// Retire takes entries out of the replica that are no longer part of the log:
-	// it keeps them in the ledger first and removes them then. Doing it again
-	// changes nothing.
+	// Retire moves entries that are no longer part of the log to the ledger, and then removes them from the replica. It
+	// is idempotent.
 	Retire(ctx context.Context, r geo.Range, reason string) error
-	// DropSeals removes the seals of blocks that end behind last.
+	// DropSeals removes the seals of blocks that end after last.
 	DropSeals(ctx context.Context, last geo.Offset) error
-	// Delete removes the entries that d names, as far as they are there, and
-	// records d then. Doing it again changes nothing.
+	// Delete removes the entries that d names, if present, and then records d. It is idempotent.
 	Delete(ctx context.Context, d geo.Deletion) error
-	// Gaps are the offsets that an operator has given up for this replica.
+	// Gaps returns the offsets that an operator has accepted as lost for this replica.
 	Gaps(ctx context.Context) (geo.Ranges, error)
 }
 
 // Appender appends to a replica.
 type Appender interface {
-	// Append hands consecutive entries to the broker and returns before they
-	// are applied; it blocks while too much is under way. more says that
-	// further entries will follow at once. The entries may be used again when
-	// it returns.
+	// Append sends consecutive entries to the broker and returns before they are applied. It blocks while too much is
+	// in flight. more indicates that further entries follow immediately. The caller may reuse entries when it returns.
 	Append(ctx context.Context, entries []entry.Entry, more bool) error
-	// Skip makes the offsets behind the last one handed over, up to through, ones
-	// without an entry. It returns when they are.
+	// Skip turns the offsets after the last appended entry, up to through, into holes, and waits until that is done.
 	Skip(ctx context.Context, through geo.Offset) error
-	// Done is closed when the appender has failed; Err says why.
+	// Done is closed when the appender has failed; Err returns the reason.
 	Done() <-chan struct{}
 	Err() error
 	Close() error
@@ -115,36 +107,33 @@ type Appender interface {
 
 // Replicas opens this cluster's replicas for sinks.
 type Replicas interface {
-	// Open returns ErrNoLog if there is no replica yet. It makes holes of what an
-	// Appender that was broken off has left where holes were to be.
+	// Open returns ErrNoLog if there is no replica yet. It removes the placeholders that an interrupted Appender left
+	// at offsets that should be holes.
 	Open(ctx context.Context, log geo.CommitLog) (Replica, error)
-	// Create makes a replica whose first offset will be first.
+	// Create creates a replica whose first offset will be first.
 	Create(ctx context.Context, log geo.CommitLog, first geo.Offset, epochs geo.Epochs) (Replica, error)
 }
 
-// Conn carries the messages of one session, in order. Messages may be lost only
-// together with the connection or as a whole; the protocol notices both.
+// Conn carries the messages of one session in order. It may lose the connection or whole messages, but not parts of
+// one; the protocol detects both.
 type Conn interface {
 	// Send may keep data until the peer has received it.
 	Send(ctx context.Context, data []byte) error
-	// Receive returns a message that the caller owns. It returns ErrNoSource
-	// where a Hello found nobody to answer it.
+	// Receive returns a message that the caller owns. It returns ErrNoSource if the Hello had no responder.
 	Receive(ctx context.Context) ([]byte, error)
 	Close() error
 }
 
-// Asker carries an Ask to any source of a region and brings its answer back. It
-// returns ErrNoSource where nobody there answers asks.
+// Asker sends an Ask to any source of a region and returns the reply. It returns ErrNoSource if there is no responder.
 type Asker interface {
 	Ask(ctx context.Context, to geo.Region, request []byte) ([]byte, error)
 }
 
-// RoundTripper is a Conn that knows how long the way to the peer's broker and
-// back took when it was opened.
+// RoundTripper is a Conn that reports the round-trip time to the peer's broker, measured when it was opened.
 type RoundTripper interface{ RoundTrip() time.Duration }
 
-// Counter is a Conn that knows how many bytes have come over it, those of messages that
-// are not whole yet included. Without it a message that takes long is silence.
+// Counter is a Conn that reports the bytes received, including those of incomplete messages. Without it, a slow message
+// is indistinguishable from an unresponsive peer.
 type Counter interface{ Came() uint64 }
 
 // Dialer opens a Conn into another region and sends the first message on it.

@@ -14,54 +14,52 @@ import (
 	"geomq/mirror/holders"
 )
 
-// A handshake times out after quickAnswer, or twice the duration of the last one, so that a link
-// recovers soon after a partition heals. The path may have become slower, so every patientTry-th
-// attempt waits for the full heartbeat timeout. That is only every rareTry-th once a handshake has
-// succeeded, because a path that heals during a long attempt is only found by the next.
+// A handshake times out after handshakeTimeout, or twice the duration of the last one, so that a link recovers soon
+// after a partition heals. The path may have become slower, so one attempt in longAttemptEvery waits for the full
+// heartbeat timeout. That drops to one in rareLongAttemptEvery once a handshake has succeeded, because a path that
+// heals during a long attempt is only found by the next.
 const (
 	quickAnswer = 800 * time.Millisecond
 	patientTry  = 4
 	rareTry     = 16
 )
 
-// LinkConfig says what a Link pulls and how.
+// LinkConfig configures a Link.
 type LinkConfig struct {
 	Log geo.CommitLog
-	// Holders are the regions to pull from. The first is the log's origin, which
-	// is preferred; the others are used while it can't be pulled from.
+	// Holders are the regions to pull from. The first is the log's origin, which is preferred; the others are used
+	// while it is unavailable.
 	Holders []geo.Region
-	// NoOrigin says that the origin is not among Holders: all are equal.
+	// NoOrigin indicates that Holders does not include the origin, so none is preferred.
 	NoOrigin bool
-	// Asker carries the asks that choose a holder; without it only the first
-	// holder is used.
+	// Asker sends the queries for holder selection. If it is nil, only the first holder is used.
 	Asker Asker
-	// Admission is shared by the links of a node; nil: the link never waits for others.
+	// Admission is shared by the links of a node. If it is nil, connection attempts are not limited.
 	Admission *Admission
-	// Until ends Run once the replica has reached it; 0 is never.
+	// Until, if not 0, makes Run return once the replica has reached this offset.
 	Until     geo.Offset
-	To        geo.Region // our own
+	To        geo.Region // the local region
 	Dialer    Dialer
 	Replicas  Replicas
 	MaxEntry  int64  // bytes of header and body that the replica can hold; 0: unknown
-	Credit    uint64 // uncompressed bytes under way at most
+	Credit    uint64 // maximum uncompressed bytes in flight
 	Frame     int    // uncompressed bytes per frame
 	Codec     Codec
 	Heartbeat time.Duration
 	Logger    *slog.Logger
 }
 
-// Link pulls one CommitLog from one holder at a time into one local replica, in
-// sessions that follow each other until Run's context ends. Each session begins
-// from the replica's own end, so that nothing has to be remembered in between,
-// and it makes no difference whether the next one is with the same holder.
+// Link pulls one CommitLog into one local replica, from one holder at a time, in consecutive sessions until Run's
+// context is cancelled. Each session resumes at the replica's end, so it needs no state from earlier sessions and may
+// use a different holder.
 type Link struct {
 	cfg   LinkConfig
 	stats stats
-	tries map[geo.Region]*tries // used by one session after the other, as the next
-	clock dedupe.Clock          // the origin's
+	tries map[geo.Region]*tries // tries and clock are used by one session at a time
+	clock dedupe.Clock          // estimate of the origin's clock
 
-	mu     sync.Mutex // guards what follows
-	broken *geo.Seal  // that the replica's block is not equal to
+	mu     sync.Mutex // guards the fields below
+	broken *geo.Seal  // a seal that the replica's block does not match
 	status LinkStatus
 	tuning Tuning
 	meter  meter
@@ -69,16 +67,15 @@ type Link struct {
 	choice choice
 	stood  bool      // Applied is known
 	ends   ends      // of the log's origin
-	shut   time.Time // when the origin said that it has yet to open the log; zero: it serves it, or nobody knows
+	shut   time.Time // when the origin reported that it is recovering the log; zero if it is ready or unknown
 
-	retuned chan struct{} // closed when a session needs other settings
+	retuned chan struct{} // closed when the session must restart with new settings
 	payer   payer
 
-	opens chan struct{} // capacity 1: the origin was shut, and serves the log now
+	opens chan struct{} // capacity 1: signals that the origin has finished recovery
 }
 
-// NewLink returns a Link for Run. A heartbeat outside of 50 ms to 30 s is brought
-// to the nearer end.
+// NewLink returns a Link that is ready to Run. The heartbeat is clamped to between 50 ms and 30 s.
 func NewLink(cfg LinkConfig) *Link {
 	cfg.Heartbeat = min(max(cfg.Heartbeat, minHeartbeat), maxHeartbeat)
 	l := &Link{cfg: cfg, tries: make(map[geo.Region]*tries), opens: make(chan struct{}, 1), retuned: make(chan struct{})}
@@ -87,15 +84,15 @@ func NewLink(cfg LinkConfig) *Link {
 	return l
 }
 
-// Run pulls until ctx ends or the replica has reached LinkConfig.Until, and
-// returns nil then. It may be called again, by one goroutine at a time.
+// Run replicates until ctx is cancelled or the replica has reached LinkConfig.Until, and then returns nil. It may be
+// called again, but not concurrently.
 func (l *Link) Run(ctx context.Context) error {
 	defer l.note(StateClosed, "", "")
 	newLinkRun(l).loop(ctx)
 	return nil
 }
 
-// session runs one session to its end. stood hears where the replica stands, admitted when it dials.
+// session runs one session. It calls stood with the replica's state, and admitted before it dials.
 func (l *Link) session(ctx context.Context, path *path, stood func(Stand), admitted func()) End {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -104,15 +101,15 @@ func (l *Link) session(ctx context.Context, path *path, stood func(Stand), admit
 		return End{Cause: localCause(err), Text: err.Error()}
 	}
 	stood(stand)
-	if path.holder == l.cfg.Holders[0] && l.Shut() { // hundreds of links may wait so: a try costs both sides a connection
-		return End{Cause: CauseLocal, Text: fmt.Sprintf("%s has yet to open the log", path.holder)}
+	if path.holder == l.cfg.Holders[0] && l.Shut() { // hundreds of links may be waiting, and each attempt costs both sides a connection
+		return End{Cause: CauseLocal, Text: fmt.Sprintf("%s is still recovering the log", path.holder)}
 	}
 	if end := l.stillBroken(ctx, replica); end != nil {
 		return *end
 	}
 	try, err := l.cfg.Admission.admit(ctx, destination{holder: path.holder})
 	if err != nil {
-		return End{Cause: CauseDone, Text: "this node is closing"}
+		return End{Cause: CauseDone, Text: "this node is shutting down"}
 	}
 	defer try.end(false)
 	admitted()
@@ -131,8 +128,8 @@ func (l *Link) session(ctx context.Context, path *path, stood func(Stand), admit
 	return end
 }
 
-// stillBroken ends a session before it begins if the replica has a block that was
-// found not to be what its origin sealed: while it has, nothing is added to it.
+// checkCorrupt prevents a session from starting while the replica has a block that does not match the origin's seal, so
+// that nothing is appended to a corrupt replica.
 func (l *Link) stillBroken(ctx context.Context, replica Replica) *End {
 	l.mu.Lock()
 	seal := l.broken
@@ -149,9 +146,8 @@ func (l *Link) stillBroken(ctx context.Context, replica Replica) *End {
 	return nil
 }
 
-// prove compares a block of the replica with its seal, and says what is wrong.
-// proved is false, too, for a block that says nothing: begun, trimmed or given up
-// inside of it.
+// verify compares a block of the replica with its seal. proved is false without a failure if the block cannot be
+// verified, because the replica starts, was trimmed or has an accepted gap inside it.
 func (l *Link) prove(ctx context.Context, replica Replica, seal geo.Seal) (proved bool, failed *Failed) {
 	gaps, err := replica.Gaps(ctx)
 	if err != nil {
@@ -171,19 +167,19 @@ func (l *Link) prove(ctx context.Context, replica Replica, seal geo.Seal) (prove
 	return false, failed
 }
 
-// What an earlier session has on its way to the broker may come in late: a replica
-// that seems to hold too much is looked at again, up to lateLooks times.
+// Appends of an earlier session may reach the broker late. A replica that appears to have surplus entries is therefore
+// inspected again, up to maxRechecks times.
 const (
 	lateLooks = 5
 	latePause = 200 * time.Millisecond
 )
 
-// stand finds out where the replica stands, and opens it if there is one.
+// stand opens the replica, if there is one, and returns its state.
 func (l *Link) stand(ctx context.Context) (replica Replica, stand Stand, err error) {
-	for look := 0; ; look++ {
+	for i := 0; ; i++ {
 		last := stand.Last
 		replica, stand, err = l.look(ctx)
-		if err != nil || !stand.Surplus || look > 0 && stand.Last == last || look == lateLooks {
+		if err != nil || !stand.Surplus || i > 0 && stand.Last == last || i == lateLooks {
 			return replica, stand, err
 		}
 		select {
@@ -194,7 +190,7 @@ func (l *Link) stand(ctx context.Context) (replica Replica, stand Stand, err err
 	}
 }
 
-// look opens the replica, which removes what a session has left half made.
+// inspect opens the replica, which cleans up after an interrupted session.
 func (l *Link) look(ctx context.Context) (Replica, Stand, error) {
 	replica, err := l.cfg.Replicas.Open(ctx, l.cfg.Log)
 	if errors.Is(err, ErrNoLog) {
@@ -207,9 +203,9 @@ func (l *Link) look(ctx context.Context) (Replica, Stand, error) {
 	return replica, stand, err
 }
 
-// tries remember how a holder answered the sessions before.
+// attempts records how a holder responded to earlier sessions.
 type tries struct {
-	unanswered int           // in a row without a Welcome
+	unanswered int           // consecutive attempts without a Welcome
 	handshake  time.Duration // of the last Welcome; zero if there was none
 	pace       pace          // of the path
 }
@@ -221,8 +217,7 @@ func (l *Link) triesOf(holder geo.Region) *tries {
 	return l.tries[holder]
 }
 
-// patience is how long this try waits for a Welcome; full is how long a peer may
-// be silent.
+// timeout returns how long this attempt waits for a Welcome. full is the heartbeat timeout.
 func (t *tries) patience(full time.Duration) time.Duration {
 	every := patientTry
 	if t.handshake > 0 {
@@ -234,7 +229,7 @@ func (t *tries) patience(full time.Duration) time.Duration {
 	return min(max(quickAnswer, 2*t.handshake), full)
 }
 
-// answered takes note of how long the Welcome took, 0 if none came.
+// answered records the latency of the Welcome, or 0 if none arrived.
 func (t *tries) answered(took time.Duration) {
 	if took == 0 {
 		t.unanswered++
@@ -243,7 +238,7 @@ func (t *tries) answered(took time.Duration) {
 	t.unanswered, t.handshake = 0, took
 }
 
-// localCause is the cause of an error of this cluster's own broker.
+// localCause returns the Cause for an error of the local broker.
 func localCause(err error) Cause {
 	switch {
 	case errors.Is(err, ErrFenced):
@@ -256,7 +251,7 @@ func localCause(err error) Cause {
 	return CauseLocal
 }
 
-// classOf says what the end of a session for c means for the choice of a holder.
+// classOf maps a Cause to its class for holder selection.
 func classOf(c Cause) holders.Class {
 	switch c {
 	case CauseLocal, CauseFenced:

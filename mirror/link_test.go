@@ -95,7 +95,7 @@ func TestCreditBoundsWhatIsUnderWay(t *testing.T) {
 		w.equal()
 	})
 	if most > 100_000 || most < 80_000 {
-		t.Errorf("%d uncompressed bytes were under way, the credit is 100,000", most)
+		t.Errorf("%d uncompressed bytes were in flight, the credit is 100,000", most)
 	}
 }
 
@@ -149,7 +149,7 @@ func TestABlackHoleEndsTheSessionAndHealsFast(t *testing.T) {
 					time.Sleep(length - time.Since(began))
 					w.net.set(func() { w.net.hole, w.net.jam = false, false })
 					limit := time.Second
-					if length == time.Minute { // one of its rare patient tries may be under way
+					if length == time.Minute { // one of the rare long attempts may be in flight
 						limit = 3500 * time.Millisecond
 					}
 					w.within(limit, w.behind)
@@ -180,7 +180,7 @@ func TestASlowPathIsServedInTheEnd(t *testing.T) {
 		w.origin.publish(w.rand, 100)
 		w.within(4*time.Second, w.behind)
 		if n := w.link.Status().Sessions; n != 2 {
-			t.Errorf("%d sessions, want 2: what one try has learnt serves the next", n)
+			t.Errorf("%d sessions, want 2: the measured handshake time must carry over", n)
 		}
 	})
 }
@@ -203,7 +203,7 @@ func TestALinkThatRetentionOvertookHaltsAndDoesNotJump(t *testing.T) {
 		}
 		time.Sleep(20 * time.Second)
 		if w.replica().end() != 100 || w.link.Status().State != StateHalted {
-			t.Errorf("the replica went on to %d, %s", w.replica().end(), w.link.Status().State)
+			t.Errorf("the replica continued to %d, %s", w.replica().end(), w.link.Status().State)
 		}
 	})
 }
@@ -241,7 +241,7 @@ func TestAnUnexplainedHoleHaltsTheLink(t *testing.T) {
 		w.origin.publish(w.rand, 2000)
 		w.within(5*time.Second, func() string {
 			if !strings.Contains(w.sealer.Problem(), "offsets 50 of") {
-				return "the sealer does not tell of the hole"
+				return "the sealer does not report the hole"
 			}
 			return ""
 		})
@@ -269,13 +269,12 @@ func TestAReplicaAheadOfItsHolderHalts(t *testing.T) {
 	})
 }
 
-// TestAnOriginShowsLateWhatItHas: the broker that leads a log may store entries later than the
-// one that they are read from. Nobody is to repair anything then.
+// A log's leader may store entries later than the broker from which they are read. That must not halt the link.
 func TestAnOriginShowsLateWhatItHas(t *testing.T) {
 	inWorld(t, func(w *world) { w.origin.publish(w.rand, 100) }, func(w *world) {
 		w.caughtUp()
 		time.Sleep(1500 * time.Millisecond)
-		for _, again := range []bool{false, true} { // for a session that goes on, and one that begins
+		for _, again := range []bool{false, true} { // for a running session and for a new one
 			w.origin.change(func() { w.origin.last = 90 })
 			if again {
 				w.stopLink()
@@ -313,14 +312,14 @@ func TestAnotherEntryAtTheReplicasEndIsFoundAtTheHandshake(t *testing.T) {
 		w.startLink()
 		w.halted(CauseConflict)
 		if w.replica().end() != 100 {
-			t.Errorf("entries were put behind a forged one, up to %d", w.replica().end())
+			t.Errorf("entries were appended after a forged one, up to %d", w.replica().end())
 		}
 	})
 }
 
 func TestAnotherEntryInsideABlockIsFoundByItsSeal(t *testing.T) {
 	inWorld(t, func(w *world) { w.origin.publish(w.rand, 2000) }, func(w *world) {
-		w.within(900*time.Millisecond, w.behind) // before the first seals come
+		w.within(900*time.Millisecond, w.behind) // before the first seals arrive
 		w.stopLink()
 		<-w.linkDone
 		if len(w.replica().copySeals()) != 0 {
@@ -332,7 +331,7 @@ func TestAnotherEntryInsideABlockIsFoundByItsSeal(t *testing.T) {
 		if !strings.Contains(s.Reason, "1…1024") || len(w.replica().copySeals()) != 0 {
 			t.Errorf("%s", s.Reason)
 		}
-		// Ends and epochs agree at every handshake; still nothing may be added.
+		// Ends and epochs agree at every handshake, but nothing may be appended.
 		end, sessions := w.replica().end(), s.Sessions
 		w.origin.publish(w.rand, 100)
 		time.Sleep(30 * time.Second)
@@ -342,7 +341,7 @@ func TestAnotherEntryInsideABlockIsFoundByItsSeal(t *testing.T) {
 	})
 }
 
-// forge makes the entry at offset another one.
+// forge modifies the entry at offset.
 func forge(l *memLog, offset geo.Offset) {
 	l.change(func() {
 		e := l.entries[offset]
@@ -354,7 +353,7 @@ func forge(l *memLog, offset geo.Offset) {
 func TestSealsThatComeLateAreCheckedByReadingTheReplica(t *testing.T) {
 	inWorld(t, func(w *world) { w.origin.publish(w.rand, 3000) }, func(w *world) {
 		w.within(900*time.Millisecond, w.behind)
-		w.restartLink() // the sums of what has passed by are gone
+		w.restartLink() // discards the cached block sums
 		before := w.replica().began()
 		w.sealed()
 		if s := w.link.Status(); s.Seals != 2 {
@@ -414,7 +413,7 @@ func TestAnIdleLinkSendsOneBeatAndOneCreditPerHeartbeat(t *testing.T) {
 			}
 		})
 		if s := w.link.Status(); !s.Fresh || time.Since(s.HeadAt) > time.Second || s.Used != 0 {
-			t.Errorf("an idle link's head is of %s, fresh: %t, %d bytes under way", s.HeadAt, s.Fresh, s.Used)
+			t.Errorf("an idle link's head is from %s, fresh: %t, %d bytes in flight", s.HeadAt, s.Fresh, s.Used)
 		}
 	})
 }
@@ -438,7 +437,7 @@ func TestTheReplicaFollowsItsOriginsRetention(t *testing.T) {
 		w.equal()
 		w.within(5*time.Second, func() string {
 			if n := w.link.Status().Seals; n < 2 {
-				return fmt.Sprintf("%d seals proved behind the trimmed ones", n)
+				return fmt.Sprintf("%d seals verified after the trimmed ones", n)
 			}
 			return ""
 		})
@@ -484,7 +483,7 @@ func TestALogTooYoungForTheSinkIsAwaited(t *testing.T) {
 	})
 }
 
-// laggingLog tells where it ended a while ago, as StreamInfo does under load.
+// laggingLog returns a stale extent, as StreamInfo does under load.
 type laggingLog struct {
 	*memLog
 	lag time.Duration
@@ -515,7 +514,7 @@ func TestAnExtentThatComesLateIsNoLostTail(t *testing.T) {
 	})
 }
 
-// deafLog never answers.
+// hungLog never answers.
 type deafLog struct{ *memLog }
 
 func (l deafLog) Extent(ctx context.Context) (geo.Extent, error) {
@@ -626,7 +625,7 @@ func TestAppliedTimeIsThatOfAppliedEntries(t *testing.T) {
 		w.origin.publish(w.rand, 1)
 		time.Sleep(100 * time.Millisecond)
 		if got := w.link.Status().AppliedTime; got != first {
-			t.Errorf("an entry under way counts as applied: %d, want %d", got, first)
+			t.Errorf("an entry in flight counts as applied: %d, want %d", got, first)
 		}
 		w.caughtUp()
 		w.within(time.Second, func() string {

@@ -14,9 +14,8 @@ import (
 	"geomq/geo/entry"
 )
 
-// regions are a world in which the log has relays between its origin and the
-// link under test: each is a replica with a link of its own from the origin. It
-// carries sessions and asks.
+// regions is a world with relays between the origin and the link under test. Each relay is a replica with its own link
+// from the origin. It implements Dialer and Asker.
 type regions struct {
 	*world
 	relays map[geo.Region]*relay
@@ -24,7 +23,7 @@ type regions struct {
 	group  sync.WaitGroup
 
 	mu   sync.Mutex
-	dead map[geo.Region]bool // refuse whatever is sent to them
+	dead map[geo.Region]bool // regions that refuse all connections
 	asks map[geo.Region]int
 }
 
@@ -33,14 +32,13 @@ type relay struct {
 	name    geo.Region
 	cluster *memCluster
 	sources *Sources
-	net     *memNet // the way from the link under test to it
-	back    *memNet // its own way to the origin
+	net     *memNet // network from the link under test to the relay
+	back    *memNet // the relay's network to the origin
 	link    *Link
 	stop    context.CancelFunc
 }
 
-// withRelays runs test in fake time in a world of relays. setup sees the world
-// before anything runs.
+// withRelays runs test in fake time in a world with relays. setup is called before anything starts.
 func withRelays(t *testing.T, names []geo.Region, setup func(*regions), test func(*regions)) {
 	t.Helper()
 	var r *regions
@@ -93,7 +91,7 @@ func (r *regions) startRelay(relay *relay) {
 	}
 }
 
-// wayOf is what a relay dials and asks: the origin over a way of its own.
+// relayDialer is a relay's Dialer and Asker, with its own network to the origin.
 type wayOf struct {
 	*regions
 	from *relay
@@ -154,7 +152,7 @@ func (r *regions) askOver(ctx context.Context, to geo.Region, way *memNet, reque
 	return way.sources.Answer(ctx, request), nil
 }
 
-// kill ends a region: all its connections break, and it refuses new ones.
+// kill breaks all connections of a region and makes it refuse new ones.
 func (r *regions) kill(name geo.Region) {
 	r.mu.Lock()
 	r.dead[name] = true
@@ -173,7 +171,7 @@ func (r *regions) revive(name geo.Region) {
 	delete(r.dead, name)
 }
 
-// hole makes the way from the link under test to the origin a black hole.
+// hole black-holes the network from the link under test to the origin.
 func (r *regions) hole(on bool) { r.world.net.set(func() { r.world.net.hole = on }) }
 
 // from waits until the link streams from name.
@@ -187,7 +185,7 @@ func (r *regions) from(limit time.Duration, name geo.Region) {
 	})
 }
 
-// switched waits until the link has changed its holder n times in all.
+// switched waits until the link has switched holders n times in total.
 func (r *regions) switched(n uint64) {
 	r.t.Helper()
 	r.within(time.Second, func() string {
@@ -198,7 +196,7 @@ func (r *regions) switched(n uint64) {
 	})
 }
 
-// relayed waits until a relay has what the origin has.
+// relayed waits until a relay has caught up with the origin.
 func (r *regions) relayed(name geo.Region) {
 	r.t.Helper()
 	r.within(30*time.Second, func() string {
@@ -238,7 +236,7 @@ func TestACutToTheOriginIsBridgedByARelay(t *testing.T) {
 				}
 				time.Sleep(20 * time.Second)
 				r.world.net.set(func() { r.world.net.hole, r.world.net.jam = false, false })
-				r.from(6*time.Second, "us-east") // one of the patient asks may be under way
+				r.from(6*time.Second, "us-east") // a query with a long timeout may be in flight
 				r.switched(2)
 				if s := r.link.Status(); !s.Origin || s.Why != "" {
 					t.Errorf("from %s, %q", s.From, s.Why)
@@ -252,8 +250,8 @@ func TestACutToTheOriginIsBridgedByARelay(t *testing.T) {
 	}
 }
 
-// TestTheLastWordOfADeadOrigin outlives the sessions with others, and tells about how much
-// the origin took in until its next word was due.
+// The origin's last heartbeat survives sessions with other holders, and estimates how much the origin accepted until
+// the next one was due.
 func TestTheLastWordOfADeadOrigin(t *testing.T) {
 	withRelays(t, apSouth, nil, func(r *regions) {
 		r.caughtUp()
@@ -268,13 +266,13 @@ func TestTheLastWordOfADeadOrigin(t *testing.T) {
 		time.Sleep(time.Minute)
 		heard := r.link.Status().Heard
 		if age := died.Sub(heard.At); age < 0 || age > r.cfg.Heartbeat {
-			t.Errorf("it was heard last %s before it died", age)
+			t.Errorf("its last heartbeat was %s before it died", age)
 		}
 		if end := r.replica().end(); heard.Last+600 < end || heard.Last > end {
-			t.Errorf("its last word was %d, and it came to %d", heard.Last, end)
+			t.Errorf("its last heartbeat reported %d, and it reached %d", heard.Last, end)
 		}
 		if heard.Unheard < 400 || heard.Unheard > 700 || heard.Window != r.cfg.Heartbeat {
-			t.Errorf("it took 500 in a heartbeat, and is said to have taken %d in %s", heard.Unheard, heard.Window)
+			t.Errorf("it accepted 500 per heartbeat, but the estimate is %d in %s", heard.Unheard, heard.Window)
 		}
 	})
 }
@@ -332,7 +330,7 @@ func TestReplicasOfADeadOriginPullFromEachOtherUntilTheyAreEqual(t *testing.T) {
 					behind.set(func() { behind.hole = true })
 				}
 				r.origin.publish(r.rand, 500)
-				time.Sleep(500 * time.Millisecond) // nobody has noticed yet
+				time.Sleep(500 * time.Millisecond) // the partition has not been detected yet
 				a, b := r.replica().end(), south.cluster.held().end()
 				if a == b {
 					t.Fatalf("both end at %d", a)
@@ -359,18 +357,18 @@ func TestReplicasOfADeadOriginPullFromEachOtherUntilTheyAreEqual(t *testing.T) {
 	}
 }
 
-// quiet checks that two equal replicas leave each other in peace.
+// quiet checks that two equal replicas open no further sessions.
 func quiet(r *regions, south *relay) {
 	r.t.Helper()
 	time.Sleep(10 * time.Second)
 	before, other := r.link.Status().Sessions, south.link.Status().Sessions
 	time.Sleep(5 * time.Minute)
 	if s := r.link.Status(); s.Sessions != before || south.link.Status().Sessions != other {
-		r.t.Errorf("%d and %d sessions in five minutes of nothing", s.Sessions-before, south.link.Status().Sessions-other)
+		r.t.Errorf("%d and %d sessions in five idle minutes", s.Sessions-before, south.link.Status().Sessions-other)
 	}
 }
 
-// stuckHolder can stop giving entries, while it still tells where its log ends.
+// stuckHolder can stop returning entries while it still reports its extent.
 type stuckHolder struct {
 	Holder
 	stuck atomic.Bool
@@ -429,7 +427,7 @@ func TestAHolderThatStallsIsLeftForAnother(t *testing.T) {
 	})
 }
 
-// avoidedFor is for how long still the link leaves its origin alone.
+// avoidedFor returns how much longer the link avoids its origin.
 func avoidedFor(r *regions) time.Duration {
 	return max(time.Until(r.link.Status().Holders[0].AvoidedUntil), 0) + 3*time.Second
 }
@@ -443,7 +441,7 @@ func TestARelayWithAnOlderTableIsPassedOver(t *testing.T) {
 		for _, log := range []*memLog{r.origin, r.replica(), r.relays["sa-east"].cluster.held()} {
 			log.change(func() { log.epochs, log.last = longer, 12_000 })
 		}
-		r.relays["ap-south"].stop() // it hears of nothing any more
+		r.relays["ap-south"].stop() // it receives no further updates
 		r.kill("us-east")
 		r.from(2*time.Second, "sa-east")
 		time.Sleep(time.Minute)

@@ -10,21 +10,20 @@ import (
 	"geomq/geo"
 )
 
-// path is the way to the holder of one session. Nothing on it holds up the link:
-// dialling and closing a connection that is dead may take long, and goes on by
-// itself when the session is over.
+// path is the connection of one session to its holder. It never blocks the link: dialling or closing a dead connection
+// may take long, and continues in the background after the session has ended.
 type path struct {
 	dialer Dialer
 	holder geo.Region
 	log    *slog.Logger
 	start  time.Time       // of the link's run
-	group  *sync.WaitGroup // of what goes on by itself
-	heard  atomic.Int64    // when something came from the holder, counted from start; 0 is never
-	came   atomic.Uint64   // bytes that had come with the last whole message, or at the last Came
-	parts  atomic.Uint64   // heartbeats that brought a part of a long message
+	group  *sync.WaitGroup // tracks the background goroutines
+	heard  atomic.Int64    // when data last arrived, relative to start; 0 if never
+	came   atomic.Uint64   // bytes received as of the last complete message or call of Came
+	parts  atomic.Uint64   // heartbeat intervals in which part of a large message arrived
 }
 
-// partSize is more than any message takes that is not long, in bytes.
+// partSize exceeds the size of any small message, in bytes.
 const partSize = 1 << 10
 
 type dialled struct {
@@ -32,7 +31,7 @@ type dialled struct {
 	err  error
 }
 
-// open dials the holder and sends hello. It returns when ctx ends, at the latest.
+// open dials the holder and sends hello. It returns early if ctx is cancelled.
 func (p *path) open(ctx context.Context, hello []byte) (Conn, error) {
 	result := make(chan dialled, 1)
 	p.group.Go(func() {
@@ -48,7 +47,7 @@ func (p *path) open(ctx context.Context, hello []byte) (Conn, error) {
 	case <-ctx.Done():
 		p.group.Go(func() {
 			if d := <-result; d.err == nil {
-				_ = d.conn.Close() // nobody has used it
+				_ = d.conn.Close() // never used
 			}
 		})
 		return nil, ctx.Err()
@@ -57,7 +56,7 @@ func (p *path) open(ctx context.Context, hello []byte) (Conn, error) {
 
 func (p *path) hear() { p.heard.Store(int64(time.Since(p.start))) }
 
-// pathConn takes note of when the holder is heard.
+// pathConn records when data arrives from the holder.
 type pathConn struct {
 	Conn
 	path *path
@@ -72,7 +71,7 @@ func (c *pathConn) Receive(ctx context.Context) ([]byte, error) {
 	return data, err
 }
 
-// Came is 0 where the connection does not count.
+// Came returns 0 if the connection is not a Counter.
 func (c *pathConn) Came() uint64 {
 	came := c.count()
 	if came > c.path.came.Swap(came)+partSize {
@@ -89,7 +88,7 @@ func (c *pathConn) count() uint64 {
 	return 0
 }
 
-// RoundTrip is 0 where the connection does not know.
+// RoundTrip returns 0 if the connection is not a RoundTripper.
 func (c *pathConn) RoundTrip() time.Duration {
 	if timed, ok := c.Conn.(RoundTripper); ok {
 		return timed.RoundTrip()
@@ -98,6 +97,6 @@ func (c *pathConn) RoundTrip() time.Duration {
 }
 
 func (c *pathConn) Close() error {
-	c.path.group.Go(func() { _ = c.Conn.Close() }) // the session is over whatever it says
+	c.path.group.Go(func() { _ = c.Conn.Close() }) // the session is over regardless
 	return nil
 }

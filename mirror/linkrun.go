@@ -11,21 +11,21 @@ import (
 	"geomq/mirror/holders"
 )
 
-// Pauses between a link's sessions with the same holder.
+// Backoff between sessions with the same holder.
 const (
 	firstPause = 50 * time.Millisecond
 	longPause  = 500 * time.Millisecond
-	// shutPause is that with an origin which has yet to open the log. It ends when the origin
-	// tells that it has.
+	// recoveryBackoff applies while the origin is recovering the log. It is cut short when the origin reports that it
+	// is ready.
 	shutPause = 5 * time.Second
 )
 
-// untilApplied bounds how long a link that has reached its end waits for what
-// was received beyond it.
+// drainTimeout limits how long a link that has reached LinkConfig.Until waits for further received entries to be
+// applied.
 const untilApplied = time.Second
 
-// linkRun is one call of Link.Run. Its loop is the only goroutine that touches
-// the Chooser; a session and the asks run beside it and report to it.
+// linkRun is the state of one call of Link.Run. Only its loop touches the Chooser; the session and the queries run in
+// other goroutines and report to it.
 type linkRun struct {
 	link    *Link
 	chooser *holders.Chooser
@@ -33,18 +33,18 @@ type linkRun struct {
 	events  chan holders.Event
 	ended   chan End
 	group   sync.WaitGroup
-	silent  map[geo.Region]int // asks in a row without an answer
+	silent  map[geo.Region]int // consecutive unanswered queries
 
-	path      *path              // of the present session, nil between two
-	opened    time.Time          // when it was admitted; the session sets it, the loop reads it between two
-	stop      context.CancelFunc // ends the present session
+	path      *path              // of the current session; nil between sessions
+	opened    time.Time          // time of admission; set by the session, read by the loop between sessions
+	stop      context.CancelFunc // ends the current session
 	leaving   holders.Reason
 	streaming bool
 	pause     time.Duration
 	told      string // holder and cause that were logged last
-	word      End    // what halts the link, if it halts
+	word      End    // the reason for the halt, if halted
 	reached   time.Time
-	ahead     time.Time // since when the origin is said to end before the replica, zero: it is not
+	ahead     time.Time // since when the origin reports an end before the replica's; otherwise zero
 	before    uint64    // switches of earlier runs
 }
 
@@ -60,7 +60,7 @@ func newLinkRun(l *Link) *linkRun {
 
 func (r *linkRun) now() time.Duration { return time.Since(r.start) }
 
-// loop runs until ctx ends or the replica has reached its end.
+// loop runs until ctx is cancelled or the replica has reached LinkConfig.Until.
 func (r *linkRun) loop(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer r.group.Wait()
@@ -86,7 +86,7 @@ func (r *linkRun) loop(ctx context.Context) {
 	}
 }
 
-// done tells whether the replica has come as far as it should.
+// done reports whether the replica has reached LinkConfig.Until.
 func (r *linkRun) done() bool {
 	until := r.link.cfg.Until
 	if until == 0 {
@@ -104,8 +104,7 @@ func (r *linkRun) done() bool {
 	return used == 0 || time.Since(r.reached) > untilApplied
 }
 
-// step tells the Chooser how the session goes and what happened, and does what it
-// says.
+// step passes the session's progress and ev to the Chooser and executes its decisions.
 func (r *linkRun) step(ctx context.Context, ev holders.Event) {
 	news := false
 	if r.path != nil {
@@ -123,7 +122,7 @@ func (r *linkRun) step(ctx context.Context, ev holders.Event) {
 	}
 }
 
-// show makes what the Chooser knows known to Status.
+// publishView makes the Chooser's state available to Status.
 func (r *linkRun) show() {
 	view := r.chooser.View(r.now())
 	r.link.stats.switches.Store(r.before + view.Switches)
@@ -149,7 +148,7 @@ func (r *linkRun) act(ctx context.Context, d holders.Decision) {
 	}
 }
 
-// progress is how the present session goes.
+// progress returns the state of the current session.
 func (r *linkRun) progress() holders.Progress {
 	l := r.link
 	l.mu.Lock()
@@ -160,16 +159,16 @@ func (r *linkRun) progress() holders.Progress {
 	}
 }
 
-// open begins a session with a holder.
+// open starts a session with a holder.
 func (r *linkRun) open(ctx context.Context, holder geo.Region) {
 	l := r.link
-	halted := r.chooser.Halted() // a try of a halted link is no news until it succeeds
+	halted := r.chooser.Halted() // a halted link stays halted until a retry succeeds
 	admitted := func() {
 		if r.opened = time.Now(); !halted {
 			l.note(StateConnecting, "", "")
 		}
 	}
-	if r.opened.IsZero() { // later tries go on waiting until they are admitted
+	if r.opened.IsZero() { // later attempts stay in the waiting state until admitted
 		admitted()
 	}
 	l.mu.Lock()
@@ -189,7 +188,7 @@ func (r *linkRun) open(ctx context.Context, holder geo.Region) {
 	})
 }
 
-// stood passes on where the replica stands.
+// reportState passes the replica's state to the Chooser.
 func (r *linkRun) stood(ctx context.Context, stand Stand) {
 	r.link.mu.Lock()
 	r.link.status.Applied, r.link.stood = stand.Last, true
@@ -204,7 +203,7 @@ func (r *linkRun) report(ctx context.Context, ev holders.Event) {
 	}
 }
 
-// end takes in how the session ended.
+// end handles the end of a session.
 func (r *linkRun) end(ctx context.Context, end End) {
 	if ctx.Err() != nil {
 		return
@@ -214,7 +213,7 @@ func (r *linkRun) end(ctx context.Context, end End) {
 	ended := holders.Ended{Class: classOf(end.Cause), Cause: string(end.Cause) + ": " + end.Text}
 	if r.leaving != "" && end.Cause == CauseDone {
 		ended = holders.Ended{Class: holders.Left}
-		r.path.log.Info("leaving a holder for another", "reason", string(r.leaving))
+		r.path.log.Info("switching to another holder", "reason", string(r.leaving))
 	} else {
 		ended.Pause = r.failed(end, took)
 		if end.Renewed {
@@ -225,7 +224,7 @@ func (r *linkRun) end(ctx context.Context, end End) {
 	r.path = nil
 	decision := r.chooser.Step(r.now(), ended)
 	switch {
-	case r.chooser.Halted(): // act tells why
+	case r.chooser.Halted(): // act records the reason
 	case ended.Class == holders.Left:
 		r.link.note(StateWaiting, "", "")
 	default:
@@ -235,8 +234,8 @@ func (r *linkRun) end(ctx context.Context, end End) {
 	r.show()
 }
 
-// proved is end, but that the origin lacks the replica's newest entries counts only if it stays
-// so, see tailPatience.
+// confirmAhead returns end, but downgrades CauseAhead from the origin to a transient error until it has persisted for
+// tailTimeout.
 func (r *linkRun) proved(end End) End {
 	r.link.mu.Lock()
 	origin := r.link.status.Origin
@@ -249,13 +248,13 @@ func (r *linkRun) proved(end End) End {
 		r.ahead = time.Now()
 	}
 	if time.Since(r.ahead) < tailPatience {
-		end.Cause, end.Text = CauseLocal, fmt.Sprintf("%s does not show yet all that the replica has from it: asking again", r.path.holder)
+		end.Cause, end.Text = CauseLocal, fmt.Sprintf("%s does not yet show all entries that the replica received from it: retrying", r.path.holder)
 	}
 	return end
 }
 
-// failed counts and logs what ended a session, and says how long to wait before
-// the next one with the same holder.
+// failed counts and logs the cause of a failed session, and returns the delay before the next session with the same
+// holder.
 func (r *linkRun) failed(end End, took time.Duration) time.Duration {
 	r.link.stats.refuse(end.Cause)
 	if end.Cause.Halts() {
@@ -264,11 +263,11 @@ func (r *linkRun) failed(end End, took time.Duration) time.Duration {
 	if took > 10*longPause {
 		r.pause, r.told = firstPause, ""
 	}
-	if what := string(r.path.holder) + string(end.Cause); what != r.told { // once per cause, not once per try
+	if what := string(r.path.holder) + string(end.Cause); what != r.told { // once per cause, not per attempt
 		r.told = what
-		r.path.log.Warn("link ended, opening it again", "cause", end.Cause, "reason", end.Text)
+		r.path.log.Warn("link ended, reconnecting", "cause", end.Cause, "reason", end.Text)
 	}
-	// What a try has waited for an answer counts as pause.
+	// Time spent waiting for a reply counts towards the backoff.
 	wait := max(r.pause/2+rand.N(r.pause/2+1)-took, rand.N(firstPause))
 	r.pause = min(2*r.pause, longPause)
 	if r.path.holder == r.link.cfg.Holders[0] && r.link.Shut() {
@@ -277,7 +276,7 @@ func (r *linkRun) failed(end End, took time.Duration) time.Duration {
 	return wait
 }
 
-// ask asks a holder where it stands.
+// ask queries a holder's state.
 func (r *linkRun) ask(ctx context.Context, to geo.Region, limit time.Duration) {
 	try, err := r.link.cfg.Admission.admit(ctx, destination{holder: to, ask: true})
 	if err != nil {
@@ -297,8 +296,7 @@ func (r *linkRun) ask(ctx context.Context, to geo.Region, limit time.Duration) {
 	})
 }
 
-// askPatience is how long an ask waits for its answer after so many in a row got
-// none.
+// askTimeout returns the timeout of a query, given the number of consecutive unanswered ones.
 func (l *Link) askPatience(silent int) time.Duration {
 	full := patience(l.cfg.Heartbeat)
 	if silent%rareTry == rareTry-1 {

@@ -9,8 +9,7 @@ import (
 	"geomq/geo"
 )
 
-// TestASinkKeepsItsPromisesWhateverComes feeds a sink with messages that are
-// mostly right, and holds what it does against a few lines of arithmetic.
+// TestSinkInvariantsUnderRandomEvents feeds a sink mostly valid messages and checks its actions against a simple model.
 func TestASinkKeepsItsPromisesWhateverComes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		last := geo.Offset(rapid.IntRange(0, 3000).Draw(t, "last"))
@@ -46,7 +45,7 @@ func TestASinkKeepsItsPromisesWhateverComes(t *testing.T) {
 				switch a := action.(type) {
 				case Apply:
 					if a.Frame.First+geo.Offset(a.Skip) != handed+1 && a.Skip != a.Frame.Count {
-						t.Fatalf("%s behind %d", describe(a), handed)
+						t.Fatalf("%s after %d", describe(a), handed)
 					}
 					handed = max(handed, a.Frame.Last())
 				case Check:
@@ -62,13 +61,12 @@ func TestASinkKeepsItsPromisesWhateverComes(t *testing.T) {
 				}
 			}
 			if s.UnderWay() > max(credit, largest) {
-				t.Fatalf("%d bytes under way of %d granted", s.UnderWay(), credit)
+				t.Fatalf("%d bytes in flight of %d granted", s.UnderWay(), credit)
 			}
 		}
 	})
 }
 
-// TestASourceSendsEveryOffsetOnceWhateverItIsTold likewise.
 func TestASourceSendsEveryOffsetOnceWhateverItIsTold(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		credit := uint64(rapid.IntRange(1, 2000).Draw(t, "credit"))
@@ -108,7 +106,7 @@ func TestASourceSendsEveryOffsetOnceWhateverItIsTold(t *testing.T) {
 					continue
 				}
 				if number++; f.Number != number || f.First != sent+1 || f.Session != 7 {
-					t.Fatalf("%s behind frame %d and offset %d", describeMessage(f), number-1, sent)
+					t.Fatalf("%s after frame %d and offset %d", describeMessage(f), number-1, sent)
 				}
 				if bytes+uint64(f.Raw) > granted && applied != sent {
 					t.Fatalf("%s is beyond the grant", describeMessage(f))

@@ -21,7 +21,7 @@ const (
 	missingThere
 )
 
-// modelLog is a log of up to a hundred offsets behind offset 10, each of any kind.
+// modelLog is a log of up to a hundred offsets after offset 10, each of a random kind.
 type modelLog struct {
 	kinds     map[geo.Offset]offsetKind
 	last      geo.Offset
@@ -68,7 +68,7 @@ func (l *modelLog) put(kind offsetKind, r geo.Range) {
 	}
 }
 
-// firstMissing is the first offset that nothing explains, 0 if there is none.
+// firstMissing returns the first unexplained offset, or 0.
 func (l *modelLog) firstMissing() geo.Offset {
 	for o := geo.Offset(11); o <= l.last; o++ {
 		if l.kinds[o] == missingThere {
@@ -78,9 +78,8 @@ func (l *modelLog) firstMissing() geo.Offset {
 	return 0
 }
 
-// TestASourceExplainsEveryJump: whatever lies between the entries, what a source
-// sends has no jump, calls no entry a hole, and ends at what it can't explain. Some
-// deletions it hears of only when it looks.
+// Whatever lies between the entries, a source skips no offset, never reports an entry as a hole, and stops at an
+// unexplained offset. It learns some deletions only through a Look.
 func TestASourceExplainsEveryJump(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := drawLog(t, true)
@@ -108,12 +107,12 @@ func TestASourceExplainsEveryJump(t *testing.T) {
 					switch m := a.Message.(type) {
 					case *Frame:
 						if number++; m.Number != number || m.First != sent+1 {
-							t.Fatalf("%s behind %d", describeMessage(m), sent)
+							t.Fatalf("%s after %d", describeMessage(m), sent)
 						}
 						sent = m.Last()
 					case *Hole:
 						if number++; m.Number != number || m.First != sent+1 {
-							t.Fatalf("%s behind %d", describeMessage(m), sent)
+							t.Fatalf("%s after %d", describeMessage(m), sent)
 						}
 						for o := m.First; o <= m.Last; o++ {
 							want := map[offsetKind]Why{skippedThere: WhyEpochs, deletedThere: WhyDeletion, acceptedThere: WhyAccepted}[l.kinds[o]]
@@ -146,15 +145,14 @@ func TestASourceExplainsEveryJump(t *testing.T) {
 			t.Fatalf("ended for %q at %d, though nothing explains %d", cause, sent, missing)
 		}
 		if !slices.IsSorted(noted) || missing == 0 && len(noted) != len(l.deletions) {
-			t.Fatalf("%v were told of %d deletions", noted, len(l.deletions))
+			t.Fatalf("sent %v of %d deletions", noted, len(l.deletions))
 		}
 	})
 }
 
-// TestASinkLeavesOutOnlyWhatItCanProve sends a sink holes of any size at any
-// place.
+// The test sends a sink holes of random size and position.
 func TestASinkLeavesOutOnlyWhatItCanProve(t *testing.T) {
-	for range 10 { // few stories come as far as a second epoch
+	for range 10 { // few runs reach a second epoch
 		sinkLeavesOut(t)
 	}
 }
@@ -183,14 +181,14 @@ func sinkLeavesOut(t *testing.T) {
 				for _, action := range s.Step(Received{hole}) {
 					if leave, ok := action.(Leave); ok {
 						if leave.First != left || !provable {
-							t.Fatalf("%s behind %d for %s", describe(leave), left-1, describeMessage(hole))
+							t.Fatalf("%s after %d for %s", describe(leave), left-1, describeMessage(hole))
 						}
 						left = leave.Last + 1
 					}
 				}
 				if !provable {
 					if s.Streaming() {
-						t.Fatalf("%s was believed", describeMessage(hole))
+						t.Fatalf("%s was accepted", describeMessage(hole))
 					}
 					return
 				}
@@ -205,7 +203,7 @@ func sinkLeavesOut(t *testing.T) {
 			switch kind := l.kinds[at]; {
 			case kind == skippedThere:
 				if ok || s.Streaming() {
-					t.Fatalf("an entry at %d was taken, between two epochs", at)
+					t.Fatalf("an entry at %d was accepted between two epochs", at)
 				}
 				return
 			case !ok || (kind == deletedThere) != (len(apply.Without) > 0):

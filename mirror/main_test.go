@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestMain makes the process's compressors before any test runs in fake time:
-// what is made inside of a synctest bubble can't be used outside of it.
+// TestMain creates the shared compressors before any test runs in fake time, because objects created inside a synctest
+// bubble cannot be used outside it.
 func TestMain(m *testing.M) {
 	for _, c := range codecs {
 		packed := c.compress(nil, make([]byte, 1000))

@@ -8,9 +8,8 @@ import (
 	"geomq/geo"
 )
 
-// applyMarks remembers the origin times of entries that have been handed to the
-// broker, one per frame, until the replica has reached them. It is safe for
-// concurrent use.
+// applyMarks holds the origin time of the last entry of each frame sent to the broker, until the replica has reached
+// it. It is safe for concurrent use.
 type applyMarks struct {
 	mu    sync.Mutex
 	marks []applyMark // ascending
@@ -27,8 +26,7 @@ func (m *applyMarks) put(offset geo.Offset, time int64) {
 	m.marks = append(m.marks, applyMark{offset, time})
 }
 
-// take returns the time of the newest mark up to last and forgets it and those
-// before it.
+// take returns the time of the newest mark at or below last, and removes the marks up to it.
 func (m *applyMarks) take(last geo.Offset) (time int64, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -39,13 +37,13 @@ func (m *applyMarks) take(last geo.Offset) (time int64, ok bool) {
 	return time, ok
 }
 
-// behind remembers since when something is known that the replica lacks.
+// lagTracker records since when the replica has been known to lag.
 type behind struct {
 	head  geo.Offset // known at since, and not applied yet
 	since time.Time
 }
 
-// update takes in the holder's end and the replica's as known now.
+// update records the current last offsets of holder and replica.
 func (b *behind) update(head, applied geo.Offset, now time.Time) {
 	switch {
 	case head <= applied:
@@ -55,16 +53,16 @@ func (b *behind) update(head, applied geo.Offset, now time.Time) {
 	}
 }
 
-// heard remembers the last word of a log's origin, over sessions with other holders.
+// lastHeartbeat records the origin's last heartbeat. It survives sessions with other holders.
 type heard struct {
 	at   time.Time // zero: none yet
 	head Head
-	pace float64 // entries from one heartbeat to the next, as heard last
+	pace float64 // entries per heartbeat interval, as last measured
 }
 
-// update takes in a word that came at that time. Growth is counted within a session, since
-// an epoch that began in between has skipped offsets. Words that a path held back come
-// together, so none counts for less than a heartbeat.
+// update records a heartbeat that arrived at the given time. Growth is only measured within a session, because an epoch
+// that started in between skips offsets. Delayed heartbeats arrive in a burst, so each counts for at least one
+// interval.
 func (h *heard) update(head Head, at, session time.Time, beat time.Duration) {
 	if grown := head.Last - min(h.head.Last, head.Last); !h.at.Before(session) {
 		h.pace = float64(grown) * float64(beat) / float64(max(at.Sub(h.at), beat))
@@ -72,8 +70,8 @@ func (h *heard) update(head Head, at, session time.Time, beat time.Duration) {
 	h.at, h.head = at, head
 }
 
-// word is the last word for a replica that ends at applied, with an entry of that origin
-// time; 0 where the time is not known.
+// summary returns the origin's last known state for a replica that ends at applied. newest is the origin time of the
+// replica's last entry, or 0 if unknown.
 func (h *heard) word(applied geo.Offset, newest int64, beat time.Duration) geo.LastWord {
 	if h.at.IsZero() {
 		return geo.LastWord{}

@@ -13,11 +13,11 @@ func TestTheAgeOfALagGrowsWhileNothingIsApplied(t *testing.T) {
 	for i, step := range []struct {
 		head, applied geo.Offset
 		at            time.Duration
-		since         time.Duration // -1: nothing is lacking
+		since         time.Duration // -1 for no lag
 	}{
 		{10, 10, 0, -1},
 		{11, 10, 1 * time.Second, 1 * time.Second},
-		{15, 10, 9 * time.Second, 1 * time.Second}, // newer entries don't make the oldest younger
+		{15, 10, 9 * time.Second, 1 * time.Second}, // newer entries do not change the age of the oldest
 		{15, 11, 10 * time.Second, 10 * time.Second},
 		{15, 15, 11 * time.Second, -1},
 		{16, 15, 12 * time.Second, 12 * time.Second},
@@ -29,12 +29,12 @@ func TestTheAgeOfALagGrowsWhileNothingIsApplied(t *testing.T) {
 	}
 }
 
-// TestWhatAnOriginTookInUnheard counts by its last rate, however much it took in before.
+// The estimate uses the origin's last rate, regardless of earlier ones.
 func TestWhatAnOriginTookInUnheard(t *testing.T) {
 	const beat = time.Second
 	start := time.Unix(1e9, 0)
 	for name, c := range map[string]struct {
-		after   []time.Duration // the word before
+		after   []time.Duration // delay since the previous heartbeat
 		grown   []geo.Offset
 		unheard uint64
 	}{

@@ -16,8 +16,8 @@ import (
 
 var ordersLog = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
 
-// memLog is a CommitLog in memory, an origin's or a replica's, and deliberately
-// dumb: a map of entries. Like JetStream it takes nothing but the next offset.
+// memLog is a deliberately simple in-memory CommitLog, for an origin or a replica. Like JetStream, it accepts only the
+// next offset.
 type memLog struct {
 	faults memFaults
 
@@ -28,28 +28,28 @@ type memLog struct {
 	seals   map[geo.Block]geo.Seal
 	epochs  geo.Epochs
 	changed chan struct{}               // closed and replaced at every change
-	shown   map[geo.Offset]entry.Digest // every offset ever shown
+	shown   map[geo.Offset]entry.Digest // every offset that was ever stored
 	trims   []geo.Offset
-	reads   int // how often reading began
+	reads   int // number of readers opened
 	broken  string
 
 	deletions []geo.Deletion
-	retired   []entry.Entry              // what Retire took out, as it stands in the ledger
-	gone      map[geo.Offset]entry.Entry // what was taken out
+	retired   []entry.Entry              // the ledger: entries that Retire removed
+	gone      map[geo.Offset]entry.Entry // all removed entries
 	gaps      geo.Ranges
 }
 
-// memFaults are what a broker may do to a replica's writer.
+// memFaults are the broker faults that affect a replica's writer.
 type memFaults struct {
 	apply, ack time.Duration // delays per batch
 	refuse     func() bool   // an append is refused
-	step       func() bool   // a step of taking something out fails half way
-	deaf       bool          // readers that are opened now bring one entry and then nothing
+	step       func() bool   // a removal step fails halfway
+	deaf       bool          // new readers return one entry and then stall
 }
 
 var errStep = errors.New("the node died")
 
-// half tells whether the step that is being made ends half way.
+// half reports whether the current step fails halfway.
 func (l *memLog) half() bool { return l.faults.step != nil && l.faults.step() }
 
 func newMemLog(first geo.Offset) *memLog {
@@ -66,7 +66,7 @@ func (l *memLog) change(f func()) {
 	l.changed = make(chan struct{})
 }
 
-// end is 0 of a log that is not there yet.
+// end returns 0 for a nil log.
 func (l *memLog) end() geo.Offset {
 	if l == nil {
 		return 0
@@ -76,7 +76,7 @@ func (l *memLog) end() geo.Offset {
 	return l.last
 }
 
-// start is the first offset, began how often reading has begun.
+// start returns the first offset, and readers the number of readers opened.
 func (l *memLog) start() geo.Offset { l.mu.Lock(); defer l.mu.Unlock(); return l.first }
 func (l *memLog) began() int        { l.mu.Lock(); defer l.mu.Unlock(); return l.reads }
 
@@ -98,7 +98,7 @@ func (l *memLog) publish(r *rand.Rand, n int) {
 	})
 }
 
-// store takes e as a replica's stream does: by the stored form, next offset only.
+// store appends e like a replica's stream: in the stored form, and only at the next offset.
 func (l *memLog) store(e *entry.Entry) error {
 	subject, header, body := e.Stored(nil)
 	kept, err := entry.FromStored(e.Offset, subject, header, body)
@@ -373,7 +373,7 @@ func (c *memCluster) Create(_ context.Context, _ geo.CommitLog, first geo.Offset
 	return c.log, nil
 }
 
-// remove takes the entries at offsets out, as a delete of JetStream does.
+// remove removes the entries at offsets, like a JetStream delete.
 func (l *memLog) remove(offsets ...geo.Offset) {
 	l.change(func() {
 		for _, o := range offsets {
@@ -396,8 +396,7 @@ func (l *memLog) take(o geo.Offset) (entry.Entry, bool) {
 	return e, true
 }
 
-// powerCut loses the last n offsets, but not the seals of their blocks, and
-// brings back some of what was taken out.
+// powerCut loses the last n offsets but keeps their seals, and resurrects some removed entries.
 func (l *memLog) powerCut(r *rand.Rand, n int) {
 	l.change(func() {
 		for range min(n, int(l.last-l.first+1)) {
@@ -492,7 +491,7 @@ func (l *memLog) Gaps(context.Context) (geo.Ranges, error) {
 	return l.gaps, nil
 }
 
-// filler is what a broker keeps at an offset until it is a hole.
+// filler is the placeholder that a broker stores at an offset until it becomes a hole.
 var filler = entry.Entry{Subject: []byte("geomq.hole")}
 
 func (l *memLog) removeFillers() {
@@ -501,7 +500,7 @@ func (l *memLog) removeFillers() {
 	maps.DeleteFunc(l.entries, func(_ geo.Offset, e entry.Entry) bool { return string(e.Subject) == string(filler.Subject) })
 }
 
-// Skip waits for what was handed over before, as a broker's appender does.
+// Skip waits for earlier appends, like a broker's appender.
 func (a *memAppender) Skip(ctx context.Context, through geo.Offset) error {
 	made := make(chan struct{})
 	select {
@@ -536,8 +535,8 @@ func (a *memAppender) skip(s memSkip) {
 	close(s.made)
 }
 
-// withdraw deletes the entries at offsets of one block as an origin does: it
-// records the deletion first, and removes them when removed says so.
+// withdraw deletes entries of one block like an origin: it records the deletion, and then removes the entries if
+// removed is set.
 func (l *memLog) withdraw(removed bool, offsets ...geo.Offset) {
 	l.mu.Lock()
 	d := geo.Deletion{Number: uint64(len(l.deletions)) + 1, Block: geo.BlockOf(offsets[0]), Reason: "asked for"}
@@ -556,8 +555,8 @@ func (l *memLog) withdraw(removed bool, offsets ...geo.Offset) {
 	}
 }
 
-// reopen is what an origin does that has lost what lies behind end: it opens a
-// new epoch at first, and the offsets between are holes.
+// reopen simulates an origin that has lost everything after end: it starts a new epoch at first, and the offsets in
+// between are holes.
 func (l *memLog) reopen(end, first geo.Offset) {
 	l.DropSeals(context.Background(), end)
 	l.change(func() {

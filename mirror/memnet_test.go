@@ -13,7 +13,7 @@ import (
 // memNet connects sinks to one Sources, in memory, with faults.
 type memNet struct {
 	sources *Sources
-	ctx     context.Context // ends what serves
+	ctx     context.Context // stops the sources
 	group   sync.WaitGroup
 
 	mu    sync.Mutex
@@ -21,9 +21,9 @@ type memNet struct {
 	jam   bool          // messages vanish, and sending blocks
 	delay time.Duration // one way
 	rate  int           // bytes per second towards a sink; 0 sets no limit
-	// fault decides about each message; nil lets all through.
+	// fault chooses the fault for each message; nil passes all.
 	fault func(toSink bool, data []byte) fault
-	// sent sees each message as it was sent.
+	// sent is called with each message as it was sent.
 	sent  func(toSink bool, data []byte)
 	conns []*memConn
 	dials int
@@ -36,10 +36,10 @@ const (
 	pass fault = iota
 	drop
 	repeat
-	swap // with the message behind it
+	swap // with the next message
 	flip
 	truncate
-	late // by 100 ms, and with it all behind it
+	late // by 100 ms, along with all later messages
 	cutOff
 	replay // another session's frame comes before it
 	faults
@@ -187,15 +187,15 @@ type pipe struct {
 	changed  chan struct{}
 	cut      bool
 	finished bool
-	takes    time.Duration // by a message of late
-	free     time.Time     // when all that was sent has come
+	takes    time.Duration // transfer time of the latest message
+	free     time.Time     // when everything sent will have arrived
 	taken    uint64        // bytes
 }
 
 type parcel struct {
 	data []byte
 	due  time.Time
-	// begins is when its first byte comes.
+	// begins is when its first byte arrives.
 	begins time.Time
 }
 
@@ -220,14 +220,14 @@ func (p *pipe) put(data []byte, delay time.Duration) {
 	})
 }
 
-// narrow has the next message take so long, behind those before it.
+// narrow sets the transfer time of the next message.
 func (p *pipe) narrow(takes time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.takes = takes
 }
 
-// count is how many bytes have come, those of a message that is half here included.
+// count returns the bytes received, including those of a partly received message.
 func (p *pipe) count() uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()

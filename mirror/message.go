@@ -8,20 +8,19 @@ import (
 	"geomq/geo/entry"
 )
 
-// Versions of the link protocol that this build speaks. Version 2 has holes,
-// deletions and new epochs. Version 3 carries nothing else, and says that a node reads
-// replicas in the plain form (entry.Entry.Stored).
+// Versions of the link protocol that this build supports. Version 2 adds holes, deletions and new epochs. Version 3
+// adds no messages; it indicates that a node can read replicas in the plain form (entry.Entry.Stored).
 const (
 	MinVersion   = 1
 	PlainVersion = 3
 	MaxVersion   = 3
 )
 
-// Session names one opening of a link. It is random, stands in every message,
-// and a message of another session is refused.
+// Session is the random ID of one connection of a link. Every message carries it, and messages of other sessions are
+// rejected.
 type Session uint64
 
-// Kind tells the messages of the protocol apart; it is their first byte.
+// Kind is the type of a message, and its first byte.
 type Kind byte
 
 // The kinds of messages.
@@ -52,44 +51,40 @@ type Message interface {
 	Of() Session
 }
 
-// Hello opens a session: the sink says where it stands.
+// Hello opens a session and states the sink's position.
 type Hello struct {
 	Session Session `json:"session"`
 	// MinVersion and MaxVersion bound the protocol versions that the sink speaks.
 	MinVersion int `json:"min_version"`
 	MaxVersion int `json:"max_version"`
-	// Log is the stream name of the CommitLog asked for.
+	// Log is the stream name of the requested CommitLog.
 	Log string `json:"log"`
 	// To is the sink's region.
 	To geo.Region `json:"to"`
-	// From is the first offset wanted: the replica's last one plus 1. It is 0
-	// where there is no replica yet, and means the holder's first.
+	// From is the first offset requested: the replica's last offset plus 1. If there is no replica yet it is 0, which
+	// means the holder's first offset.
 	From geo.Offset `json:"from"`
-	// Last is the digest of the replica's entry at From − 1, by which the holder
-	// notices that the two logs are not the same; absent where there is none.
+	// Last is the digest of the replica's entry at From-1, if any. It lets the holder detect divergence.
 	Last *entry.Digest `json:"last,omitempty"`
 	// Epochs is the epoch table that the replica has; empty without a replica.
 	Epochs geo.Epochs `json:"epochs,omitempty"`
-	// Unsealed is the first block whose seal the replica lacks.
+	// Unsealed is the first block whose seal the replica does not have.
 	Unsealed geo.Block `json:"unsealed"`
-	// MaxEntry is the largest entry that the sink's broker takes, header and
-	// body together in bytes; 0 where it does not say.
+	// MaxEntry is the largest entry that the sink's broker accepts, in bytes of header and body; 0 if unknown.
 	MaxEntry int64 `json:"max_entry,omitempty"`
-	// Credit is how many uncompressed bytes may be under way at once.
+	// Credit is the maximum number of uncompressed bytes in flight.
 	Credit uint64 `json:"credit"`
 	// Frame is how many uncompressed bytes a frame should have.
 	Frame int `json:"frame"`
 	// Deletions is the number of the last deletion that the replica has.
 	Deletions uint64 `json:"deletions,omitempty"`
-	// DeletionSum is a digest of that one, by which the holder notices that another
-	// one stands there at its number.
+	// DeletionSum is a digest of that deletion. It lets the holder detect that its own deletion of that number differs.
 	DeletionSum *entry.Digest `json:"deletion_sum,omitempty"`
-	// Gaps are the first maxGaps stretches from From on that an operator has
-	// given up for the replica.
+	// Gaps are the first maxGaps ranges at or after From that an operator has accepted as lost for the replica.
 	Gaps geo.Ranges `json:"gaps,omitempty"`
-	// Codecs lists the compressions that the sink can undo, the preferred first.
+	// Codecs lists the codecs that the sink can decompress, in order of preference.
 	Codecs []string `json:"codecs"`
-	// Heartbeat is how often both sides let themselves be heard.
+	// Heartbeat is the heartbeat interval of both sides.
 	Heartbeat time.Duration `json:"heartbeat"`
 }
 
@@ -106,18 +101,18 @@ type Welcome struct {
 	Epochs geo.Epochs `json:"epochs"`
 }
 
-// Head is what a holder says of its end of a log.
+// Head describes the extent of a log at a holder.
 type Head struct {
 	First geo.Offset `json:"first"`
 	Last  geo.Offset `json:"last"`
 	// Time is when the entry at Last was stored, in nanoseconds since 1970.
 	Time int64 `json:"time"`
-	// Bytes and Entries are what the holder keeps; their ratio prices a lag.
+	// Bytes and Entries are the holder's totals. Their ratio is used to estimate lag in bytes.
 	Bytes   uint64 `json:"bytes"`
 	Entries uint64 `json:"entries"`
 }
 
-// HeadOf is the Head of e.
+// HeadOf returns the Head of e.
 func HeadOf(e geo.Extent) Head {
 	h := Head{First: e.First, Last: e.Last, Bytes: e.Bytes, Entries: e.Entries}
 	if !e.LastTime.IsZero() {
@@ -126,17 +121,15 @@ func HeadOf(e geo.Extent) Head {
 	return h
 }
 
-// Refusal answers a Hello that can't be served, or ends a session for a reason
-// that the sink has to act on.
+// Refusal rejects a Hello, or ends a session for a reason that the sink must act on.
 type Refusal struct {
 	Session Session `json:"session"`
 	Cause   Cause   `json:"cause"`
-	// Text says to a person what happened and what to do.
+	// Text tells the operator what happened and what to do.
 	Text string `json:"text"`
-	// Missing is what the holder can't give, with CauseTrimmed and CauseGap.
+	// Missing is the range that the holder cannot serve, for CauseTrimmed and CauseGap.
 	Missing *geo.Range `json:"missing,omitempty"`
-	// Denied says that the cause is CauseDenied, which older sinks don't know: for them
-	// Cause is CauseRefused.
+	// Denied indicates that the cause is CauseDenied. Older sinks do not know it, so Cause is set to CauseRefused.
 	Denied bool `json:"denied,omitempty"`
 }
 
@@ -152,22 +145,22 @@ type Frame struct {
 	// Raw is the length of the payload before compression, in bytes.
 	Raw   uint32
 	Codec Codec
-	// Payload is what Packer made, compressed by Codec.
+	// Payload is the Packer's output, compressed with Codec.
 	Payload []byte
 }
 
-// Last is the offset of the frame's last entry.
+// Last returns the offset of the frame's last entry.
 func (f *Frame) Last() geo.Offset { return f.First + geo.Offset(f.Count) - 1 }
 
-// Why says by what right an offset has no entry.
+// Why is the reason why an offset has no entry.
 type Why byte
 
 // The reasons for holes. Their numbers are part of the wire format.
 const (
-	WhyEpochs    Why = iota + 1 // a new epoch began behind it
-	WhyDeletion                 // the origin removed the entry on purpose
-	WhyCompacted                // a control log or a bucket's keeps the newest entries of each key
-	WhyAccepted                 // the replica's operator has given it up
+	WhyEpochs    Why = iota + 1 // skipped by a new epoch
+	WhyDeletion                 // deleted by the origin
+	WhyCompacted                // compacted: control logs and bucket logs keep only the newest entries of each key
+	WhyAccepted                 // accepted as lost by the replica's operator
 )
 
 var whyNames = [...]string{WhyEpochs: "epochs", WhyDeletion: "deletion", WhyCompacted: "compacted", WhyAccepted: "accepted"}
@@ -179,21 +172,20 @@ func (w Why) String() string {
 	return whyNames[w]
 }
 
-// Hole says that the offsets First to Last, which come next, have no entries.
+// Hole announces that the next offsets, First to Last, have no entries.
 type Hole struct {
 	Session Session
 	// Number is the next in the sequence of the session's frames.
 	Number      uint64
 	First, Last geo.Offset
-	// Why is what the source goes by. A sink believes no hole for it, but only
-	// what it knows itself.
+	// Why is the source's reason. The sink does not trust it and checks its own records.
 	Why Why
 }
 
-// Range is the stretch of offsets without an entry.
+// Range returns the offsets of the hole.
 func (h *Hole) Range() geo.Range { return geo.Range{First: h.First, Last: h.Last} }
 
-// DeletionNote carries the origin's record of entries that it removes.
+// DeletionNote carries the origin's record of deleted entries.
 type DeletionNote struct {
 	Session Session
 	// Number is the next in the sequence of the session's frames.
@@ -204,9 +196,8 @@ type DeletionNote struct {
 // SealNote carries a seal of the origin.
 type SealNote struct {
 	Session Session
-	// From is the first block that no earlier note of the session covers. The
-	// blocks from there to Seal.Block have no seal and never will; a note that
-	// was lost, repeated or overtaken shows by a From that is not due.
+	// From is the first block that no earlier SealNote of the session covers. The blocks from there up to Seal.Block
+	// will never have a seal. An unexpected From reveals a lost, duplicated or reordered message.
 	From geo.Block
 	Seal geo.Seal
 }
@@ -214,31 +205,29 @@ type SealNote struct {
 // Beat is the source's heartbeat.
 type Beat struct {
 	Session Session
-	// Frames is how many frames, holes and deletions the session has had, Sealed the first block that
-	// no SealNote has covered: by them a sink notices that the last frame or note
-	// before a silence was lost.
+	// Frames is the number of frames, holes and deletions sent in the session, and Sealed is the first block that no
+	// SealNote has covered. They let a sink detect the loss of the last message before an idle period.
 	Frames uint64
 	Sealed geo.Block
 	Head   Head
 }
 
-// Credit is the sink's heartbeat; it also opens room for more frames.
+// Credit is the sink's heartbeat. It also grants credit for more frames.
 type Credit struct {
 	Session Session
-	// Granted is how many uncompressed bytes the source may have sent in all
-	// since the session began.
+	// Granted is the total of uncompressed bytes that the source may send in the session.
 	Granted uint64
 	// Applied is the replica's end.
 	Applied geo.Offset
 }
 
-// Bye ends a session. A sink sends it; a source that does so is understood too.
+// Bye ends a session. The sink sends it, but also accepts it from a source.
 type Bye struct {
 	Session Session
 	Cause   Cause
 }
 
-// Kind and Of of each message.
+// Kind and Of implement Message.
 func (*Hello) Kind() Kind        { return KindHello }
 func (*Welcome) Kind() Kind      { return KindWelcome }
 func (*Refusal) Kind() Kind      { return KindRefusal }

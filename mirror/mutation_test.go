@@ -8,13 +8,13 @@ import (
 	"geomq/geotest/mistakes"
 )
 
-// mutation is one deliberate mistake, and the package whose tests must notice.
+// mutation is a deliberate bug, and the package whose tests must detect it.
 type mutation struct {
 	name     string
 	file     string // from the module's root
 	old, new string
 	pkg      string
-	by       string // the test that notices, without "Test"; all tests are tried if none is named
+	by       string // the test that detects it, without "Test"; empty runs all tests
 }
 
 const (
@@ -27,7 +27,7 @@ var mutations = []mutation{
 	{"the frame's offset is not checked", "mirror/sinkflow.go", "case f.First > s.handed+1:", "case false:", links, ""},
 	{"overlap is applied again", "mirror/sinkflow.go", "Skip: skip, Without", "Skip: 0 * skip, Without", links, ""},
 	{"credit is not checked by the sink", "mirror/sinkflow.go", "return s.received+size <= s.granted || s.granted >= s.received+s.first", "return true", links, ""},
-	{"what is not paid may come again", "mirror/pace.go", "s.received-s.Unpaid()+s.window()", "s.received+s.window()", links, "ACapIsExact"},
+	{"credit is granted for bytes that the rate limiter has not released", "mirror/pace.go", "s.received-s.Unpaid()+s.window()", "s.received+s.window()", links, "ACapIsExact"},
 	{"credit is ignored by the source", "mirror/sourceflow.go", "return alone || s.bytes+size <= s.granted", "return alone || true", links, "CreditBoundsWhatIsUnderWay"},
 	{"a frame is dropped", "mirror/sourceflow.go", "return append(actions, Send{f})", "if s.number%7 == 3 {\n\t\treturn actions\n\t}\n\treturn append(actions, Send{f})", links, "WhateverThePathDoesTheReplicaIsTheOrigin"},
 	{"a frame is dropped and its number too", "mirror/sourceflow.go", "return append(actions, Send{f})", "if f.Number == 3 {\n\t\ts.number--\n\t\treturn actions\n\t}\n\treturn append(actions, Send{f})", links, "AnotherDeletionAtTheSameNumber"},
@@ -38,7 +38,7 @@ var mutations = []mutation{
 	{"the digest at the handshake is ignored", "mirror/sourceopen.go", "*h.Last != *s.held.Digest {", "false {", links, "AnotherEntryAtTheReplicasEndIsFoundAtTheHandshake"},
 	{"the replica may be ahead", "mirror/sourceopen.go", "if h.From > extent.Last+1 {", "if false {", links, "ScriptsOfTheSource"},
 	{"a trimmed range is jumped", "mirror/sourceopen.go", "if h.From < extent.First {", "if false {", links, "ScriptsOfTheSource"},
-	{"a lost frame before a silence", "mirror/sinkflow.go", "if m.Frames != s.nextFrame-1 ||", "if", links, "WhateverThePathDoesTheReplicaIsTheOrigin"},
+	{"the loss of the last frame is not detected", "mirror/sinkflow.go", "if m.Frames != s.nextFrame-1 ||", "if", links, "WhateverThePathDoesTheReplicaIsTheOrigin"},
 	{"a lost seal", "mirror/sinkflow.go", "if m.From != s.noted || block < m.From {", "if false {", links, "EachFaultIsCountedUnderItsCause"},
 	{"trimming goes beyond what was applied", "mirror/sinkflow.go", "first := min(s.head.First, s.applied+1)", "first := s.head.First", links, "ScriptsOfTheSink"},
 	{"the checksum is not checked", "mirror/codec.go", "if crc32.Checksum(body, castagnoli) != binary.LittleEndian.Uint32(sum) {", "if sum == nil {", links, "WhateverThePathDoesTheReplicaIsTheOrigin"},
@@ -48,27 +48,27 @@ var mutations = []mutation{
 	{"a block is compared before it is applied", "mirror/sinkflow.go", "s.seals[0].Block.Range().Last <= s.applied {", "true {", links, "ScriptsOfTheSink"},
 	{"an empty header becomes none", "mirror/frame.go", "if header == nil {", "if len(header) == 0 {", links, "AnotherDeletionAtTheSameNumber"},
 	{"a missing header becomes empty", "mirror/unpack.go", "if header > 0 {\n\t\te.Header = c.header", "if true {\n\t\te.Header = append([]byte{}, c.header...)", links, "AnotherDeletionAtTheSameNumber"},
-	{"a source calls what it lacks a hole", "mirror/sourceflow.go", "known, left := s.known.explain(jump)", "known, left := []Hole{{First: jump.First, Last: jump.Last, Why: WhyDeletion}}, geo.Range{First: 1}", links, "AnEpochThatBeginsWhileStreamingIsTakenOver"},
-	{"a jump is judged by an old look", "mirror/sourceflow.go", "case s.looking: // since before the jump\n\t\ts.again = true", "case s.looking: // since before the jump\n\t\ts.judging = true", links, "ScriptsOfTheSource"},
-	{"a control log's new epoch is taken for compaction", "mirror/sourceflow.go", "if s.known.compacted && jump.Last >= s.held.Extent.Last && !s.judged {", "if false {", links, "AnEpochOfAControlLogIsNotTakenForCompaction"},
-	{"a hole at the log's end is kept quiet", "mirror/sourceflow.go", "if left.Len() > 0 {\n\t\treturn actions\n\t}\n\treturn s.leave", "if left.Len() < 1<<60 {\n\t\treturn actions\n\t}\n\treturn s.leave", links, "AnEpochWithoutEntriesReachesTheReplica"},
-	{"deletions come behind the frames that need them", "mirror/sourceflow.go", "if !s.affords(deletionSize(&s.notes[0])) {\n\t\t\treturn actions", "if !s.affords(deletionSize(&s.notes[0])) {\n\t\t\tbreak", links, ""},
-	{"only the first deletions are told", "mirror/sourceflow.go", "s.more = len(deletions) >= deletionsAtOnce", "s.more = false", links, "AReplicaMadeBehindDeletionsHasThemToo"},
+	{"a source reports missing offsets as a hole", "mirror/sourceflow.go", "known, left := s.known.explain(jump)", "known, left := []Hole{{First: jump.First, Last: jump.Last, Why: WhyDeletion}}, geo.Range{First: 1}", links, "AnEpochThatBeginsWhileStreamingIsTakenOver"},
+	{"skipped offsets are checked against a stale Look", "mirror/sourceflow.go", "case s.looking: // started before the skipped offsets were found\n\t\ts.again = true", "case s.looking: // started before the skipped offsets were found\n\t\ts.judging = true", links, "ScriptsOfTheSource"},
+	{"a control log's new epoch is mistaken for compaction", "mirror/sourceflow.go", "if s.known.compacted && jump.Last >= s.held.Extent.Last && !s.judged {", "if false {", links, "AnEpochOfAControlLogIsNotTakenForCompaction"},
+	{"a hole at the log's end is not sent", "mirror/sourceflow.go", "if left.Len() > 0 {\n\t\treturn actions\n\t}\n\treturn s.leave", "if left.Len() < 1<<60 {\n\t\treturn actions\n\t}\n\treturn s.leave", links, "AnEpochWithoutEntriesReachesTheReplica"},
+	{"deletions are sent after the frames that need them", "mirror/sourceflow.go", "if !s.affords(deletionSize(&s.notes[0])) {\n\t\t\treturn actions", "if !s.affords(deletionSize(&s.notes[0])) {\n\t\t\tbreak", links, ""},
+	{"only the first page of deletions is sent", "mirror/sourceflow.go", "s.more = len(deletions) >= deletionPageSize", "s.more = false", links, "AReplicaMadeBehindDeletionsHasThemToo"},
 	{"an old sink gets holes", "mirror/sourceflow.go", "if s.version < 2 && len(known) > 0 {", "if false {", links, "ScriptsOfTheSource"},
 	{"a stale relay counts as a contradiction", "mirror/sourceopen.go", "cause = CauseStale", "cause = CauseEpochs", links, "ScriptsOfTheSource"},
-	{"a source streams on under other epochs", "mirror/source.go", "if extent.Epochs.String() != s.held.Extent.Epochs.String() {", "if false {", links, "AnEpochThatBeginsWhileStreamingIsTakenOver"},
-	{"a source that reads nothing any more goes on", "mirror/standstill.go", "return now-s.since >= stillPatience", "return false", links, "ScriptsOfTheSource"},
-	{"a source that proves a block is given up", "mirror/standstill.go", "|| s.brought != s.known", "", links, "ScriptsOfTheSource"},
-	{"an unproved hole is believed", "mirror/sinkflow.go", "known, left := s.known.explain(m.Range())\n\tif left.Len() > 0 {", "known, left := s.known.explain(m.Range())\n\tknown = []Hole{*m}\n\tif left.Len() > 1<<60 {", links, "ASinkLeavesOutOnlyWhatItCanProve"},
+	{"a source keeps streaming after an epoch change", "mirror/source.go", "if extent.Epochs.String() != s.held.Extent.Epochs.String() {", "if false {", links, "AnEpochThatBeginsWhileStreamingIsTakenOver"},
+	{"a stalled source continues", "mirror/standstill.go", "return now-s.since >= stallTimeout", "return false", links, "ScriptsOfTheSource"},
+	{"a source that is verifying a block counts as stalled", "mirror/standstill.go", "|| s.brought != s.known", "", links, "ScriptsOfTheSource"},
+	{"an unverified hole is accepted", "mirror/sinkflow.go", "known, left := s.known.explain(m.Range())\n\tif left.Len() > 0 {", "known, left := s.known.explain(m.Range())\n\tknown = []Hole{*m}\n\tif left.Len() > 1<<60 {", links, "ASinkLeavesOutOnlyWhatItCanProve"},
 	{"entries between two epochs are taken", "mirror/sinkflow.go", "case len(between) > 0:", "case false:", links, "ASinkLeavesOutOnlyWhatItCanProve"},
 	{"deleted entries in flight are shown", "mirror/sinkflow.go", "Skip: skip, Without: without}", "Skip: skip, Without: without[len(without):]}", links, "ADeletionThatIsRecordedButNotCarriedOut"},
 	{"a deletion may be left out", "mirror/sinkflow.go", "case m.Deletion.Number != s.deletions+1:", "case m.Deletion.Number <= s.deletions:", links, "ScriptsOfTheSink"},
-	{"replicas trim on a relay's word", "mirror/sinkflow.go", "s.holder != s.cfg.Log.Origin || first", "first", links, "ScriptsOfTheSink"},
+	{"replicas follow a relay's first offset", "mirror/sinkflow.go", "s.holder != s.cfg.Log.Origin || first", "first", links, "ScriptsOfTheSink"},
 	{"a replica beyond a new epoch goes on", "mirror/sinkopen.go", "s.stand.Last >= m.Epochs[len(ours)].First {", "s.stand.Last > 1<<60 {", links, "ScriptsOfTheSink"},
 	{"nothing is retired", "mirror/sinkadopt.go", "if a.Retire.Len() > 0 {", "if a.Retire.Len() > 1<<60 {", links, "WhatAnEpochLeavesBehindGoesToTheLedger"},
 	{"seals of retired entries stay", "mirror/sinkadopt.go", "if err := s.replica.DropSeals(ctx, a.Last); err != nil {", "if err := error(nil); err != nil {", links, "WhatAnEpochLeavesBehindGoesToTheLedger"},
 	{"the epochs are recorded before the entries are retired", "mirror/sinkadopt.go", "if a.Retire.Len() > 0 {", "if err := s.replica.SetEpochs(ctx, a.Epochs); err != nil {\n\t\treturn err\n\t}\n\tif a.Retire.Len() > 0 {", links, "WhatAnEpochLeavesBehindGoesToTheLedger"},
-	{"what came back stays", "mirror/sinkadopt.go", "if a.Mend {", "if false {", links, "WhatAPowerCutBringsBackIsTakenOutAgain"},
+	{"resurrected entries stay", "mirror/sinkadopt.go", "if a.Mend {", "if false {", links, "WhatAPowerCutBringsBackIsTakenOutAgain"},
 	{"a deletion overtakes the entries it names", "mirror/apply.go", "newest := min(s.handed, d.Offsets[len(d.Offsets)-1])", "newest := min(0, d.Offsets[len(d.Offsets)-1])", links, "ADeletionWaitsForTheEntriesItNames"},
 	{"a replica that ends in a hole waits for its entry", "mirror/stand.go", "if !h.compacted && h.covers(geo.Range{First: offset, Last: offset}) {", "if false {", links, "AnEpochWithoutEntriesReachesTheReplica"},
 	{"a payload may expand without bound", "mirror/compress.go", "dst[:0:raw]", "nil", links, ""},
@@ -81,7 +81,7 @@ var mutations = []mutation{
 	{"a conflict counts as a resend", "dedupe/recent.go", "if r.ring[at].digest != digest {", "if false {", "./dedupe", "WhatComesAgainIsRecognised"},
 }
 
-// TestSlowMistakesTurnTheTestsRed makes one mistake at a time and expects the tests to fail.
+// TestSlowMutationsAreDetected applies one mutation at a time and expects the tests to fail.
 func TestSlowMistakesTurnTheTestsRed(t *testing.T) {
 	for _, pkg := range []string{links, entries, "./dedupe"} {
 		mistakes.None(t, arguments(pkg, ".")...)
@@ -98,7 +98,7 @@ func TestSlowMistakesTurnTheTestsRed(t *testing.T) {
 	}
 }
 
-// arguments bound the tests themselves: some mistakes make them wait for ever.
+// arguments sets a timeout, because some mutations make the tests hang.
 func arguments(pkg, tests string) []string {
 	args := []string{"-failfast", "-short", "-timeout", "50s", "-run", tests, pkg}
 	if pkg == links {

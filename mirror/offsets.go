@@ -6,14 +6,12 @@ import (
 	"geomq/geo"
 )
 
-// Offsets is a set of single offsets, such as those that deletions name. It
-// takes 128 bytes for each block that holds any. The zero Offsets is empty; the
-// copies of one share what they hold.
+// Offsets is a set of individual offsets, such as those named by deletions. It uses 128 bytes per non-empty block. The
+// zero value is empty; copies share their contents.
 type Offsets struct{ blocks map[geo.Block]*blockBits }
 
 type blockBits [geo.BlockSize / 64]uint64
 
-// add puts o into the set.
 func (s *Offsets) add(o geo.Offset) {
 	if s.blocks == nil {
 		s.blocks = make(map[geo.Block]*blockBits)
@@ -26,15 +24,14 @@ func (s *Offsets) add(o geo.Offset) {
 	s.blocks[block][at/64] |= 1 << (at % 64)
 }
 
-// has tells whether o, which is not 0, is in the set.
+// has reports whether o, which must not be 0, is in the set.
 func (s Offsets) has(o geo.Offset) bool {
 	b := s.blocks[geo.BlockOf(o)]
 	at := uint64(o-1) % geo.BlockSize
 	return b != nil && b[at/64]&(1<<(at%64)) != 0
 }
 
-// run is the stretch of offsets of the set that begins with first, as far as
-// within reaches; it is empty where first is not in the set.
+// run returns the longest prefix of within that is in the set, which may be empty.
 func (s Offsets) run(within geo.Range) geo.Range {
 	r := geo.Range{First: within.First, Last: within.First - 1}
 	for r.Last < within.Last && s.has(r.Last+1) {
@@ -43,8 +40,7 @@ func (s Offsets) run(within geo.Range) geo.Range {
 	return r
 }
 
-// in is the offsets of the set that lie in r, whose blocks are looked at one by
-// one.
+// in returns the offsets of the set that lie in r. It visits every block of r.
 func (s Offsets) in(r geo.Range) geo.Ranges {
 	var found geo.Ranges
 	for o := r.First; o <= r.Last; o++ {
@@ -61,7 +57,7 @@ func (s Offsets) in(r geo.Range) geo.Ranges {
 	return found
 }
 
-// count is how many offsets of the set lie in r.
+// count returns how many offsets of the set lie in r.
 func (s Offsets) count(r geo.Range) (n uint64) {
 	for block, b := range s.blocks {
 		span := block.Range()

@@ -5,27 +5,26 @@ import (
 	"time"
 )
 
-// Frames, and what may be under way, fit the path: a narrow one would else hold up beats
-// behind more than it carries in minutes. What is not known to be narrow gets frames and
-// credit as they are configured.
+// Frame size and bytes in flight adapt to the bandwidth of the path. Otherwise heartbeats on a slow path would queue
+// behind minutes of data. A path that is not known to be slow gets the configured frame size and credit.
 const (
-	frameTime = 125 * time.Millisecond // that a frame may take
-	queueTime = 250 * time.Millisecond // that a beat may wait behind frames
+	frameTime = 125 * time.Millisecond // target transfer time of a frame
+	queueTime = 250 * time.Millisecond // how long a heartbeat may queue behind frames
 )
 
-// pace is how fast the path from a holder carries, in uncompressed bytes per second. It is
-// kept from one session to the next. The zero pace knows nothing yet.
+// pace estimates the bandwidth from a holder in uncompressed bytes per second. It persists across sessions. The zero
+// value has no estimate.
 type pace struct {
-	// rates are of the last two heartbeats in which the path was full. The higher one counts,
-	// since a path may have been cut in the other.
+	// rates holds the last two heartbeat intervals in which the path was saturated. The higher one is used, because the
+	// path may have been down during the other.
 	rates [2]float64
-	// shrunk is how many times smaller than its content is what comes; 0 is not known.
+	// ratio is the compression ratio, or 0 if unknown.
 	shrunk float64
 }
 
 func (p *pace) rate() float64 { return max(p.rates[0], p.rates[1]) }
 
-// frame is how long a frame should be, at most longest.
+// frame returns the frame size to use, at most longest.
 func (p *pace) frame(longest int) int {
 	if p.rate() == 0 {
 		return longest
@@ -33,20 +32,20 @@ func (p *pace) frame(longest int) int {
 	return min(max(int(p.rate()*frameTime.Seconds()), minFrame), longest)
 }
 
-// unpacked is how much content so many bytes on the path have.
+// unpacked estimates the uncompressed size of the given wire bytes.
 func (p *pace) unpacked(bytes float64) uint64 { return uint64(bytes * max(1, p.shrunk)) }
 
-// mark is how a session stood at one tick.
+// tickSample is the state of a session at one tick.
 type mark struct {
 	at             time.Duration
-	full           bool   // the holder has more than has come
-	received, came uint64 // bytes: uncompressed of whole frames; on the path
+	full           bool   // the holder has entries that have not arrived
+	received, came uint64 // uncompressed bytes of complete frames; wire bytes
 }
 
-// overdue tells whether beats are held up on their way, or not sent.
+// overdue reports whether heartbeats are delayed or missing.
 func (s *Sink) overdue() bool { return s.now-s.headAt > patience(s.cfg.Heartbeat)/2 }
 
-// measure takes in what has come since the last tick.
+// measure updates the bandwidth estimate from the bytes received since the last tick.
 func (s *Sink) measure() {
 	last := s.mark
 	s.mark = mark{at: s.now, full: s.handed < s.head.Last, received: s.received, came: s.came}
@@ -54,10 +53,10 @@ func (s *Sink) measure() {
 		s.cfg.Pace.shrunk = float64(s.received) / float64(s.came)
 	}
 	if s.allowed.PerSec > 0 {
-		return // this is what an order lets through, not what the path would
+		return // this would measure the rate limit, not the path
 	}
 	carried := float64(s.received - last.received)
-	if s.came > 0 { // a long frame comes in many heartbeats, and counts as received in one
+	if s.came > 0 { // a large frame spans several heartbeats but is counted as received in one
 		carried = float64(s.came-last.came) * max(1, float64(s.received)/float64(s.came))
 	}
 	if took := s.now - last.at; last.full && s.mark.full && carried > 0 && took >= s.cfg.Heartbeat/2 {
@@ -65,8 +64,8 @@ func (s *Sink) measure() {
 	}
 }
 
-// fitting is what a Hello should ask for: credit and frames as they are configured, or less
-// where the path is narrow or an order leaves little of it.
+// fitting returns the credit and frame size for a Hello: the configured values, or less if the path is slow or rate
+// limited.
 func (s *Sink) fitting() (credit uint64, frame int) {
 	credit, frame = s.cfg.Credit, s.cfg.Frame
 	if s.cfg.Pace == nil {
@@ -82,24 +81,24 @@ func (s *Sink) fitting() (credit uint64, frame int) {
 	return credit, frame
 }
 
-// refit ends a session whose frames, or grants, are far from what the path carries.
+// refit restarts a session whose frame size or credit is far from what suits the path.
 func (s *Sink) refit() []Action {
 	credit, frame := s.fitting()
 	tooLong := s.overdue() && 2*frame <= s.size || s.allowed.First > 0 && 2*credit <= s.first
 	if !tooLong && frame < 2*s.size {
 		return nil
 	}
-	carries := fmt.Sprintf("no order caps the path from %s any more", s.holder)
+	carries := fmt.Sprintf("the path from %s is no longer rate limited", s.holder)
 	switch rate := s.cfg.Pace.rate(); {
 	case s.allowed.First > 0:
-		carries = fmt.Sprintf("an order leaves %.0f kB/s of the path from %s to this link", float64(s.allowed.PerSec)/1000, s.holder)
+		carries = fmt.Sprintf("a rate limit allows this link %.0f kB/s from %s", float64(s.allowed.PerSec)/1000, s.holder)
 	case rate > 0:
 		carries = fmt.Sprintf("the path from %s carries %.0f kB/s", s.holder, rate/1000)
 	}
-	return s.again(fmt.Sprintf("%s: going on with frames of %d bytes instead of %d", carries, frame, s.size))
+	return s.again(fmt.Sprintf("%s: continuing with frames of %d bytes instead of %d", carries, frame, s.size))
 }
 
-// allow takes in what is paid of what has come, and what an order leaves to the link.
+// allow records how many received bytes the rate limiter has released, and the link's share of the limit.
 func (s *Sink) allow(ev Allowed) []Action {
 	s.paid, s.allowed = ev.Paid, ev.Allowance
 	if s.state != sinkStreaming {
@@ -111,8 +110,8 @@ func (s *Sink) allow(ev Allowed) []Action {
 	return s.tellRoom(nil)
 }
 
-// window is how much may be on the path: on a narrow one, what it carries in a round trip and
-// queueTime, and a quarter more, by which a wider one is noticed.
+// window returns how many bytes may be on the path. On a slow path that is its throughput over one round trip plus
+// queueTime, with 25 % added to detect more bandwidth.
 func (s *Sink) window() uint64 {
 	window := s.credit()
 	if s.narrow {
@@ -124,13 +123,14 @@ func (s *Sink) window() uint64 {
 	return min(max(window, s.first), s.credit())
 }
 
-// credit is how much may be under way: beyond what is configured no more than is lent and than the
-// replica lacks, so that nothing of a loan stays promised when it has caught up.
+// credit returns how many bytes may be in flight. It exceeds the configured credit by no more than the borrowed credit,
+// and only up to the backlog, so that no borrowed credit stays granted after the replica has caught up.
 func (s *Sink) credit() uint64 {
 	return max(s.cfg.Credit, min(s.cfg.Credit+s.lent, s.lacks()))
 }
 
-// lacks is about how many uncompressed bytes the holder has and the replica not, by what came so far.
+// backlog estimates the uncompressed bytes that the holder has and the replica does not, from the entries received so
+// far.
 func (s *Sink) lacks() uint64 {
 	if s.handed < s.from || s.handed >= s.head.Last {
 		return s.UnderWay()
@@ -138,7 +138,7 @@ func (s *Sink) lacks() uint64 {
 	return s.UnderWay() + uint64(float64(s.received)*float64(s.head.Last-s.handed)/float64(s.handed+1-s.from))
 }
 
-// wants is how much should be lent where the path carries rate: at least what is promised already.
+// wants returns how much credit to borrow at the given throughput, and at least what has already been granted.
 func (s *Sink) wants(rate float64) uint64 {
 	credit := s.cfg.Credit
 	if s.state == sinkStreaming && s.allowed.PerSec == 0 {
@@ -147,13 +147,13 @@ func (s *Sink) wants(rate float64) uint64 {
 	return max(credit, s.granted-min(s.freed, s.granted)) - s.cfg.Credit
 }
 
-// grant is how many bytes the source may have sent in all.
+// grant returns the total bytes that the source may send in the session.
 func (s *Sink) grant() uint64 {
 	return max(s.granted, min(s.freed+s.credit(), s.received-s.Unpaid()+s.window()))
 }
 
-// Unpaid is how many of the uncompressed bytes that were received count as on the path yet, by an
-// order that caps what it carries.
+// Unpaid returns how many received uncompressed bytes the rate limiter has not released yet. They still count as in
+// flight.
 func (s *Sink) Unpaid() uint64 {
 	if s.allowed.PerSec == 0 {
 		return 0

@@ -17,10 +17,10 @@ func (w *world) write(n, size int) {
 	})
 }
 
-// narrow lets so many bytes a second come to the sink.
+// narrow limits the bandwidth towards the sink to rate bytes per second.
 func (w *world) narrow(rate int) { w.net.set(func() { w.net.rate = rate }) }
 
-// TestANarrowPathCatchesUp: one frame as it is configured takes longer than three heartbeats.
+// One frame of the configured size would take longer than three heartbeats.
 func TestANarrowPathCatchesUp(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.cfg.Credit, w.cfg.Frame = 16<<20, 256<<10
@@ -41,7 +41,7 @@ func TestANarrowPathCatchesUp(t *testing.T) {
 	})
 }
 
-// TestALargeEntryPassesANarrowPath: while it does, nothing else comes.
+// No other message arrives while the entry is in transit.
 func TestALargeEntryPassesANarrowPath(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.write(100, 2000)
@@ -57,7 +57,7 @@ func TestALargeEntryPassesANarrowPath(t *testing.T) {
 	})
 }
 
-// TestAPathBecomesWide: what fitted a narrow path doesn't hold the link up for good.
+// Settings for a slow path must not limit the link permanently.
 func TestAPathBecomesWide(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.cfg.Credit, w.cfg.Frame = 16<<20, 256<<10
@@ -78,7 +78,7 @@ func TestAPathBecomesWide(t *testing.T) {
 	})
 }
 
-// TestAPathBecomesNarrow: all of the credit is on its way when that happens.
+// The full credit is in flight when the bandwidth drops.
 func TestAPathBecomesNarrow(t *testing.T) {
 	inWorld(t, func(w *world) { w.write(5000, 2000) }, func(w *world) {
 		w.caughtUp()

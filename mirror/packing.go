@@ -11,16 +11,15 @@ import (
 	"geomq/geo/producers"
 )
 
-// linger is how long entries of a busy log wait for company, counted from the
-// frame before: a frame takes the same work for one entry as for a hundred.
+// linger is how long after the previous frame a busy log's entries wait to be batched. A frame costs as much for one
+// entry as for a hundred.
 const linger = 3 * time.Millisecond
 
-// lingerBehind is the same for a source that always finds more entries than it
-// has packed, but is too slow to fill a frame.
+// maxLinger is the limit for a source that always has more entries to read but is too slow to fill a frame.
 const lingerBehind = 10 * linger
 
-// packing turns a reader's entries into frames: full ones while it is behind,
-// and at most one per linger when it keeps up.
+// packing turns a reader's entries into frames: full frames while it lags, and at most one per linger once it has
+// caught up.
 type packing struct {
 	reader Reader
 	packer Packer
@@ -50,8 +49,7 @@ func (p *packing) run(ctx context.Context) error {
 	}
 }
 
-// emitBegun sends a begun frame when nothing more is there, or when it has been
-// filling for long.
+// emitPartial sends a partial frame if no more entries are available or maxLinger has passed.
 func (p *packing) emitBegun(ctx context.Context, more bool) error {
 	switch {
 	case p.packer.Count() == 0:
@@ -64,7 +62,7 @@ func (p *packing) emitBegun(ctx context.Context, more bool) error {
 	return nil
 }
 
-// wait returns the next entries, or none when a begun frame has waited enough.
+// wait returns the next entries, or none once a partial frame has lingered long enough.
 func (p *packing) wait(ctx context.Context) ([]entry.Entry, error) {
 	if p.packer.Count() == 0 {
 		return p.reader.Next(ctx)
@@ -80,11 +78,10 @@ func (p *packing) wait(ctx context.Context) ([]entry.Entry, error) {
 
 func (p *packing) add(ctx context.Context, e *entry.Entry) error {
 	if e.Offset < p.next {
-		return fmt.Errorf("the holder's reader went back: offset %d came where %d was due", e.Offset, p.next)
+		return fmt.Errorf("the holder's reader went backwards: got offset %d, expected %d", e.Offset, p.next)
 	}
-	// Behind a jump, which the source will have to explain, a frame begins. A
-	// large entry begins one of its own, so that no frame is longer than the
-	// larger of p.size and one entry.
+	// A new frame starts after skipped offsets, which the source must explain. A large entry also starts a frame, so
+	// that no frame exceeds both p.size and one entry.
 	full := e.Offset > p.next || p.packer.Count() == MaxEntries || p.packer.Size()+e.Size() > p.size
 	p.next = e.Offset + 1
 	if p.packer.Count() > 0 && full {
@@ -105,14 +102,14 @@ func (p *packing) emit(ctx context.Context, pack func(Codec) *Frame) error {
 		if !p.sent.IsZero() {
 			p.effort.sent(packed.Sub(p.sent), time.Since(packed))
 		}
-		p.sent = time.Now() // not before: it may have waited for credit
+		p.sent = time.Now() // after the send, which may have waited for credit
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-// choose is the codec of the next frame. Busy producers need the processor more than any path does.
+// choose returns the codec of the next frame. Busy producers have priority for the CPU over strong compression.
 func (p *packing) choose() Codec {
 	switch {
 	case p.codec != zstdStrong && p.codec != zstdShapes:

@@ -8,16 +8,15 @@ import (
 	"geomq/geo"
 )
 
-// applied is how far a session's replica has come. It is safe for concurrent
-// use; one goroutine at a time may wait.
+// applied tracks the last offset of a session's replica. It is safe for concurrent use, with at most one waiter.
 type applied struct {
 	mu    sync.Mutex
 	last  geo.Offset
-	hole  geo.Range     // being made, or made last
-	moved chan struct{} // 1: last has grown since it was taken
+	hole  geo.Range     // the hole in progress, or the most recent one
+	moved chan struct{} // capacity 1: signals that last has grown
 }
 
-// begin sets the end that a session finds.
+// begin sets the last offset at the start of a session.
 func (a *applied) begin(last geo.Offset) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -33,19 +32,19 @@ func (a *applied) end() geo.Offset {
 	return a.last
 }
 
-// over says that r is about to become a hole.
+// expectHole records that r is about to become a hole.
 func (a *applied) over(r geo.Range) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.hole = r
 }
 
-// grow takes note of a new end and returns how many entries that brings.
+// grow records a new last offset and returns the number of entries added.
 func (a *applied) grow(last geo.Offset) (entries uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	r := geo.Range{First: a.last + 1, Last: last}
-	if r.Len() == 0 { // told late
+	if r.Len() == 0 { // stale notification
 		return 0
 	}
 	a.last = last
@@ -56,8 +55,8 @@ func (a *applied) grow(last geo.Offset) (entries uint64) {
 	return r.Len() - r.Intersect(a.hole).Len()
 }
 
-// errAppender says that an appender has ended without an error of its own.
-var errAppender = errors.New("the appender has ended")
+// errAppender indicates that an appender stopped without an error of its own.
+var errAppender = errors.New("the appender has stopped")
 
 // await waits until the replica has reached offset, or appender has failed.
 func (a *applied) await(ctx context.Context, appender Appender, offset geo.Offset) error {
@@ -73,7 +72,7 @@ func (a *applied) await(ctx context.Context, appender Appender, offset geo.Offse
 	return nil
 }
 
-// advance takes note of the replica's new end.
+// advance records the replica's new last offset.
 func (s *sinkSession) advance(last geo.Offset) {
 	s.link.stats.entries.Add(s.applied.grow(last))
 	if when, ok := s.marks.take(last); ok {

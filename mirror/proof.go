@@ -9,30 +9,28 @@ import (
 	"geomq/geo/entry"
 )
 
-// ProveConfig says what Prove reads.
+// ProveConfig configures Prove.
 type ProveConfig struct {
 	Log  geo.CommitLog
-	At   geo.Region // where Held is, for messages
+	At   geo.Region // the region of Held, for error messages
 	Held HeldLog
-	// Gaps are offsets that whoever reads has given up. A block that lacks others
-	// than these can't be proved; one that lacks these alone passes as it is.
+	// Gaps are offsets that the reader accepts as lost. A block that is missing only these passes unverified; one that
+	// is missing others fails verification.
 	Gaps geo.Ranges
 }
 
-// Prove opens a Reader that begins at from, or at the first offset behind it
-// that exists, and that gives the entries of a sealed block only once all of the
-// block has been found equal to its seal. In place of a block that isn't, Next
-// returns a *BlockError naming block and holder, and does so from then on. Blocks
-// that have no seal (yet), or that retention has cut into, pass at once.
+// Prove returns a verifying Reader that starts at the first existing offset at or after from. It returns the entries of
+// a sealed block only after the whole block has matched its seal. On a mismatch, Next returns a *BlockError with the
+// block and holder, and keeps returning it. Blocks that have no seal (yet), or that retention has partly removed, pass
+// unverified.
 //
-// It costs one digest per entry, or two in blocks of more than 8 MiB, and holds
-// back at most one block. Where from lies inside of a sealed block, it reads from
-// that block's beginning.
+// It computes one digest per entry, or two in blocks over 8 MiB, and buffers at most one block. If from is inside a
+// sealed block, it reads from the start of that block.
 func Prove(ctx context.Context, cfg ProveConfig, from geo.Offset) (Reader, error) {
 	from = max(from, 1)
 	extent, err := cfg.Held.Extent(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("ask where %s begins: %w", cfg.Log, err)
+		return nil, fmt.Errorf("query the first offset of %s: %w", cfg.Log, err)
 	}
 	p := &provingReader{
 		blockCheck: blockCheck(cfg),
@@ -54,38 +52,37 @@ func Prove(ctx context.Context, cfg ProveConfig, from geo.Offset) (Reader, error
 	return p, nil
 }
 
-// provingReader reads a log piece by piece; a piece is entries of one block that
-// came together. No piece is done with before it can be: an error that is only
-// the context's leaves it to be done again.
+// provingReader reads a log in pieces; a piece is the entries of one block within one batch. A piece is consumed only
+// after it was processed, so it is retried after a context error.
 type provingReader struct {
 	blockCheck
-	from, start geo.Offset // first to give out; first read, or kept when reading began
+	from, start geo.Offset // first offset to return; first offset read, or retained when reading started
 	reader      Reader
-	batch       []entry.Entry // read and not yet done with
-	next        geo.Offset    // nothing before it has yet to come
+	batch       []entry.Entry // read but not yet processed
+	next        geo.Offset    // all earlier offsets have been processed
 	hasher      entry.Hasher
 	deleted     deletionIndex
 	seals       sealsAhead
 
 	treatment treatment
-	inside    bool         // a block has been entered: that of digests
-	digests   BlockDigests // not used by passing
+	inside    bool         // digests.block is valid
+	digests   BlockDigests // unused in mode passing
 	seal      geo.Seal
-	due       geo.Offset // last offset that the seal says holds an entry
+	due       geo.Offset // last offset with an entry according to the seal
 	held      heldBack
 
-	ready [2][]entry.Entry // may go out
-	err   error            // for good
+	ready [2][]entry.Entry // entries to return
+	err   error            // sticky
 }
 
-// treatment is what is done with the entries of the present block.
+// blockMode is how the entries of the current block are handled.
 type treatment int
 
 const (
-	passing   treatment = iota // there is nothing to prove them by
-	proving                    // held back
-	proved                     // no more may come
-	replaying                  // proved, but read again since too large to be held back
+	passing   treatment = iota // cannot be verified
+	proving                    // buffered until verified
+	proved                     // verified; no more entries may follow
+	replaying                  // verified, but too large to buffer and therefore read again
 )
 
 // Next implements Reader.
@@ -105,7 +102,7 @@ func (p *provingReader) Next(ctx context.Context) ([]entry.Entry, error) {
 	}
 }
 
-// pop takes what may go out next.
+// pop returns the next entries that are ready.
 func (p *provingReader) pop() []entry.Entry {
 	for i := range p.ready {
 		out := p.ready[i]
@@ -120,7 +117,7 @@ func (p *provingReader) pop() []entry.Entry {
 	return nil
 }
 
-// step reads on, or does with the next piece what is to be done with it.
+// step reads a batch or processes the next piece.
 func (p *provingReader) step(ctx context.Context) error {
 	if len(p.batch) == 0 {
 		return p.read(ctx)
@@ -128,7 +125,7 @@ func (p *provingReader) step(ctx context.Context) error {
 	piece := p.batch[:1]
 	block := geo.BlockOf(piece[0].Offset)
 	if !p.inside || block != p.digests.block {
-		if p.treatment == proving { // what has not come of the block before is holes, or missing
+		if p.treatment == proving { // the rest of the previous block is holes or missing
 			return p.settle(ctx, nil, nil)
 		}
 		if err := p.enter(ctx, block); err != nil {
@@ -147,8 +144,8 @@ func (p *provingReader) step(ctx context.Context) error {
 	return nil
 }
 
-// read fetches the next batch. For the rest of a block under proof, which must
-// be there, it waits no longer than that takes.
+// read fetches the next batch. It uses a timeout for the rest of a block under verification, since those entries must
+// exist.
 func (p *provingReader) read(ctx context.Context) (err error) {
 	if p.treatment != proving {
 		p.batch, err = p.reader.Next(ctx)
@@ -169,7 +166,7 @@ func (p *provingReader) read(ctx context.Context) (err error) {
 	return nil
 }
 
-// enter begins with block.
+// enter starts a block.
 func (p *provingReader) enter(ctx context.Context, block geo.Block) error {
 	seal, sealed, err := p.seals.of(ctx, block)
 	if err != nil {
@@ -185,7 +182,7 @@ func (p *provingReader) enter(ctx context.Context, block geo.Block) error {
 	return nil
 }
 
-// work treats entries of the present block.
+// work processes entries of the current block.
 func (p *provingReader) work(ctx context.Context, piece []entry.Entry) error {
 	switch p.treatment {
 	case passing:
@@ -213,7 +210,7 @@ func (p *provingReader) work(ctx context.Context, piece []entry.Entry) error {
 	return nil
 }
 
-// settle judges the block under proof, of which piece has come last.
+// settle verifies the current block, whose last entries are piece.
 func (p *provingReader) settle(ctx context.Context, piece []entry.Entry, late error) error {
 	err := p.judge(ctx, &p.digests, p.seal, &p.deleted, late)
 	if err != nil && !errors.Is(err, errUnprovable) {
@@ -234,7 +231,7 @@ func (p *provingReader) settle(ctx context.Context, piece []entry.Entry, late er
 	return nil
 }
 
-// give lets entries go out, first before second.
+// give marks first and then second as ready.
 func (p *provingReader) give(first, second []entry.Entry) {
 	p.ready = [2][]entry.Entry{first, second}
 	for _, piece := range p.ready {
@@ -248,7 +245,7 @@ func (p *provingReader) damaged() error {
 	return &BlockError{Log: p.Log, Block: p.digests.block, At: p.At, Kind: Damaged}
 }
 
-// reopen reads from offset on.
+// reopen restarts reading at offset.
 func (p *provingReader) reopen(ctx context.Context, offset geo.Offset) error {
 	reader, err := p.Held.Read(ctx, offset)
 	if err != nil {

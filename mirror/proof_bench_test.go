@@ -9,8 +9,7 @@ import (
 	"geomq/geo/entry"
 )
 
-// loopLog is an endless log of the same 64 blocks' worth of entries, in batches
-// like a broker's, whose seals are made once per round.
+// loopLog is a log of 64 sealed blocks that is read repeatedly, in batches like a broker's.
 type loopLog struct {
 	HeldLog
 	entries []entry.Entry

@@ -8,8 +8,8 @@ import (
 	"geomq/geo/entry"
 )
 
-// BlockReader reads sealed blocks of a log one behind the other and compares
-// them with their seals. It is used by one goroutine.
+// BlockReader reads sealed blocks of a log sequentially and verifies them against their seals. It is not safe for
+// concurrent use.
 type BlockReader struct {
 	check   blockCheck
 	scan    scan
@@ -25,15 +25,13 @@ func NewBlockReader(cfg ProveConfig) *BlockReader {
 	}
 }
 
-// Check reads the block of seal, puts the digests of its entries into d, and
-// returns how many bytes they have. Digests of recorded deletions are put there
-// too. whole is false of a block that retention has cut into: it proves nothing.
-// The error is a *BlockError if the block is not what its seal says, and what
-// prevented finding out otherwise. Blocks asked for in ascending order are read
-// from one Reader.
+// Check reads the block of seal, stores the digests of its entries and recorded deletions in d, and returns the size of
+// the entries. whole is false if retention has removed part of the block, which then cannot be verified. The error is a
+// *BlockError if the block does not match its seal; any other error prevented the check. Consecutive blocks share one
+// Reader.
 //
-// An entry that does not come counts as missing after a few seconds and a second
-// try: on a broker that slow, a block is found lacking that is not.
+// An entry that does not arrive within a few seconds, after one retry, counts as missing. On a broker that slow, an
+// intact block is reported as incomplete.
 func (r *BlockReader) Check(ctx context.Context, seal geo.Seal, d *BlockDigests) (bytes int, whole bool, err error) {
 	bytes, unreadable, err := r.read(ctx, seal, d)
 	if errors.Is(err, errLate) && ctx.Err() == nil {
@@ -58,15 +56,13 @@ func (r *BlockReader) Check(ctx context.Context, seal geo.Seal, d *BlockDigests)
 	return bytes, err == nil || block != nil, err
 }
 
-// Judge compares d, the digests of a block wherever its entries come from, with
-// the block's seal, and fills in those of recorded deletions. It returns a
-// *BlockError if they differ.
+// Judge compares d, the digests of a block from any source, with the block's seal, after filling in those of recorded
+// deletions. It returns a *BlockError if they differ.
 func (r *BlockReader) Judge(ctx context.Context, seal geo.Seal, d *BlockDigests) error {
 	return r.check.judge(ctx, d, seal, &r.deleted, nil)
 }
 
-// read takes the digests of the seal's block; unreadable is why some entry could
-// not be decoded.
+// read computes the digests of the seal's block. unreadable is the error for an entry that could not be decoded.
 func (r *BlockReader) read(ctx context.Context, seal geo.Seal, d *BlockDigests) (bytes int, unreadable, err error) {
 	first, due := seal.Block.Range().First, lastDue(seal)
 	d.Begin(seal.Block)
@@ -85,18 +81,18 @@ func (r *BlockReader) read(ctx context.Context, seal geo.Seal, d *BlockDigests) 
 			}
 			return bytes, unreadable, err
 		}
-		unreadable = err // what lies behind it may be well
+		unreadable = err // later entries may be intact
 		if err := r.scan.reopen(ctx, r.scan.next+1); err != nil {
 			return bytes, unreadable, err
 		}
 	}
 }
 
-// Close ends what Check has opened; the next Check opens it again.
+// Close closes the Reader that Check opened. The next Check reopens it.
 func (r *BlockReader) Close() { r.scan.close() }
 
-// Due is the stretch of a sealed block from its first offset to the last that
-// holds an entry as far as the seal says; it is empty if none does.
+// Due returns the range from a sealed block's first offset to its last entry according to the seal. It is empty if the
+// block has no entries.
 func Due(seal geo.Seal) geo.Range {
 	return geo.Range{First: seal.Block.Range().First, Last: lastDue(seal)}
 }

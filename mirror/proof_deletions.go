@@ -8,10 +8,9 @@ import (
 	"geomq/geo/entry"
 )
 
-// deletionIndex finds a log's Deletions by block. It reads them only when a
-// block lacks something, and then keeps no more than their numbers and the last
-// answer: purges go through a log in order, so that answer holds those of the
-// blocks to come as well. It is used by one goroutine.
+// deletionIndex looks up a log's deletions by block. It reads them only when a block is missing entries, and caches
+// only their numbers and the last page. Purges proceed in offset order, so that page usually covers the following
+// blocks too. It is not safe for concurrent use.
 type deletionIndex struct {
 	held    HeldLog
 	after   uint64 // all up to this number are in numbers
@@ -19,8 +18,7 @@ type deletionIndex struct {
 	answer  []geo.Deletion
 }
 
-// fill sets the digests of deleted offsets in d and returns those of missing
-// that no Deletion names.
+// fill sets the digests of deleted offsets in d and returns the missing offsets that no deletion names.
 func (x *deletionIndex) fill(ctx context.Context, d *BlockDigests, missing geo.Ranges) (geo.Ranges, error) {
 	if len(missing) == 0 {
 		return nil, nil
@@ -59,7 +57,7 @@ func (x *deletionIndex) fillKnown(ctx context.Context, d *BlockDigests, missing 
 	return left, nil
 }
 
-// refresh takes in the Deletions recorded since it was last called.
+// refresh indexes the deletions recorded since the last call.
 func (x *deletionIndex) refresh(ctx context.Context) error {
 	for {
 		if err := x.ask(ctx, x.after); err != nil || len(x.answer) == 0 {
@@ -75,19 +73,19 @@ func (x *deletionIndex) refresh(ctx context.Context) error {
 	}
 }
 
-// ask reads the Deletions behind number after; those that contradict themselves
-// or are out of order are an error, since a wrong digest would prove nothing.
+// fetch reads the deletions numbered higher than after. Invalid or out-of-order deletions are an error, because a wrong
+// digest would invalidate the verification.
 func (x *deletionIndex) ask(ctx context.Context, after uint64) error {
 	answer, err := x.held.Deletions(ctx, after)
 	if err != nil {
-		return fmt.Errorf("read the deletions behind number %d: %w", after, err)
+		return fmt.Errorf("read the deletions after number %d: %w", after, err)
 	}
 	for _, deletion := range answer {
 		if err := deletion.Validate(); err != nil {
 			return fmt.Errorf("deletion %d: %w", deletion.Number, err)
 		}
 		if deletion.Number <= after {
-			return fmt.Errorf("%w: number %d came behind number %d", geo.ErrDeletion, deletion.Number, after)
+			return fmt.Errorf("%w: number %d came after number %d", geo.ErrDeletion, deletion.Number, after)
 		}
 		after = deletion.Number
 	}
@@ -106,5 +104,5 @@ func (x *deletionIndex) numbered(ctx context.Context, number uint64) (geo.Deleti
 			return geo.Deletion{}, err
 		}
 	}
-	return geo.Deletion{}, fmt.Errorf("%w: number %d is not recorded any more", geo.ErrDeletion, number)
+	return geo.Deletion{}, fmt.Errorf("%w: number %d is no longer recorded", geo.ErrDeletion, number)
 }

@@ -11,24 +11,24 @@ import (
 	"geomq/geo/entry"
 )
 
-// fetchCredit is how many uncompressed bytes of a fetch are under way at most.
+// fetchCredit is the maximum number of uncompressed bytes in flight for a fetch.
 const fetchCredit = 1 << 20
 
-// FetchConfig says what Fetch gets from whom.
+// FetchConfig configures Fetch.
 type FetchConfig struct {
 	Log geo.CommitLog
-	// Held is the log as it is here: it says which epochs and deletions are known.
+	// Held is the local copy of the log, which provides the known epochs and deletions.
 	Held HeldLog
-	// Holder is the region to fetch from, To our own.
+	// Holder is the region to fetch from, and To the local region.
 	Holder, To geo.Region
 	Dialer     Dialer
-	// Range is what to fetch. Offsets of it that are known to be holes are left out.
+	// Range is the range to fetch. Known holes are skipped.
 	Range     geo.Range
 	Codec     Codec
 	Heartbeat time.Duration
 }
 
-// FetchError says that a session that was to fetch entries ended before it had.
+// FetchError indicates that a fetch session ended before it was complete.
 type FetchError struct {
 	Log    geo.CommitLog
 	Holder geo.Region
@@ -40,11 +40,10 @@ func (e *FetchError) Error() string {
 	return fmt.Sprintf("fetch entries of %s from %s: %s (%s)", e.Log, e.Holder, e.Text, e.Cause)
 }
 
-// Fetch reads a range of a log from another region's holder, in one session of
-// the link protocol that changes nothing here, and gives the entries to each in
-// ascending order. They are valid during the call only, and are what that holder
-// says: whoever keeps any compares them with a seal first. A session that fails
-// gives a *FetchError; an error of each ends Fetch and is returned as it is.
+// Fetch reads a range of a log from another region in one session of the link protocol, without changing any local
+// state, and passes the entries to each in offset order. They are valid only during the call, and are unverified:
+// compare them with a seal before storing them. A failed session returns a *FetchError. An error from each stops the
+// fetch and is returned unchanged.
 func Fetch(ctx context.Context, cfg FetchConfig, each func([]entry.Entry) error) error {
 	cfg.Heartbeat = min(max(cfg.Heartbeat, minHeartbeat), maxHeartbeat)
 	stand, err := fetchStand(ctx, cfg)
@@ -58,7 +57,7 @@ func Fetch(ctx context.Context, cfg FetchConfig, each func([]entry.Entry) error)
 	return f.run(ctx, stand)
 }
 
-// fetchStand is where a replica would stand that ends before the range.
+// fetchStand returns the state of a hypothetical replica that ends just before the range.
 func fetchStand(ctx context.Context, cfg FetchConfig) (Stand, error) {
 	extent, err := cfg.Held.Extent(ctx)
 	if err != nil {
@@ -71,7 +70,7 @@ func fetchStand(ctx context.Context, cfg FetchConfig) (Stand, error) {
 	return stand, err
 }
 
-// fetch drives the Sink of one session; run's goroutine alone uses it.
+// fetch drives the Sink of one session. Only run's goroutine uses it.
 type fetch struct {
 	cfg     FetchConfig
 	each    func([]entry.Entry) error
@@ -81,9 +80,9 @@ type fetch struct {
 
 	unpacker Unpacker
 	entries  []entry.Entry
-	stands   Applied // what a replica would have by now
+	stands   Applied // the position of the hypothetical replica
 	done     bool
-	err      error // why it ended before it was done
+	err      error // why the session ended early
 }
 
 func (f *fetch) run(ctx context.Context, stand Stand) error {
@@ -118,15 +117,15 @@ func (f *fetch) run(ctx context.Context, stand Stand) error {
 	return f.err
 }
 
-// bye tells the holder that no more is wanted.
+// bye tells the holder that the fetch is complete.
 func (f *fetch) bye(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), farewell)
 	defer cancel()
-	// Whether it arrives changes nothing: the session is over.
+	// The session is over whether or not this arrives.
 	_ = f.conn.Send(ctx, Encode(nil, &Bye{Session: f.machine.cfg.Session, Cause: CauseDone}))
 }
 
-// step gives the machine an event and does what it says.
+// step passes an event to the state machine and executes its actions.
 func (f *fetch) step(ctx context.Context, ev Event) {
 	before := f.stands
 	for _, action := range f.machine.Step(ev) {
@@ -145,7 +144,7 @@ func (f *fetch) do(ctx context.Context, action Action) {
 		f.send(ctx, a.Message)
 	case Adopt:
 		if head, _ := f.machine.Head(); head.Last < f.cfg.Range.Last {
-			f.err = f.failed(CauseAhead, fmt.Sprintf("it ends at offset %d there, %s are wanted", head.Last, f.cfg.Range))
+			f.err = f.failed(CauseAhead, fmt.Sprintf("the holder ends at offset %d, but %s were requested", head.Last, f.cfg.Range))
 		}
 	case Apply:
 		f.apply(a.Frame)
@@ -171,8 +170,8 @@ func (f *fetch) send(ctx context.Context, m Message) {
 	} else if m.Kind() == KindBye {
 		f.bye(ctx)
 	} else {
-		// What the holder said last, say why it refuses, may still have to be
-		// received; if nothing is, that ends the session.
+		// The holder's last message, such as a Refusal, may still be waiting to be received. If there is none, the
+		// receive error ends the session.
 		_ = f.conn.Send(ctx, Encode(nil, m))
 	}
 	switch {
@@ -183,7 +182,7 @@ func (f *fetch) send(ctx context.Context, m Message) {
 	}
 }
 
-// apply gives out what frame has of the range.
+// apply passes on the entries of frame that are in the range.
 func (f *fetch) apply(frame *Frame) {
 	var err error
 	if f.entries, err = f.unpacker.Unpack(f.entries[:0], frame); err != nil {

@@ -38,7 +38,7 @@ func fetching(t *testing.T, n int, test func(t *testing.T, net *memNet, origin *
 	})
 }
 
-// fetched is what Fetch gave out, compared with origin entry by entry.
+// fetched returns the offsets that Fetch delivered, and compares each entry with origin.
 func fetched(t *testing.T, origin *memLog, cfg FetchConfig) (got []geo.Offset, err error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -47,7 +47,7 @@ func fetched(t *testing.T, origin *memLog, cfg FetchConfig) (got []geo.Offset, e
 		for i := range entries {
 			want := origin.at(entries[i].Offset)
 			if !sameEntry(&entries[i], &want) {
-				t.Errorf("offset %d is another entry", entries[i].Offset)
+				t.Errorf("the entry at offset %d differs", entries[i].Offset)
 			}
 			got = append(got, entries[i].Offset)
 		}
@@ -78,7 +78,7 @@ func TestHolesOfAFetchedRangeAreLeftOut(t *testing.T) {
 		}
 	})
 	fetching(t, 5000, func(t *testing.T, _ *memNet, origin *memLog, cfg FetchConfig) {
-		origin.deleteEntries(t, 1500) // here it was already known
+		origin.deleteEntries(t, 1500) // already known locally
 		cfg.Held.(*memLog).deletions = origin.deletions
 		got, err := fetched(t, origin, cfg)
 		if err != nil || len(got) != 1023 {
@@ -161,7 +161,7 @@ func TestFetchEndsWithItsCaller(t *testing.T) {
 		}
 	})
 	fetching(t, 5000, func(t *testing.T, net *memNet, _ *memLog, cfg FetchConfig) {
-		net.delay = 10 * time.Second // longer than its caller waits, shorter than the link's patience
+		net.delay = 10 * time.Second // longer than the caller's timeout, shorter than the link's
 		cfg.Heartbeat = 10 * time.Second
 		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 		defer cancel()
@@ -171,8 +171,7 @@ func TestFetchEndsWithItsCaller(t *testing.T) {
 	})
 }
 
-// TestALinkNeverBringsADamagedEntry has a holder with a flipped bit in its first
-// blocks, and a replica that is to be filled from it.
+// The holder has a flipped bit in its second block, and a new replica is filled from it.
 func TestALinkNeverBringsADamagedEntry(t *testing.T) {
 	var well entry.Entry
 	inWorld(t, func(w *world) {

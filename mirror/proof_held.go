@@ -10,19 +10,19 @@ import (
 )
 
 const (
-	// maxHeldBack is how many bytes of a block are kept until the block is
-	// proved. Of a larger block only the digests are, and it is read again.
+	// maxBuffered is how many bytes of a block are buffered until it is verified. For a larger block only the digests
+	// are kept, and it is read again.
 	maxHeldBack = 8 << 20
-	// sealsAtATime is how many blocks' seals are looked up together.
+	// sealPrefetch is how many blocks' seals are looked up at once.
 	sealsAtATime = 64
 )
 
-// heldBack keeps copies of entries of one block.
+// blockBuffer holds copies of the entries of one block.
 type heldBack struct {
 	entries []entry.Entry
-	bytes   []byte // what entries point into, or pointed into before it grew
+	bytes   []byte // backing storage; entries may still point into an earlier allocation
 	size    int
-	dropped bool // they were too many
+	dropped bool // the block exceeded maxBuffered
 }
 
 func (h *heldBack) reset() {
@@ -46,7 +46,7 @@ func (h *heldBack) add(piece []entry.Entry) {
 	}
 }
 
-// copied is b in memory of h's own; what is nil stays so.
+// copied returns a copy of b in h's storage. nil stays nil.
 func (h *heldBack) copied(b []byte) []byte {
 	if b == nil {
 		return nil
@@ -56,16 +56,16 @@ func (h *heldBack) copied(b []byte) []byte {
 	return h.bytes[start:len(h.bytes):len(h.bytes)]
 }
 
-// sealsAhead gives the seals of ascending blocks.
+// sealCache prefetches the seals of blocks that are requested in ascending order.
 type sealsAhead struct {
 	held   HeldLog
 	seals  []geo.Seal // ascending
-	looked geo.Block  // seals has all that there are before it
-	none   time.Time  // when there were none last, zero if there were some
+	looked geo.Block  // seals is complete up to this block
+	none   time.Time  // when a lookup last found no seals; zero if it found some
 }
 
-// of is the seal of block. A block that none was found for is looked for again
-// only after sealPause: that is how often seals are written.
+// of returns the seal of block. A missing seal is looked up again only after sealInterval, the interval at which seals
+// are written.
 func (s *sealsAhead) of(ctx context.Context, block geo.Block) (seal geo.Seal, sealed bool, err error) {
 	if block >= s.looked {
 		if err := s.look(ctx, block); err != nil {
@@ -87,7 +87,7 @@ func (s *sealsAhead) look(ctx context.Context, block geo.Block) error {
 	}
 	seals, err := s.held.Seals(ctx, block, block+sealsAtATime-1)
 	if err != nil {
-		return fmt.Errorf("read the seals from block %d on: %w", block, err)
+		return fmt.Errorf("read the seals from block %d: %w", block, err)
 	}
 	s.seals, s.none = seals, time.Time{}
 	if len(seals) == 0 {

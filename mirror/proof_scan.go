@@ -9,17 +9,15 @@ import (
 	"geomq/geo/entry"
 )
 
-// errLate says that an entry did not come that ought to be there: it is missing,
-// or the broker is slow.
-var errLate = fmt.Errorf("nothing came within %s", lookPatience)
+// errReadTimeout indicates that an entry that should exist did not arrive: it is missing, or the broker is slow.
+var errLate = fmt.Errorf("nothing arrived within %s", lookPatience)
 
-// scan reads a log's blocks one behind the other, for their digests. It is used
-// by one goroutine.
+// scan reads a log's blocks sequentially to compute their digests. It is not safe for concurrent use.
 type scan struct {
 	held   HeldLog
 	reader Reader
-	batch  []entry.Entry // read and not yet taken
-	next   geo.Offset    // nothing before it has yet to come
+	batch  []entry.Entry // read but not yet consumed
+	next   geo.Offset    // all earlier offsets have been consumed
 	hasher entry.Hasher
 }
 
@@ -28,7 +26,7 @@ func openScan(ctx context.Context, held HeldLog, from geo.Offset) (*scan, error)
 	return s, s.reopen(ctx, from)
 }
 
-// reopen goes on at from.
+// reopen restarts reading at from.
 func (s *scan) reopen(ctx context.Context, from geo.Offset) error {
 	s.close()
 	reader, err := s.held.Read(ctx, from)
@@ -46,9 +44,8 @@ func (s *scan) close() {
 	}
 }
 
-// fill takes the digests of d's block up to offset due, which is in the log, and
-// returns how many bytes the entries have. It ends early with errLate, or where
-// nothing is left in the block.
+// fill computes the digests of d's block up to offset due, which must be in the log, and returns the size of the
+// entries. It returns early with errReadTimeout, or if the block has no more entries.
 func (s *scan) fill(ctx context.Context, d *BlockDigests, due geo.Offset) (bytes int, err error) {
 	r := d.block.Range()
 	for s.next <= due {
@@ -70,7 +67,7 @@ func (s *scan) fill(ctx context.Context, d *BlockDigests, due geo.Offset) (bytes
 	return bytes, nil
 }
 
-// peek is the next entry, which stays the next.
+// peek returns the next entry without consuming it.
 func (s *scan) peek(ctx context.Context) (*entry.Entry, error) {
 	for len(s.batch) == 0 {
 		batch, err := nextSoon(ctx, s.reader)
@@ -85,7 +82,7 @@ func (s *scan) peek(ctx context.Context) (*entry.Entry, error) {
 	return &s.batch[0], nil
 }
 
-// nextSoon is reader.Next for entries that are there already.
+// nextWithTimeout is reader.Next for entries that should already exist.
 func nextSoon(ctx context.Context, reader Reader) ([]entry.Entry, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookPatience)
 	defer cancel()

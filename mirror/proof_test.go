@@ -13,15 +13,14 @@ import (
 	"geomq/geo/entry"
 )
 
-// proofLog is a log whose reader gives batches of any size, takes its time and
-// may stumble.
+// proofLog is a log whose reader has configurable batch sizes, delays and errors.
 type proofLog struct {
 	*memLog
-	batch   func() int                // entries at once; nil: as they come
+	batch   func() int                // batch size; nil leaves batches unchanged
 	pause   time.Duration             // before each batch
 	broken  map[geo.Offset]bool       // offsets that the reader can't decode
-	reading func(from geo.Offset)     // told of each Read
-	asked   func(first, to geo.Block) // told of each Seals
+	reading func(from geo.Offset)     // called for each Read
+	asked   func(first, to geo.Block) // called for each Seals
 }
 
 func (l *proofLog) Read(ctx context.Context, from geo.Offset) (Reader, error) {
@@ -47,7 +46,7 @@ type proofReader struct {
 }
 
 func (r *proofReader) Next(ctx context.Context) ([]entry.Entry, error) {
-	for i := range r.lent { // what was lent is invalid now
+	for i := range r.lent { // invalidate the previous batch
 		r.lent[i].Body, r.lent[i].Subject = nil, []byte("invalid")
 	}
 	if r.log.pause > 0 {
@@ -104,7 +103,7 @@ func (l *memLog) flip(o geo.Offset) {
 	})
 }
 
-// deleteEntries removes entries the way an origin does: recorded first.
+// deleteEntries removes entries and records their deletion.
 func (l *memLog) deleteEntries(t *testing.T, offsets ...geo.Offset) {
 	t.Helper()
 	var h entry.Hasher
@@ -117,8 +116,7 @@ func (l *memLog) deleteEntries(t *testing.T, offsets ...geo.Offset) {
 	}
 }
 
-// proveFrom reads all that Prove gives from an offset on until it fails or has
-// nothing for 10 s, and compares each entry with the log's own.
+// proveFrom reads from Prove until it fails or returns nothing for 10 s, and compares each entry with the log's.
 func proveFrom(t *testing.T, log *proofLog, from geo.Offset) (got []geo.Offset, err error) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -241,8 +239,7 @@ func TestADeletionOfAnotherEntryProvesNothing(t *testing.T) {
 	})
 }
 
-// TestTheLogsLastEntriesMayBeDeleted is about a block whose end never comes:
-// nothing says so but the Deletions.
+// The end of the block never arrives, and only the deletions explain that.
 func TestTheLogsLastEntriesMayBeDeleted(t *testing.T) {
 	provingLog(t, 2048, func(t *testing.T, log *proofLog) {
 		log.deleteEntries(t, 2040, 2046, 2047, 2048)
@@ -250,7 +247,7 @@ func TestTheLogsLastEntriesMayBeDeleted(t *testing.T) {
 		if err != nil || len(got) != 2044 {
 			t.Fatalf("%d entries, %v", len(got), err)
 		}
-		log.remove(2045) // and nothing says why
+		log.remove(2045) // without a deletion record
 		got, err = proveFrom(t, log, 1)
 		if !errors.Is(err, errLate) || len(got) != 1024 {
 			t.Errorf("%d entries, %v", len(got), err)
@@ -306,7 +303,7 @@ func TestALargeBlockIsReadTwiceAndNotHeldBack(t *testing.T) {
 		}
 		consecutive(t, got, 1500, 3000)
 	})
-	large(t, func(t *testing.T, log *proofLog) { // damaged between the two
+	large(t, func(t *testing.T, log *proofLog) { // corrupted between the two reads
 		log.reading = func(from geo.Offset) {
 			if from == 1025 {
 				log.flip(1700)
@@ -378,8 +375,7 @@ func TestWhatCantBeDecodedIsDamage(t *testing.T) {
 	})
 }
 
-// TestWhatEpochsSkipIsAbsent has a log whose second epoch begins in the middle
-// of a block, 4,500 offsets on.
+// The log's second epoch starts 4,500 offsets later, in the middle of a block.
 func TestWhatEpochsSkipIsAbsent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := rand.New(rand.NewPCG(3, 4))
@@ -390,7 +386,7 @@ func TestWhatEpochsSkipIsAbsent(t *testing.T) {
 			log.last = 6000
 		})
 		s := &Sealer{ID: ordersLog, Log: log}
-		if err := s.Seal(t.Context()); err != nil { // nothing stands behind the holes yet
+		if err := s.Seal(t.Context()); err != nil { // there are no entries after the holes yet
 			t.Fatal(err)
 		}
 		log.publish(r, 1500)
@@ -407,11 +403,11 @@ func TestWhatEpochsSkipIsAbsent(t *testing.T) {
 		if err != nil || len(got) != 3000 {
 			t.Errorf("%d entries, %v", len(got), err)
 		}
-		e := log.at(1500) // one of the old epoch comes back
+		e := log.at(1500) // an entry of the old epoch reappears
 		e.Offset = 1501
 		log.change(func() { log.entries[1501] = e })
 		if _, err = proveFrom(t, &proofLog{memLog: log}, 1); err == nil {
-			t.Error("an entry between two epochs was given out")
+			t.Error("an entry between two epochs was returned")
 		}
 	})
 }

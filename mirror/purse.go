@@ -6,28 +6,28 @@ import (
 )
 
 const (
-	// leftForRest is the part of a cap that logs which don't go first have in any case.
+	// minNormalShare is the fraction of the rate that is reserved for links without priority.
 	leftForRest = 0.05
-	// debtTime is what a link may owe, so that there is always something to pay: two frames.
+	// maxDebtTime is how far a link may run ahead of the rate, so that the limiter is never idle: about two frames.
 	debtTime = 3 * frameTime / 2
-	// payPause is the longest time after which a link looks again what of its debt is paid.
+	// maxLimiterPoll is the longest interval at which a link checks how much of its debt has been released.
 	payPause = 50 * time.Millisecond
 )
 
-// Purse has the links that share it carry no more together than a rate. What has come is a debt,
-// which the rate pays off; only then may more come, by the credit. So nothing waits but the source,
-// and beats don't. Links in debt are paid alike, but for those that go first. The zero Purse, and
-// nil, set no limit.
+// Purse is a rate limiter for the combined bandwidth of the links that share it. Received bytes are recorded as a debt,
+// which is paid off at the configured rate, and only then is new credit granted. The backpressure therefore stops the
+// source's frames without delaying heartbeats. Links with a debt share the rate equally, except for those with
+// priority. A zero or nil Purse sets no limit.
 type Purse struct {
-	mu      sync.Mutex // guards what follows
-	rate    float64    // bytes on the path per second; 0 sets no limit
-	links   float64    // that share it, in debt or not
-	at      time.Time  // up to when debts are paid
+	mu      sync.Mutex // guards the fields below
+	rate    float64    // wire bytes per second; 0 means no limit
+	links   float64    // number of links that share the rate, with or without a debt
+	at      time.Time  // time of the last refill
 	debtors map[*payer]bool
-	changed chan struct{} // closed with the next Set
+	changed chan struct{} // closed by the next Set
 }
 
-// Set has links, so many, carry at most rate bytes on the path per second together; 0 sets no limit.
+// Set limits the given number of links to a total of rate wire bytes per second. A rate of 0 removes the limit.
 func (p *Purse) Set(rate uint64, links int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -42,7 +42,7 @@ func (p *Purse) Set(rate uint64, links int) {
 	}
 }
 
-// news is closed with the next Set.
+// updated returns a channel that the next Set closes.
 func (p *Purse) news() <-chan struct{} {
 	if p == nil {
 		return nil
@@ -55,7 +55,7 @@ func (p *Purse) news() <-chan struct{} {
 	return p.changed
 }
 
-// pay pays off what the time since the last call was worth. What nobody needed is lost.
+// refill reduces the debts by the budget that has accrued since the last call. Unused budget is discarded.
 func (p *Purse) pay() {
 	now := time.Now()
 	worth := p.rate * now.Sub(p.at).Seconds()
@@ -84,7 +84,7 @@ func (p *Purse) owed(first bool) (sum float64) {
 	return sum
 }
 
-// share gives all debtors of a kind the same, and what one doesn't need to the others.
+// share divides budget equally among the debtors of one priority, and redistributes any excess.
 func (p *Purse) share(first bool, worth float64) {
 	for worth > 0.5 {
 		n := p.count(first)
@@ -115,20 +115,19 @@ func (p *Purse) count(first bool) (n float64) {
 	return n
 }
 
-// payer is one link's part in a Purse, kept from one session to the next. Its fields belong to the
-// Purse.
+// limiterAccount is one link's state in a Purse. It persists across sessions, and the Purse's lock guards its fields.
 type payer struct {
 	first bool
-	debt  float64 // bytes on the path that have come and are not paid
+	debt  float64 // wire bytes received and not yet released
 }
 
-// Allowance is what a cap leaves to one link, in bytes on the path. Without a cap it is zero.
+// Allowance is one link's share of a rate limit, in wire bytes. It is zero if there is no limit.
 type Allowance struct {
-	First  uint64 // may come at once when a session begins
-	PerSec uint64 // may come each second for now
+	First  uint64 // burst at the start of a session
+	PerSec uint64 // current rate
 }
 
-// owe adds what has come for a link to its debt.
+// charge adds received bytes to a link's debt.
 func (p *Purse) owe(y *payer, bytes uint64) {
 	if p == nil {
 		return
@@ -145,7 +144,7 @@ func (p *Purse) owe(y *payer, bytes uint64) {
 	p.debtors[y] = true
 }
 
-// goFirst says whether a link goes before those that don't.
+// setPriority sets whether a link has priority.
 func (p *Purse) goFirst(y *payer, first bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -153,7 +152,7 @@ func (p *Purse) goFirst(y *payer, first bool) {
 	y.first = first
 }
 
-// look returns how much a link owes, and what it may do.
+// status returns a link's debt and allowance.
 func (p *Purse) look(y *payer) (debt uint64, allowance Allowance) {
 	if p == nil {
 		return 0, Allowance{}

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// came is how many bytes have come to all sinks over all connections.
+// received returns the bytes that all sinks have received.
 func (w *world) came() (sum uint64) {
 	w.net.set(func() {
 		for _, c := range w.net.conns {
@@ -17,23 +17,22 @@ func (w *world) came() (sum uint64) {
 	return sum
 }
 
-// exact fails unless rate bytes a second come in a span, give or take 5 %.
+// exact fails unless the throughput over span is within 5 % of rate.
 func (w *world) exact(rate float64, span time.Duration) {
 	w.t.Helper()
 	before := w.came()
 	time.Sleep(span)
 	if got := float64(w.came()-before) / span.Seconds(); math.Abs(got-rate) > 0.05*rate {
-		w.t.Errorf("%.0f bytes a second came, an order lets %.0f come", got, rate)
+		w.t.Errorf("received %.0f bytes per second, the limit is %.0f", got, rate)
 	}
 }
 
-// tune gives the link a purse beside what it has.
+// tune adds a rate limiter to the link's settings.
 func (w *world) tune(purse *Purse) {
 	w.link.Tune(Tuning{Credit: w.cfg.Credit, Frame: w.cfg.Frame, Codec: w.cfg.Codec, Purse: purse})
 }
 
-// TestACapIsExact: an order comes in the middle of catching up over a long and wide path, is changed
-// and taken back.
+// A rate limit is set while the link catches up over a fast path with high latency, and is then changed and removed.
 func TestACapIsExact(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.cfg.Credit, w.cfg.Frame = 16<<20, 256<<10
@@ -62,7 +61,7 @@ func TestACapIsExact(t *testing.T) {
 	})
 }
 
-// TestABurstAfterSilence: what the source was allowed to send before the order does not come at once.
+// Credit that was granted before the limit was set must not allow a burst.
 func TestABurstAfterSilence(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.cfg.Credit, w.cfg.Frame = 16<<20, 256<<10
@@ -77,15 +76,15 @@ func TestABurstAfterSilence(t *testing.T) {
 		w.exact(100_000, 10*time.Second)
 		purse.Set(10_000, 1)
 		time.Sleep(time.Second)
-		w.write(1, 100_000) // more than comes in 10 s
+		w.write(1, 100_000) // more than the limit allows in 10 s
 		purse.Set(400_000, 1)
 		w.caughtUp()
 		w.equal()
 	})
 }
 
-// TestLinksShareACap: several carry no more than one would. What goes first has most of it until
-// it has caught up; the others go on meanwhile.
+// Several links together stay within the limit. The link with priority gets most of it until it has caught up, and the
+// others still progress.
 func TestLinksShareACap(t *testing.T) {
 	const links, rate = 4, 400_000
 	inWorld(t, func(w *world) {
@@ -110,7 +109,7 @@ func TestLinksShareACap(t *testing.T) {
 		w.exact(rate, 10*time.Second)
 		applied := func(i int) uint64 { return uint64(all[i].Status().Applied) }
 		if first := applied(0); first < 1600 {
-			t.Errorf("what goes first has %d of 2400 entries after 10 s", first)
+			t.Errorf("the link with priority has %d of 2400 entries after 10 s", first)
 		}
 		for i := 1; i < links; i++ {
 			if applied(i) < 10 {

@@ -2,8 +2,7 @@ package mirror
 
 import "sync"
 
-// queue hands items from one goroutine to another without ever making the giver
-// wait; what bounds it is the credit of the session that uses it.
+// queue passes items between goroutines without ever blocking the sender. The session's credit bounds its size.
 type queue[T any] struct {
 	mu     sync.Mutex
 	ready  sync.Cond // on mu: items or closed
@@ -24,8 +23,8 @@ func (q *queue[T]) put(item T) {
 	q.ready.Signal()
 }
 
-// take waits for the next item. more tells whether others wait behind it; ok is
-// false when the queue has been closed, items left in it are dropped.
+// take blocks until an item is available. more reports whether further items are queued. ok is false once the queue is
+// closed; remaining items are dropped.
 func (q *queue[T]) take() (item T, more, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -4,6 +4,7 @@ package mirror
 
 import "runtime"
 
-// Timers that are due in fake time all run in one context of the race detector, which crashes when two processors use
-// it at once, as a crowd of links does. It goes by what happens before what, and so finds races on one processor, too.
+// Timers that fire in fake time all run in one context of the race detector, which crashes if two processors use it at
+// once, as they do with many links. The detector uses happens-before relations, so it still finds races on one
+// processor.
 func init() { runtime.GOMAXPROCS(1) }

@@ -10,7 +10,7 @@ import (
 	"geomq/geo/stories"
 )
 
-// TestScriptsOfTheSink and TestScriptsOfTheSource play testdata/*/*.txt.
+// TestSinkScripts and TestSourceScripts run testdata/*/*.txt.
 func TestScriptsOfTheSink(t *testing.T) {
 	playAll(t, "sink", func() player { return &sinkPlayer{} })
 }
@@ -36,7 +36,7 @@ func playAll(t *testing.T, folder string, begin func() player) {
 // words is a line of a script.
 type words struct{ stories.Line }
 
-// digest is a Digest that begins with the letters given, nil without any.
+// digest returns a Digest that starts with the given letters, or nil if there are none.
 func (w words) digest(name string) *entry.Digest {
 	text := w.Text(name, "")
 	if text == "" {
@@ -122,7 +122,7 @@ func deletions(text string) (all []geo.Deletion) {
 	return all
 }
 
-// deleted are the offsets that deletions name, behind number the last of them.
+// deleted returns the offsets that the deletions name, and the number of the last deletion.
 func (w words) deleted() (offsets Offsets, number uint64) {
 	for _, d := range deletions(w.Text("deleted", "")) {
 		for _, o := range d.Offsets {
@@ -143,7 +143,7 @@ func (w words) hello(session Session) *Hello {
 	return h
 }
 
-// common plays the events that both machines know.
+// common parses the events that both state machines accept.
 func (w words) common() Event {
 	switch w.At(0) {
 	case "tick":
@@ -253,7 +253,7 @@ func describe(action Action) string {
 		}
 		text := fmt.Sprintf("open replica from=%d epochs=%s", a.From, a.Epochs)
 		if a.Mend {
-			text += " mending it"
+			text += " repairing it"
 		}
 		return text
 	case Renew:
@@ -276,7 +276,7 @@ func describe(action Action) string {
 		return fmt.Sprintf("read from=%d codec=%s frame=%d", a.From, a.Codec, a.Frame)
 	case Look:
 		if a.After > 0 {
-			return fmt.Sprintf("look, deletions behind %d", a.After)
+			return fmt.Sprintf("look, deletions after %d", a.After)
 		}
 		return "look"
 	case Seek:

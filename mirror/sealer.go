@@ -12,28 +12,27 @@ import (
 	"geomq/geo/producers"
 )
 
-// sealPause is how long a Sealer waits between looks at its log. While producers are busy it waits up to
-// sealPauses times as long: a burst needs the processor more, and is sealed when it is over.
+// sealInterval is how often a Sealer checks its log. While producers are busy it waits for up to maxSealIntervals
+// intervals, so that a burst gets the CPU and is sealed afterwards.
 const (
 	sealPause  = time.Second
 	sealPauses = 5
 )
 
-// Sealer writes the seals of a log at its origin: each aligned block once, when
-// all of its offsets are taken. Two Sealers of one log do no harm, since a
-// block's seal can be written only once and both would write the same.
+// Sealer writes the seals of a log at its origin, once per aligned block, when the block is complete. Two Sealers on
+// one log are harmless: a seal can be written only once, and both would write the same.
 type Sealer struct {
 	ID     geo.CommitLog
 	Log    OriginLog
 	Logger *slog.Logger
 
-	trimmed geo.Block // first block whose seal may be there; used by Run alone
+	trimmed geo.Block // first block that may still have a seal; used only by Run
 
 	mu      sync.Mutex
 	problem string
 }
 
-// Run seals until ctx ends and returns nil then.
+// Run seals blocks until ctx is cancelled and then returns nil.
 func (s *Sealer) Run(ctx context.Context) error {
 	ticker := time.NewTicker(sealPause)
 	defer ticker.Stop()
@@ -58,17 +57,16 @@ func (s *Sealer) Run(ctx context.Context) error {
 	}
 }
 
-// round brings the seals into line with the log once. The first one also removes
-// seals beyond the log's end: they are of entries that were lost, e.g. with the
-// page cache, and would stand in the way of those to come.
+// round brings the seals up to date with the log. The first round also removes seals beyond the log's end. They belong
+// to entries that were lost, for example with the page cache, and would block the seals of new entries.
 func (s *Sealer) round(ctx context.Context, first bool) error {
 	extent, err := s.Log.Extent(ctx)
 	if err != nil {
-		return fmt.Errorf("ask where %s ends: %w", s.ID, err)
+		return fmt.Errorf("query the last offset of %s: %w", s.ID, err)
 	}
 	if first {
 		if err := s.Log.DropSeals(ctx, extent.Last); err != nil {
-			return fmt.Errorf("remove seals behind the end of %s: %w", s.ID, err)
+			return fmt.Errorf("remove seals beyond the end of %s: %w", s.ID, err)
 		}
 	}
 	if err := s.Seal(ctx); err != nil {
@@ -85,7 +83,7 @@ func (s *Sealer) round(ctx context.Context, first bool) error {
 	return nil
 }
 
-// Problem says why the log can't be sealed on, or nothing.
+// Problem returns the error that prevents sealing, or "".
 func (s *Sealer) Problem() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -105,10 +103,9 @@ func (s *Sealer) note(err error) {
 	s.problem = text
 }
 
-// Seal seals every whole block that has none yet, but for those that lie between
-// two epochs as a whole. It returns a *GapError at an offset that is missing for
-// no known reason: sealing it would turn a damage into a fact. A control log
-// drops records of its own accord, so it has no seals.
+// Seal seals every complete block that has no seal, except blocks that lie entirely between two epochs. It returns a
+// *GapError if an offset is missing for no recorded reason, because sealing would make the loss permanent. Control logs
+// are compacted and have no seals.
 func (s *Sealer) Seal(ctx context.Context) error {
 	if s.ID.Control() {
 		return nil
@@ -116,14 +113,13 @@ func (s *Sealer) Seal(ctx context.Context) error {
 	for {
 		extent, err := s.Log.Extent(ctx)
 		if err != nil {
-			return fmt.Errorf("ask where %s ends: %w", s.ID, err)
+			return fmt.Errorf("query the last offset of %s: %w", s.ID, err)
 		}
 		block, err := s.Log.Unsealed(ctx)
 		if err != nil {
 			return fmt.Errorf("find the last seal of %s: %w", s.ID, err)
 		}
-		// Retention may have cut into a block before it was sealed: it stays
-		// without a seal for good.
+		// A block that retention truncated before it was sealed never gets a seal.
 		block = max(block, geo.Block((extent.First+geo.BlockSize-2)/geo.BlockSize))
 		skipped := extent.Epochs.Skipped()
 		end := geo.Block(extent.Last / geo.BlockSize)

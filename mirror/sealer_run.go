@@ -8,7 +8,7 @@ import (
 	"geomq/geo"
 )
 
-// sealRun reads and seals the blocks of r, which begins and ends with a block.
+// sealRun reads and seals the blocks of r, which must be block-aligned.
 func (s *Sealer) sealRun(ctx context.Context, r geo.Range, skipped geo.Ranges) error {
 	read, err := openScan(ctx, s.Log, r.First)
 	if err != nil {
@@ -26,9 +26,8 @@ func (s *Sealer) sealRun(ctx context.Context, r geo.Range, skipped geo.Ranges) e
 	return nil
 }
 
-// sealBlock reads d's block and seals it. An offset that the epochs skip is
-// absent. An entry that was deleted counts as it was, so that the seal is the
-// same whether it is written before or after the deletion.
+// sealBlock reads d's block and seals it. Offsets between epochs are absent. A deleted entry contributes its original
+// digest, so that the seal is the same whether it is written before or after the deletion.
 func (s *Sealer) sealBlock(ctx context.Context, read *scan, d *BlockDigests, skipped geo.Ranges, deleted *deletionIndex) error {
 	seal := geo.Seal{Block: d.block, Absent: offsetsOf(skipped)}
 	_, late := read.fill(ctx, d, lastDue(seal))

@@ -17,7 +17,7 @@ import (
 	"geomq/geo/producers"
 )
 
-// sealing is a log of n entries and its Sealer, in fake time.
+// sealing runs test in fake time with a log of n entries and its Sealer.
 func sealing(t *testing.T, n int, test func(*testing.T, *memLog, *Sealer)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -27,8 +27,7 @@ func sealing(t *testing.T, n int, test func(*testing.T, *memLog, *Sealer)) {
 	})
 }
 
-// sealedBlocks are the numbers of the blocks sealed, each seal compared with a
-// digest computed the slow way.
+// sealedBlocks returns the sealed blocks, and checks each seal against an independently computed digest.
 func sealedBlocks(t *testing.T, log *memLog) (blocks []geo.Block) {
 	t.Helper()
 	var h entry.Hasher
@@ -109,7 +108,7 @@ func TestABlockThatRetentionCutIsPassedOver(t *testing.T) {
 	}
 }
 
-// cuttingLog loses its front while it is being read.
+// cuttingLog is trimmed while it is being read.
 type cuttingLog struct {
 	*memLog
 	once sync.Once
@@ -147,8 +146,7 @@ func TestAnUnexplainedHoleStopsTheSealer(t *testing.T) {
 	})
 }
 
-// TestADeletedEntryIsSealedAsItWas has the same seals come out whether entries
-// were deleted before their blocks were sealed or after.
+// The seals are the same whether entries are deleted before or after their blocks are sealed.
 func TestADeletedEntryIsSealedAsItWas(t *testing.T) {
 	var before, after []geo.Seal
 	offsets := []geo.Offset{1, 500, 1024, 2047, 2048} // the last two end the log
@@ -204,12 +202,12 @@ func TestAnEntryBetweenTwoEpochsIsNotSealed(t *testing.T) {
 	})
 }
 
-// TestSealsWaitForABurstButNotForEver: producers come first, and those that never rest get their seals, too.
+// Producers have priority, but a log under constant load is still sealed.
 func TestSealsWaitForABurstButNotForEver(t *testing.T) {
 	sealing(t, 0, func(t *testing.T, log *memLog, s *Sealer) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		defer producers.Wrote(-time.Hour) // other tests find them calm
+		defer producers.Wrote(-time.Hour) // reset for other tests
 		go s.Run(ctx)
 		time.Sleep(sealPause / 2)
 		var sealed []int
@@ -236,7 +234,7 @@ func TestTheSealersProblemIsToldAndTakenBack(t *testing.T) {
 		go func() { done <- s.Run(ctx) }()
 		time.Sleep(100 * time.Millisecond)
 		if p := s.Problem(); !strings.Contains(p, "offsets 7 of ORDERS@us-east") {
-			t.Errorf("the problem is told as %q", p)
+			t.Errorf("the problem is reported as %q", p)
 		}
 		log.change(func() { log.entries[7] = lost })
 		time.Sleep(sealPause)
@@ -260,7 +258,7 @@ func TestSumsOfBlocksThatPassedWhole(t *testing.T) {
 			want = append(want, entry.Digest{byte(o), byte(o >> 8), 1})
 		}
 	}
-	add(3002) // 3001 was missed, so block 2 did not pass whole
+	add(3002) // 3001 was skipped, so block 2 is incomplete
 	for o := geo.Offset(3003); o <= 4096; o++ {
 		add(o)
 	}
@@ -278,8 +276,7 @@ func TestSumsOfBlocksThatPassedWhole(t *testing.T) {
 	}
 }
 
-// TestSumsWithHolesAreThoseOfTheSeals has three epochs: the holes between them
-// end within a block, are whole blocks, and begin and end within one.
+// The holes between the epochs end inside a block, cover whole blocks, and lie within one block.
 func TestSumsWithHolesAreThoseOfTheSeals(t *testing.T) {
 	sealing(t, 1500, func(t *testing.T, log *memLog, s *Sealer) {
 		r := rand.New(rand.NewPCG(3, 4))
@@ -308,7 +305,7 @@ func TestSumsWithHolesAreThoseOfTheSeals(t *testing.T) {
 		}
 		for _, seal := range log.copySeals() {
 			if sum, ok := sums.take(seal.Block); !ok || sum != entry.Digest(seal.Digest) {
-				t.Errorf("block %d passed by with another sum", seal.Block)
+				t.Errorf("the sum of block %d differs from its seal", seal.Block)
 			}
 		}
 	})
@@ -316,7 +313,7 @@ func TestSumsWithHolesAreThoseOfTheSeals(t *testing.T) {
 
 func TestSealsOfALostTailMakeRoomForNewOnes(t *testing.T) {
 	sealing(t, 1500, func(t *testing.T, log *memLog, s *Sealer) {
-		// The log once had two blocks; the page cache took half of the second along.
+		// The log had two blocks, and half of the second was lost with the page cache.
 		if err := s.Seal(t.Context()); err != nil {
 			t.Fatal(err)
 		}

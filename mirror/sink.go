@@ -7,32 +7,30 @@ import (
 	"geomq/geo"
 )
 
-// silentBeats is after how many heartbeats without a word a peer counts as
-// gone.
+// maxMissedHeartbeats is the number of missed heartbeats after which a peer is considered gone.
 const silentBeats = 3
 
-// SinkConfig is what a sink brings to a session.
+// SinkConfig configures the sink of one session.
 type SinkConfig struct {
 	Session   Session
 	Log       geo.CommitLog
 	To        geo.Region
 	MaxEntry  int64  // bytes of header and body that the replica can hold
-	Credit    uint64 // uncompressed bytes that may be under way
-	Frame     int    // uncompressed bytes wanted per frame
+	Credit    uint64 // maximum uncompressed bytes in flight
+	Frame     int    // requested uncompressed bytes per frame
 	Codecs    []string
 	Heartbeat time.Duration
-	// Pace has Credit and Frame fit the path, of which it is what is known. Nil: they stay.
+	// Pace is the bandwidth estimate to which Credit and Frame are adapted. If it is nil, they are fixed.
 	Pace *pace
-	// RoundTrip is that of the path, as far as it is known.
+	// RoundTrip is the round-trip time of the path, if known.
 	RoundTrip time.Duration
-	// Allowance is what an order leaves of the path.
+	// Allowance is the link's share of an operator's rate limit.
 	Allowance Allowance
-	// Answer is how long a Welcome may take.
+	// Answer is the timeout for the Welcome.
 	Answer time.Duration
 }
 
-// Sink is the receiving side of one session, as a pure state machine. It is
-// used by one goroutine.
+// Sink is the receiving side of one session, as a pure state machine. It is not safe for concurrent use.
 type Sink struct {
 	cfg     SinkConfig
 	state   sinkState
@@ -40,35 +38,35 @@ type Sink struct {
 	version int
 	holder  geo.Region
 
-	now, heard, told time.Duration // since the session began
-	came             uint64        // bytes on the path, those of unfinished messages, too
+	now, heard, told time.Duration // relative to the start of the session
+	came             uint64        // wire bytes received, including incomplete messages
 	mark             mark
-	first            uint64 // credit of the Hello
-	size             int    // of frames asked for by the Hello
-	narrow           bool   // the path is, and credit fits it
+	first            uint64 // credit in the Hello
+	size             int    // frame size in the Hello
+	narrow           bool   // the path is slow, and the credit is reduced to suit it
 	allowed          Allowance
-	paid             uint64 // of the uncompressed bytes received, where there is a cap
-	lent             uint64 // that may be under way beyond the credit
+	paid             uint64 // uncompressed bytes released by the rate limiter, if any
+	lent             uint64 // credit borrowed from the pool
 
-	nextFrame uint64     // number of the frame, hole or deletion to come
-	from      geo.Offset // the first that was to come
-	handed    geo.Offset // last offset given out by Apply or Leave
+	nextFrame uint64     // expected number of the next frame, hole or deletion
+	from      geo.Offset // first offset of the session
+	handed    geo.Offset // last offset emitted in an Apply or Leave
 	applied   geo.Offset // last offset known to be in the replica
 	known     holes
-	deletions uint64 // number of the last deletion given out
+	deletions uint64 // number of the last deletion emitted
 	recorded  uint64 // number of the last deletion known to be in the replica
 	waiting   []handedBytes
-	received  uint64 // uncompressed bytes received in all
+	received  uint64 // total uncompressed bytes received
 	freed     uint64 // of these, applied
-	granted   uint64 // last grant told to the source
+	granted   uint64 // last grant sent to the source
 
 	head    Head
 	headAt  time.Duration
 	trimmed geo.Offset
-	seals   []geo.Seal // in ascending order, of blocks not yet applied whole
+	seals   []geo.Seal // ascending, for blocks that are not fully applied
 	noted   geo.Block  // first block that no SealNote has covered
 
-	missing *geo.Range // what the source said that it can't give
+	missing *geo.Range // the range that the source reported as missing
 }
 
 type sinkState int
@@ -81,7 +79,7 @@ const (
 	sinkEnded
 )
 
-// handedBytes are those of a frame that ends at last, or of a deletion.
+// pendingBytes is the credit held by an unapplied frame that ends at last, or by a deletion.
 type handedBytes struct {
 	last     geo.Offset
 	deletion uint64 // its number; 0 for a frame
@@ -96,7 +94,7 @@ func NewSink(cfg SinkConfig) *Sink {
 	return s
 }
 
-// Step takes one event and returns what to do. After an End nothing follows.
+// Step processes one event and returns the actions to take. No actions follow an End.
 func (s *Sink) Step(ev Event) []Action {
 	if s.state == sinkEnded {
 		return nil
@@ -109,42 +107,42 @@ func (s *Sink) Step(ev Event) []Action {
 	case Applied:
 		return s.advance(ev.Last, ev.Deletions)
 	case Came:
-		if ev.Bytes > s.came { // whatever brings something is alive
+		if ev.Bytes > s.came { // any received byte shows that the peer is alive
 			s.came, s.heard = ev.Bytes, s.now
 		}
 	case Tick:
 		return s.tick(ev.Now)
 	case Renewed:
-		return s.again(fmt.Sprintf("the replica has taken over the epochs %s from %s", s.stand.Epochs, s.holder))
+		return s.again(fmt.Sprintf("the replica has adopted the epochs %s from %s", s.stand.Epochs, s.holder))
 	case Allowed:
 		return s.allow(ev)
 	case Lent:
 		s.lent = ev.Bytes
 		return s.tellRoom(nil)
 	case Retuned:
-		return s.again("credit, frames or compression were set anew")
+		return s.again("credit, frame size or compression was changed")
 	case Failed:
 		return s.end(ev.Cause, ev.Text)
 	}
 	return nil
 }
 
-// Streaming tells whether frames may come.
+// Streaming reports whether the handshake is complete and the session is open.
 func (s *Sink) Streaming() bool { return s.state == sinkStreaming }
 
-// Head is what the holder last said of its end; fresh is false where that is
-// too long ago, or never was, to say anything about a lag.
+// Head returns the holder's last reported extent. fresh is false if there is none, or if it is too old to compute a lag
+// from.
 func (s *Sink) Head() (head Head, fresh bool) {
 	return s.head, s.state == sinkStreaming && s.now-s.headAt <= patience(s.cfg.Heartbeat)
 }
 
-// Skipped are the offsets between the log's epochs, which no entry has.
+// Skipped returns the offsets between the log's epochs, which have no entries.
 func (s *Sink) Skipped() geo.Ranges { return s.known.skipped }
 
-// UnderWay is how many uncompressed bytes have been received and not applied.
+// UnderWay returns the uncompressed bytes that were received but not yet applied.
 func (s *Sink) UnderWay() uint64 { return s.received - s.freed }
 
-// patience is how long a peer that beats every heartbeat may be silent.
+// peerTimeout returns how long to wait for a peer with the given heartbeat interval.
 func patience(heartbeat time.Duration) time.Duration { return max(silentBeats*heartbeat, time.Second) }
 
 func (s *Sink) receive(m Message) []Action {
@@ -173,7 +171,7 @@ func (s *Sink) receive(m Message) []Action {
 	return s.misplaced(m)
 }
 
-// stream takes a message that has a place only behind the Welcome.
+// stream handles a message that is only valid after the Welcome.
 func (s *Sink) stream(m Message) []Action {
 	switch m := m.(type) {
 	case *Frame:
@@ -195,7 +193,7 @@ func (s *Sink) stream(m Message) []Action {
 }
 
 func (s *Sink) misplaced(m Message) []Action {
-	return s.end(CauseProtocol, fmt.Sprintf("a %s has no place here", m.Kind()))
+	return s.end(CauseProtocol, fmt.Sprintf("unexpected %s", m.Kind()))
 }
 
 func (s *Sink) tick(now time.Duration) []Action {
@@ -207,7 +205,7 @@ func (s *Sink) tick(now time.Duration) []Action {
 		return s.end(CauseSilent, fmt.Sprintf("no answer within %s", now.Round(time.Millisecond)))
 	}
 	if now-s.heard > patience(s.cfg.Heartbeat) {
-		return s.end(CauseSilent, fmt.Sprintf("nothing heard for %s", (now-s.heard).Round(time.Millisecond)))
+		return s.end(CauseSilent, fmt.Sprintf("nothing received for %s", (now-s.heard).Round(time.Millisecond)))
 	}
 	if s.state == sinkStreaming && s.cfg.Pace != nil {
 		s.measure()
@@ -215,31 +213,31 @@ func (s *Sink) tick(now time.Duration) []Action {
 			return actions
 		}
 	}
-	// Ticks come a heartbeat apart, give or take; half of one tells a word of
-	// this heartbeat from one of the last.
+	// Ticks are about one heartbeat apart. Half an interval distinguishes a Credit sent in this interval from one sent
+	// in the previous.
 	if s.state == sinkStreaming && now-s.told > s.cfg.Heartbeat/2 {
 		return []Action{s.tell()}
 	}
 	return nil
 }
 
-// tell is the sink's heartbeat with its present grant.
+// sendCredit returns the sink's heartbeat with its current grant.
 func (s *Sink) tell() Action {
 	s.told = s.now
 	s.granted = s.grant()
 	return Send{&Credit{Session: s.cfg.Session, Granted: s.granted, Applied: s.applied}}
 }
 
-// again ends a session so that the next one follows at once, with the same holder.
+// restart ends the session so that the next one starts immediately with the same holder.
 func (s *Sink) again(text string) []Action {
 	s.state = sinkEnded
 	return []Action{Send{&Bye{Session: s.cfg.Session, Cause: CauseDone}}, End{Cause: CauseDone, Renewed: true, Text: text}}
 }
 
 func (s *Sink) end(cause Cause, text string) []Action {
-	heard := s.state != sinkIdle && cause != CauseLost
+	connected := s.state != sinkIdle && cause != CauseLost
 	s.state = sinkEnded
-	if !heard {
+	if !connected {
 		return []Action{End{Cause: cause, Text: text}}
 	}
 	return []Action{Send{&Bye{Session: s.cfg.Session, Cause: cause}}, End{Cause: cause, Text: text, Missing: s.missing}}

@@ -8,7 +8,7 @@ import (
 	"geomq/geo"
 )
 
-// adopt opens the way into the replica and starts the stages behind the machine.
+// adopt opens the replica for writing and starts the pipeline stages.
 func (s *sinkSession) adopt(ctx context.Context, a Adopt) *Failed {
 	log := s.link.cfg.Log
 	if !a.Exists {
@@ -22,7 +22,7 @@ func (s *sinkSession) adopt(ctx context.Context, a Adopt) *Failed {
 	s.applied.begin(last)
 	if a.Mend {
 		if err := s.mend(ctx, a.Epochs, last); err != nil {
-			return &Failed{localCause(err), fmt.Sprintf("could not take out of the replica of %s what came back: %v", log, err)}
+			return &Failed{localCause(err), fmt.Sprintf("could not remove resurrected entries from the replica of %s: %v", log, err)}
 		}
 	}
 	appender, err := s.replica.Append(ctx, last, s.advance)
@@ -51,20 +51,20 @@ func (s *sinkSession) adopt(ctx context.Context, a Adopt) *Failed {
 	return nil
 }
 
-// renew gives the replica a longer epoch table. The table comes last: until then
-// the next session finds the old one and does all of it again. Seals of retired
-// entries go with them, since the origin seals their blocks anew.
+// renew extends the replica's epoch table. The table is written last, so that after a crash the next session finds the
+// old table and repeats the work. The seals of retired entries are removed too, because the origin seals those blocks
+// again.
 func (s *sinkSession) renew(ctx context.Context, a Renew) *Failed {
 	s.welcome = max(time.Since(s.start), 1)
 	if err := s.renewed(ctx, a); err != nil {
-		return &Failed{localCause(err), fmt.Sprintf("could not give the replica of %s the epochs %s: %v", s.link.cfg.Log, a.Epochs, err)}
+		return &Failed{localCause(err), fmt.Sprintf("could not update the replica of %s to the epochs %s: %v", s.link.cfg.Log, a.Epochs, err)}
 	}
 	return nil
 }
 
 func (s *sinkSession) renewed(ctx context.Context, a Renew) error {
 	if a.Retire.Len() > 0 {
-		s.log.Warn("entries of the replica are no longer part of the log and go to the ledger", "offsets", a.Retire.String(), "epochs", a.Epochs.String())
+		s.log.Warn("entries of the replica are no longer part of the log; moving them to the ledger", "offsets", a.Retire.String(), "epochs", a.Epochs.String())
 		if err := s.replica.Retire(ctx, a.Retire, retired(a.Epochs)); err != nil {
 			return err
 		}
@@ -75,16 +75,15 @@ func (s *sinkSession) renewed(ctx context.Context, a Renew) error {
 	return s.replica.SetEpochs(ctx, a.Epochs)
 }
 
-// retired is the reason in the ledger.
+// retired returns the reason that is recorded in the ledger.
 func retired(epochs geo.Epochs) string {
 	return fmt.Sprintf("beyond the end of an epoch: the log's epochs are %s", epochs)
 }
 
-// mend takes out again what once was retired or deleted, and is there all the
-// same: a power cut brings it back where the removal had not reached the disk.
-// Seals that outlived their entries go too.
+// repair removes retired or deleted entries that reappeared because a power cut lost their removal. It also removes
+// seals that outlived their entries.
 func (s *sinkSession) mend(ctx context.Context, epochs geo.Epochs, last geo.Offset) error {
-	s.log.Warn("the replica holds entries or seals that a power cut must have brought back; removing them again")
+	s.log.Warn("removed entries or seals have reappeared in the replica, probably after a power cut; removing them again")
 	if err := s.replica.DropSeals(ctx, last); err != nil {
 		return err
 	}

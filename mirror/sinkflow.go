@@ -29,7 +29,7 @@ func (s *Sink) frame(f *Frame) []Action {
 	return s.tellRoom([]Action{Apply{Frame: f, Skip: skip, Without: without}})
 }
 
-// hole believes nothing but what the replica's own epochs and deletions say.
+// hole accepts only holes that the replica's own epochs and deletions explain.
 func (s *Sink) hole(m *Hole) []Action {
 	switch {
 	case m.Number != s.nextFrame:
@@ -39,7 +39,7 @@ func (s *Sink) hole(m *Hole) []Action {
 	}
 	known, left := s.known.explain(m.Range())
 	if left.Len() > 0 {
-		return s.end(CauseGap, fmt.Sprintf("%s says that nothing is at offsets %s of %s (%s), but no epoch and no deletion known here says so: it lacks them or is wrong",
+		return s.end(CauseGap, fmt.Sprintf("%s reports no entries at offsets %s of %s (%s), but no epoch or deletion known here explains that: the holder is missing them or is wrong",
 			s.holder, left, s.cfg.Log, m.Why))
 	}
 	s.nextFrame++
@@ -57,7 +57,7 @@ func (s *Sink) deletion(m *DeletionNote) []Action {
 	case m.Number != s.nextFrame:
 		return s.misnumbered(m, m.Number)
 	case m.Deletion.Number != s.deletions+1:
-		return s.end(CauseNumber, fmt.Sprintf("deletion %d of the log came where %d was due", m.Deletion.Number, s.deletions+1))
+		return s.end(CauseNumber, fmt.Sprintf("received deletion %d of the log, expected %d", m.Deletion.Number, s.deletions+1))
 	case !s.affords(size):
 		return s.beyondCredit(m, m.Number, size)
 	}
@@ -69,17 +69,17 @@ func (s *Sink) deletion(m *DeletionNote) []Action {
 }
 
 func (s *Sink) misnumbered(m Message, number uint64) []Action {
-	return s.end(CauseNumber, fmt.Sprintf("%s %d came where %d was due", m.Kind(), number, s.nextFrame))
+	return s.end(CauseNumber, fmt.Sprintf("received %s %d, expected %d", m.Kind(), number, s.nextFrame))
 }
 
-// affords tells whether size bytes may come, as the source does: what is larger than what
-// is left may once all of the Hello's credit is.
+// hasCredit reports whether a message of size bytes is within the credit, by the same rule as the source: an oversized
+// message is allowed once the Hello's full credit is available.
 func (s *Sink) affords(size uint64) bool {
 	return s.received+size <= s.granted || s.granted >= s.received+s.first
 }
 
 func (s *Sink) beyondCredit(m Message, number, size uint64) []Action {
-	return s.end(CauseCredit, fmt.Sprintf("%s %d is beyond the credit by %d bytes", m.Kind(), number, s.received+size-s.granted))
+	return s.end(CauseCredit, fmt.Sprintf("%s %d exceeds the credit by %d bytes", m.Kind(), number, s.received+size-s.granted))
 }
 
 func (s *Sink) handOver(h handedBytes) {
@@ -92,7 +92,7 @@ func (s *Sink) advance(last geo.Offset, deletions uint64) []Action {
 		return nil
 	}
 	if last > s.handed {
-		return s.end(CauseConflict, fmt.Sprintf("the replica shows offset %d, but only %d was written by this link: somebody else writes to it", last, s.handed))
+		return s.end(CauseConflict, fmt.Sprintf("the replica has offset %d, but this link wrote only up to %d: another writer is active", last, s.handed))
 	}
 	s.applied, s.recorded = max(s.applied, last), max(s.recorded, deletions)
 	done := 0
@@ -104,9 +104,8 @@ func (s *Sink) advance(last geo.Offset, deletions uint64) []Action {
 	return s.tellRoom(s.readyChecks())
 }
 
-// tellRoom has the source hear of new room at once if there is a quarter of the window,
-// or if it may be waiting for all of it, since its next frame can be too large for what
-// is left.
+// maybeSendCredit grants new credit immediately if it amounts to a quarter of the window, or if the source may be
+// waiting for the full window because its next frame is too large for the remainder.
 func (s *Sink) tellRoom(actions []Action) []Action {
 	room := s.grant() - s.granted
 	if room > 0 && (room >= s.window()/4 || s.UnderWay() == 0 && s.granted-min(s.received, s.granted) < MaxRaw) {
@@ -115,14 +114,14 @@ func (s *Sink) tellRoom(actions []Action) []Action {
 	return actions
 }
 
-// seal keeps a seal until its block is in the replica.
+// seal queues a seal until its block has been applied.
 func (s *Sink) seal(m *SealNote) []Action {
 	block, last := m.Seal.Block, m.Seal.Block.Range().Last
 	if m.From != s.noted || block < m.From {
-		return s.end(CauseNumber, fmt.Sprintf("the seal of block %d follows the seals before block %d, but those before block %d have come", block, m.From, s.noted))
+		return s.end(CauseNumber, fmt.Sprintf("the seal of block %d follows the seals before block %d, but those before block %d have arrived", block, m.From, s.noted))
 	}
 	if block > maxBlock || last > s.handed {
-		return s.end(CauseProtocol, fmt.Sprintf("the seal of block %d came before offset %d", block, last))
+		return s.end(CauseProtocol, fmt.Sprintf("the seal of block %d arrived before offset %d", block, last))
 	}
 	s.noted = block + 1
 	s.seals = append(s.seals, m.Seal)
@@ -141,18 +140,18 @@ func (s *Sink) readyChecks() []Action {
 func (s *Sink) beat(m *Beat) []Action {
 	head := m.Head
 	if m.Frames != s.nextFrame-1 || m.Sealed != s.noted {
-		return s.end(CauseNumber, fmt.Sprintf("the source has sent %d frames and the seals before block %d, but %d frames and the seals before block %d have come",
+		return s.end(CauseNumber, fmt.Sprintf("the source has sent %d frames and the seals before block %d, but %d frames and the seals before block %d have arrived",
 			m.Frames, m.Sealed, s.nextFrame-1, s.noted))
 	}
 	if head.Last < s.handed {
-		return s.end(CauseAhead, fmt.Sprintf("the holder says it ends at %d, but offset %d came from it", head.Last, s.handed))
+		return s.end(CauseAhead, fmt.Sprintf("the holder reports last offset %d, but has already sent offset %d", head.Last, s.handed))
 	}
 	s.head, s.headAt = head, s.now
 	return s.trim()
 }
 
-// trim follows the origin's retention, as far as the replica has come. A relay
-// that has lost its front takes nothing along.
+// trim follows the origin's retention, up to the replica's end. A relay's first offset is ignored, since the relay may
+// have lost entries.
 func (s *Sink) trim() []Action {
 	first := min(s.head.First, s.applied+1)
 	if s.holder != s.cfg.Log.Origin || first <= max(s.trimmed, 1) {

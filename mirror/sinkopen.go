@@ -41,18 +41,18 @@ func (s *Sink) welcome(m *Welcome) []Action {
 	s.known = holes{compacted: s.cfg.Log.Compacted(), skipped: m.Epochs.Skipped(), deleted: s.stand.Deleted, gaps: s.stand.Gaps}
 	s.head, s.headAt = m.Head, s.now
 	s.mark = mark{at: s.now, full: s.handed < s.head.Last, came: s.came}
-	// The source times the way by this side's first word, so that nothing precedes it.
+	// The source measures the round trip by the sink's first message, so the Credit goes first.
 	actions := []Action{s.tell(), Adopt{From: m.From, Epochs: m.Epochs, Exists: s.stand.Exists, Mend: s.stand.Surplus}}
 	return append(actions, s.trim()...)
 }
 
-// objection says why the Welcome can't be accepted, or nothing.
+// validate returns the reason to reject the Welcome, if any.
 func (s *Sink) objection(m *Welcome) (Cause, string) {
 	if m.Version < MinVersion || m.Version > MaxVersion {
-		return CauseVersion, fmt.Sprintf("%s answers in protocol version %d, this node speaks %d to %d", m.Holder, m.Version, MinVersion, MaxVersion)
+		return CauseVersion, fmt.Sprintf("%s replied with protocol version %d, but this node supports %d to %d", m.Holder, m.Version, MinVersion, MaxVersion)
 	}
 	if m.Codec != None.String() && !slices.Contains(offered(s.cfg.Codecs), m.Codec) {
-		return CauseProtocol, fmt.Sprintf("%s wants to compress by %q", m.Holder, m.Codec)
+		return CauseProtocol, fmt.Sprintf("%s chose the unsupported codec %q", m.Holder, m.Codec)
 	}
 	if err := m.Epochs.Validate(); err != nil {
 		return CauseEpochs, fmt.Sprintf("%s: %v", m.Holder, err)
@@ -62,18 +62,17 @@ func (s *Sink) objection(m *Welcome) (Cause, string) {
 			return cause, text
 		}
 	}
-	// In front of what the holder has there may be holes, which have to be proved
-	// as they come.
+	// The offsets before the holder's first may be holes, which are verified as they arrive.
 	if m.From == 0 || m.From < m.Head.First && (m.Version < 2 || !s.stand.Exists) {
-		return CauseProtocol, fmt.Sprintf("%s would begin at offset %d, but has the log from %d on", m.Holder, m.From, m.Head.First)
+		return CauseProtocol, fmt.Sprintf("%s would start at offset %d, but its log starts at %d", m.Holder, m.From, m.Head.First)
 	}
 	if m.From-1 > m.Head.Last {
-		return CauseAhead, fmt.Sprintf("%s would go on at offset %d, but ends at %d", m.Holder, m.From, m.Head.Last)
+		return CauseAhead, fmt.Sprintf("%s would resume at offset %d, but ends at %d", m.Holder, m.From, m.Head.Last)
 	}
 	return "", ""
 }
 
-// epochObjection compares the holder's epochs with those of the replica.
+// validateEpochs compares the holder's epochs with the replica's.
 func (s *Sink) epochObjection(m *Welcome) (Cause, string) {
 	ours := s.stand.Epochs
 	if m.From != s.stand.Last+1 || !m.Epochs.Extends(ours) {
@@ -81,7 +80,7 @@ func (s *Sink) epochObjection(m *Welcome) (Cause, string) {
 		if m.From == s.stand.Last+1 && ours.Extends(m.Epochs) && m.Holder != s.cfg.Log.Origin {
 			cause = CauseStale
 		}
-		return cause, fmt.Sprintf("%s has epochs %s and would go on at %d; the replica has epochs %s and ends at %d",
+		return cause, fmt.Sprintf("%s has epochs %s and would resume at %d; the replica has epochs %s and ends at %d",
 			m.Holder, m.Epochs, m.From, ours, s.stand.Last)
 	}
 	if len(m.Epochs) > len(ours) && s.stand.Last >= m.Epochs[len(ours)].First {
@@ -90,10 +89,9 @@ func (s *Sink) epochObjection(m *Welcome) (Cause, string) {
 	return "", ""
 }
 
-// renew takes over the holder's new epochs. What the replica has beyond the end
-// of the epoch before is not part of the log: no holder had it when the new
-// epoch was opened. The next session begins with a replica that knows so, and
-// streams the rest.
+// renew adopts the holder's new epochs. Entries of the replica beyond the end of the previous epoch are not part of the
+// log, because no reachable holder had them when the new epoch started. The next session starts with the updated
+// replica and streams the rest.
 func (s *Sink) renew(m *Welcome) []Action {
 	first := m.Epochs[len(s.stand.Epochs)]
 	last := min(s.stand.Last, first.PrevEnd)

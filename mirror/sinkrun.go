@@ -11,21 +11,21 @@ import (
 	"geomq/geo"
 )
 
-// sinkSession drives one Sink. Its goroutines and what they hand on:
+// sinkSession drives one Sink with this pipeline of goroutines:
 //
 //	receive ─▶ run (the machine) ─▶ unpack ─▶ apply ─▶ broker
-//	                  ▲    └─▶ check                     │
-//	                  └──────────── applied ─────────────┘
+//	            ▲   └─▶ check                            │
+//	            └──────────────── applied ───────────────┘
 //
-// run never waits for the stages behind it: work is bounded by the credit, and
-// the replica's end comes back as the newest value, not as a queue.
+// run never blocks on the later stages: the credit bounds the queued work, and the replica's last offset is fed back as
+// a latest value, not through a queue.
 type sinkSession struct {
 	link    *Link
 	log     *slog.Logger
 	machine *Sink
 	replica Replica
-	open    func(ctx context.Context, hello []byte) (Conn, error) // the way to the holder
-	try     *try                                                  // ends with the Welcome
+	open    func(ctx context.Context, hello []byte) (Conn, error) // dials the holder
+	try     *try                                                  // released when the Welcome arrives
 	conn    Conn
 
 	start    time.Time
@@ -36,17 +36,17 @@ type sinkSession struct {
 	advanced chan struct{}
 	work     *queue[Action] // each an Apply, Leave or Delete
 	checks   *queue[geo.Seal]
-	trims    chan geo.Offset // the newest Trim that waits, if any
-	handed   geo.Offset      // last offset given to the appender; used by its stage alone
+	trims    chan geo.Offset // the latest pending Trim, if any
+	handed   geo.Offset      // last offset passed to the appender; used only by the apply stage
 	sums     blockSums
 	marks    applyMarks
 	behind   behind
 	headAt   time.Time
-	welcome  time.Duration   // how long the Welcome took; 0 before it
-	retuned  <-chan struct{} // closed when the link has other settings
+	welcome  time.Duration   // latency of the Welcome; 0 until it arrives
+	retuned  <-chan struct{} // closed when the link's settings change
 	bill     bill
-	bank     *Bank  // nil: the credit stays
-	loan     uint64 // from it
+	bank     *Bank  // nil for a fixed credit
+	loan     uint64 // credit borrowed from the pool
 	end      *End
 	group    sync.WaitGroup
 }
@@ -87,14 +87,14 @@ func (s *sinkSession) run(ctx context.Context, stand Stand) End {
 	return *s.end
 }
 
-// next waits for what happens next.
+// next blocks until the next event.
 func (s *sinkSession) next(ctx context.Context, ticks, answer <-chan time.Time) Event {
 	if s.machine.Streaming() {
 		answer = nil
 	}
 	select {
 	case <-ctx.Done():
-		return Failed{CauseDone, "this node is closing"}
+		return Failed{CauseDone, "this node is shutting down"}
 	case r := <-s.in:
 		return s.arrived(r)
 	case <-s.retuned:
@@ -141,7 +141,7 @@ func (s *sinkSession) step(ctx context.Context, ev Event) {
 	}
 }
 
-// do carries out one action of the machine.
+// do executes one action of the state machine.
 func (s *sinkSession) do(ctx context.Context, action Action) *Failed {
 	switch a := action.(type) {
 	case Send:
@@ -163,7 +163,7 @@ func (s *sinkSession) do(ctx context.Context, action Action) *Failed {
 		s.checks.put(a.Seal)
 	case Trim:
 		select {
-		case <-s.trims: // a newer one takes its place
+		case <-s.trims: // superseded by the newer one
 		default:
 		}
 		s.trims <- a.First
@@ -178,7 +178,7 @@ func (s *sinkSession) send(ctx context.Context, m Message) *Failed {
 		return s.dial(ctx, m)
 	}
 	limit := patience(s.link.cfg.Heartbeat)
-	if m.Kind() == KindBye { // also of a session whose context has ended
+	if m.Kind() == KindBye { // sent even if the session's context is cancelled
 		ctx, limit = context.WithoutCancel(ctx), farewell
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
@@ -211,21 +211,21 @@ func (s *sinkSession) dial(ctx context.Context, hello Message) *Failed {
 	return nil
 }
 
-// deadConn stands in for a connection that could not be opened.
+// deadConn replaces a connection that could not be opened.
 type deadConn struct{ err error }
 
 func (d deadConn) Send(context.Context, []byte) error      { return d.err }
 func (d deadConn) Receive(context.Context) ([]byte, error) { return nil, d.err }
 func (d deadConn) Close() error                            { return nil }
 
-// trimAll removes from the replica what its origin has removed. It is a stage of
-// its own since a broker may take long over it.
+// trimAll removes from the replica what the origin's retention has removed. It is a separate stage because the broker
+// may be slow to trim.
 func (s *sinkSession) trimAll(ctx context.Context) {
 	for {
 		select {
 		case first := <-s.trims:
 			if err := s.replica.Trim(ctx, first); err != nil && ctx.Err() == nil {
-				s.log.Warn("could not trim the replica to its origin's first offset; it keeps more than it must", "first", first, "error", err)
+				s.log.Warn("could not trim the replica to its origin's first offset; it retains more than necessary", "first", first, "error", err)
 			}
 		case <-ctx.Done():
 			return
@@ -240,7 +240,7 @@ func (s *sinkSession) wake() {
 	}
 }
 
-// fail passes on the first failures; more would tell nothing new.
+// fail reports a failure to run. It is dropped if earlier failures are still queued.
 func (s *sinkSession) fail(failed Failed) {
 	select {
 	case s.failures <- failed:
@@ -248,7 +248,7 @@ func (s *sinkSession) fail(failed Failed) {
 	}
 }
 
-// publish shows the session's state to Status.
+// publish copies the session's state to the link's status.
 func (s *sinkSession) publish() {
 	head, fresh := s.machine.Head()
 	l := s.link

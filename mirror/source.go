@@ -7,56 +7,54 @@ import (
 	"geomq/geo"
 )
 
-// Bounds on what a sink may ask of a source; a Hello beyond them is served
-// within them.
+// Limits on the settings that a sink may request. Values in a Hello are clamped to them.
 const (
 	minHeartbeat = 50 * time.Millisecond
 	maxHeartbeat = 30 * time.Second
 	minFrame     = 4 << 10
 	maxFrame     = 256 << 10
-	// sealsAtOnce is how many blocks one Seek covers.
+	// sealsPerSeek is how many blocks one Seek covers.
 	sealsAtOnce = 4096
 )
 
-// Source is the sending side of one session, as a pure state machine. It is
-// used by one goroutine.
+// Source is the sending side of one session, as a pure state machine. It is not safe for concurrent use.
 type Source struct {
 	hello   *Hello
 	held    Held
 	state   sourceState
 	version int
 
-	now, heard time.Duration // since the session began
+	now, heard time.Duration // relative to the start of the session
 
 	number  uint64     // of the last frame, hole or deletion sent
 	sent    geo.Offset // last offset sent
-	bytes   uint64     // uncompressed bytes sent in all
+	bytes   uint64     // total uncompressed bytes sent
 	granted uint64
 	pending *Frame
 
 	looking bool
-	looked  geo.Offset    // last offset sent when the last Look was given
-	whole   time.Duration // when the log was last seen to hold all that was sent
-	again   bool          // a jump was met while looking: look again, and judge by that
-	judging bool          // the Look under way began behind the jump that waits
-	judged  bool          // it is answered
+	looked  geo.Offset    // last offset sent when the last Look was issued
+	whole   time.Duration // when the log was last seen to contain everything sent
+	again   bool          // skipped offsets were found during a Look, so another is needed to explain them
+	judging bool          // the Look in flight started after the skipped offsets were found
+	judged  bool          // that Look has been answered
 
 	known holes
-	notes []geo.Deletion // known and not yet sent
-	told  uint64         // number of the last deletion sent or in notes
-	more  bool           // there may be further ones behind it already
+	notes []geo.Deletion // deletions not yet sent
+	told  uint64         // number of the last deletion sent or queued
+	more  bool           // further deletions may already exist
 
-	unsent  geo.Block // first block whose seal may yet have to be sent
+	unsent  geo.Block // first block whose seal may still have to be sent
 	noted   geo.Block // first block that no SealNote has covered
 	seeking bool
 
 	still   standstill
-	missing *geo.Range // why it refuses, if offsets are missing
+	missing *geo.Range // the missing offsets, if they are the reason for refusing
 }
 
-// tailPatience is for how long a log may seem to end before what is known to be in it. In a
-// region of several brokers the one that leads the log may be slower to store what all have
-// agreed on than the one that it was read from. A tail that is lost stays so.
+// tailTimeout is how long a log may appear to end before an offset that is known to be in it. In a clustered region,
+// the log's leader may store a committed entry later than the broker from which it was read. A tail that is really lost
+// stays missing.
 const tailPatience = 5 * time.Second
 
 type sourceState int
@@ -70,7 +68,7 @@ const (
 // NewSource returns a Source that waits for Opened.
 func NewSource() *Source { return &Source{} }
 
-// Step takes one event and returns what to do. After an End nothing follows.
+// Step processes one event and returns the actions to take. No actions follow an End.
 func (s *Source) Step(ev Event) []Action {
 	if s.state == sourceEnded {
 		return nil
@@ -97,11 +95,10 @@ func (s *Source) Step(ev Event) []Action {
 	return nil
 }
 
-// Wants tells whether a further Packed may be given: the frame before has been
-// sent.
+// Wants reports whether the previous frame has been sent, so that another Packed may be given.
 func (s *Source) Wants() bool { return s.state == sourceStreaming && s.pending == nil }
 
-// Heartbeat is how often Headed and Tick should come.
+// Heartbeat returns the interval at which Headed and Tick should be given.
 func (s *Source) Heartbeat() time.Duration {
 	return min(max(s.hello.Heartbeat, minHeartbeat), maxHeartbeat)
 }
@@ -117,12 +114,12 @@ func (s *Source) receive(m Message) []Action {
 		return []Action{End{Cause: m.Cause.told(), Text: "the sink closed the link"}}
 	case *Credit:
 		if m.Applied > s.sent {
-			return s.refuse(nil, CauseConflict, fmt.Sprintf("%s says it holds offset %d, but was sent only up to %d", s.hello.To, m.Applied, s.sent))
+			return s.refuse(nil, CauseConflict, fmt.Sprintf("%s reports offset %d, but was only sent up to %d", s.hello.To, m.Applied, s.sent))
 		}
 		s.granted = max(s.granted, m.Granted)
 		return s.flush(nil)
 	}
-	return s.refuse(nil, CauseProtocol, fmt.Sprintf("a %s has no place here", m.Kind()))
+	return s.refuse(nil, CauseProtocol, fmt.Sprintf("unexpected %s", m.Kind()))
 }
 
 func (s *Source) tick(now time.Duration) []Action {
@@ -131,7 +128,7 @@ func (s *Source) tick(now time.Duration) []Action {
 		return nil
 	}
 	if now-s.heard > patience(s.Heartbeat())+s.Heartbeat() {
-		return s.refuse(nil, CauseSilent, fmt.Sprintf("nothing heard from %s for %s", s.hello.To, (now-s.heard).Round(time.Millisecond)))
+		return s.refuse(nil, CauseSilent, fmt.Sprintf("nothing received from %s for %s", s.hello.To, (now-s.heard).Round(time.Millisecond)))
 	}
 	if s.looking {
 		return nil
@@ -139,13 +136,13 @@ func (s *Source) tick(now time.Duration) []Action {
 	return s.look(nil)
 }
 
-// look appends a Look to actions; only one is under way at a time.
+// look appends a Look to actions. Only one is in flight at a time.
 func (s *Source) look(actions []Action) []Action {
 	s.looking, s.looked = true, s.sent
 	return append(actions, Look{After: s.told})
 }
 
-// headed takes in what a Look has found.
+// headed processes the result of a Look.
 func (s *Source) headed(extent geo.Extent, deletions []geo.Deletion) []Action {
 	if s.state != sourceStreaming {
 		return nil
@@ -164,7 +161,7 @@ func (s *Source) headed(extent geo.Extent, deletions []geo.Deletion) []Action {
 	s.learn(deletions)
 	s.passOver(extent)
 	head := HeadOf(extent)
-	head.Last = max(head.Last, s.sent) // the log went on while the extent was under way
+	head.Last = max(head.Last, s.sent) // the log grew while the Look was in flight
 	s.judged, s.judging = s.judging, false
 	actions := []Action{Send{&Beat{Session: s.hello.Session, Frames: s.number, Sealed: s.noted, Head: head}}}
 	if actions = s.unstick(s.announce(s.flush(actions))); s.state != sourceStreaming {
@@ -177,7 +174,7 @@ func (s *Source) headed(extent geo.Extent, deletions []geo.Deletion) []Action {
 	return append(actions, s.seek()...)
 }
 
-// refuse ends the session and tells the sink why.
+// refuse ends the session and sends the reason to the sink.
 func (s *Source) refuse(actions []Action, cause Cause, text string) []Action {
 	s.state = sourceEnded
 	if s.hello != nil && cause != CauseLost {

@@ -6,9 +6,8 @@ import (
 	"geomq/geo"
 )
 
-// flush appends what can be sent now to actions: deletions first, since frames
-// and holes may need them, then the frame that waits and the holes in front of
-// it.
+// flush appends to actions everything that can be sent now: deletions first, since frames and holes may depend on them,
+// then the pending frame and the holes before it.
 func (s *Source) flush(actions []Action) []Action {
 	if s.state != sourceStreaming {
 		return actions
@@ -32,12 +31,12 @@ func (s *Source) flush(actions []Action) []Action {
 	return s.flushFrame(actions)
 }
 
-// learn takes in deletions that were found behind number s.told.
+// addDeletions records the deletions that were found after s.lastDeletion.
 func (s *Source) learn(deletions []geo.Deletion) {
 	s.more = false
 	for i := range deletions {
 		if deletions[i].Number <= s.told {
-			continue // found by a Look that another one overtook
+			continue // already found by an overlapping Look
 		}
 		s.known.add(&deletions[i])
 		s.told = deletions[i].Number
@@ -48,9 +47,9 @@ func (s *Source) learn(deletions []geo.Deletion) {
 	}
 }
 
-// affords tells whether the credit has room for size bytes. What is larger than
-// the credit may go alone, when all before it has been applied, else it never
-// would: the sink's grant is always the credit on top of that.
+// hasCredit reports whether size bytes are within the credit. A message larger than the whole credit may be sent alone
+// once everything before it has been applied. Otherwise it could never be sent, because the sink grants only the
+// applied bytes plus the credit.
 func (s *Source) affords(size uint64) bool {
 	alone := s.granted >= s.bytes+s.hello.Credit
 	return alone || s.bytes+size <= s.granted
@@ -66,10 +65,10 @@ func (s *Source) note(d geo.Deletion) Action {
 func (s *Source) flushFrame(actions []Action) []Action {
 	f := s.pending
 	if f.Raw > MaxRaw {
-		return s.refuse(actions, CauseRefused, fmt.Sprintf("the entry at offset %d of %s is larger than a link carries (%d bytes): lower the log's max_msg_size at its origin", f.First, s.hello.Log, MaxRaw))
+		return s.refuse(actions, CauseRefused, fmt.Sprintf("the entry at offset %d of %s exceeds the link's limit of %d bytes: lower the log's max_msg_size at its origin", f.First, s.hello.Log, MaxRaw))
 	}
 	if f.First <= s.sent {
-		return s.refuse(actions, CauseDone, fmt.Sprintf("entries from offset %d of %s on were deleted while they were read", f.First, s.hello.Log))
+		return s.refuse(actions, CauseDone, fmt.Sprintf("entries from offset %d of %s were deleted while they were being read", f.First, s.hello.Log))
 	}
 	if f.First > s.sent+1 {
 		if actions = s.bridge(actions, geo.Range{First: s.sent + 1, Last: f.First - 1}); s.sent+1 != f.First {
@@ -87,13 +86,12 @@ func (s *Source) flushFrame(actions []Action) []Action {
 	return append(actions, Send{f})
 }
 
-// bridge sends what the reader jumped over as holes, if all of it is known to
-// be. Else it looks first, since deletions and retention go on meanwhile, and
-// refuses after that.
+// bridge sends the offsets that the reader skipped as holes, if all are known holes. Otherwise it first issues a Look,
+// because deletions and retention run concurrently, and refuses if they are still unexplained.
 func (s *Source) bridge(actions []Action, jump geo.Range) []Action {
 	known, left := s.known.explain(jump)
 	if s.known.compacted && jump.Last >= s.held.Extent.Last && !s.judged {
-		left = jump // its end may be the beginning of an epoch that this session doesn't know
+		left = jump // it may end at the start of an epoch that this session does not know
 	}
 	switch {
 	case left.Len() == 0:
@@ -102,7 +100,7 @@ func (s *Source) bridge(actions []Action, jump geo.Range) []Action {
 	case s.judged:
 		return s.lack(actions, left)
 	case s.judging || s.again:
-	case s.looking: // since before the jump
+	case s.looking: // started before the skipped offsets were found
 		s.again = true
 	default:
 		s.judging = true
@@ -111,17 +109,17 @@ func (s *Source) bridge(actions []Action, jump geo.Range) []Action {
 	return actions
 }
 
-// lack refuses for offsets that no one explains.
+// refuseMissing ends the session because of unexplained missing offsets.
 func (s *Source) lack(actions []Action, missing geo.Range) []Action {
 	s.missing = &missing
 	if first := s.held.Extent.First; first > missing.First {
 		return s.refuse(actions, CauseTrimmed, fmt.Sprintf("retention removed %s of %s before it was sent; %s now begins at %d", missing, s.hello.Log, s.held.Region, first))
 	}
-	return s.refuse(actions, CauseGap, fmt.Sprintf("offsets %s of %s are missing in %s and nothing says why: compare its holders with `geomq verify %s`",
+	return s.refuse(actions, CauseGap, fmt.Sprintf("offsets %s of %s are missing in %s for no recorded reason: compare its holders with `geomq verify %s`",
 		missing, s.hello.Log, s.held.Region, s.hello.Log))
 }
 
-// leave sends holes, which follow each other from s.sent + 1 on.
+// sendHoles sends consecutive holes that start at s.sent+1.
 func (s *Source) leave(actions []Action, known []Hole) []Action {
 	if s.version < 2 && len(known) > 0 {
 		return s.refuse(actions, CauseVersion, s.outdated(fmt.Sprintf("no entries at offsets %s", known[0].Range())))
@@ -135,15 +133,14 @@ func (s *Source) leave(actions []Action, known []Hole) []Action {
 	return actions
 }
 
-// announce sends the holes that the log ends with: no entry behind them would
-// ever show them. A control log's last entry is always there, but for what its last
-// epoch skips.
+// announce sends the holes at the end of the log, which no later entry would reveal. A control log always has its last
+// entry, except for offsets that its last epoch skips.
 func (s *Source) announce(actions []Action) []Action {
 	rest := geo.Range{First: s.sent + 1, Last: s.held.Extent.Last}
 	if s.state != sourceStreaming || s.pending != nil || len(s.notes) > 0 || s.more || rest.Len() == 0 {
 		return actions
 	}
-	if s.known.compacted && !s.known.skipped.Covers(rest) { // its entries may be under way
+	if s.known.compacted && !s.known.skipped.Covers(rest) { // its entries may still be in the reader
 		return actions
 	}
 	known, left := s.known.explain(rest)

@@ -12,7 +12,7 @@ func (s *Source) open(hello *Hello, held Held) []Action {
 	s.hello, s.held = hello, held
 	s.version = min(hello.MaxVersion, MaxVersion)
 	if s.version < max(hello.MinVersion, MinVersion) {
-		return s.refuse(nil, CauseVersion, fmt.Sprintf("%s speaks link protocol %d to %d, %s speaks %d to %d: upgrade the older one",
+		return s.refuse(nil, CauseVersion, fmt.Sprintf("%s supports link protocol %d to %d, %s supports %d to %d: upgrade the older one",
 			hello.To, hello.MinVersion, hello.MaxVersion, held.Region, MinVersion, MaxVersion))
 	}
 	s.known = holes{compacted: id.Compacted(), skipped: held.Extent.Epochs.Skipped(), deleted: held.Deleted, gaps: hello.Gaps}
@@ -40,7 +40,7 @@ func (s *Source) open(hello *Hello, held Held) []Action {
 	return s.announce(s.flush(actions))
 }
 
-// codec is the first of the sink's that this build knows.
+// codec returns the first of the sink's codecs that this build supports.
 func (s *Source) codec() Codec {
 	for _, name := range s.hello.Codecs {
 		if c, known := ParseCodec(name); known {
@@ -50,7 +50,7 @@ func (s *Source) codec() Codec {
 	return None
 }
 
-// objection says why the Hello can't be served, or nothing.
+// validate returns the reason to refuse the Hello, if any.
 func (s *Source) objection(id geo.CommitLog) (Cause, string) {
 	h := s.hello
 	switch {
@@ -61,7 +61,7 @@ func (s *Source) objection(id geo.CommitLog) (Cause, string) {
 	case !s.held.Exists:
 		return CauseNoLog, fmt.Sprintf("%s has no log %s", s.held.Region, h.Log)
 	case h.MaxEntry > 0 && s.held.MaxEntry > h.MaxEntry:
-		return CauseRefused, fmt.Sprintf("producers may write entries of %d bytes in %s, %s takes %d: give broker.max_payload the same value in all regions",
+		return CauseRefused, fmt.Sprintf("producers may write entries of %d bytes in %s, but %s accepts only %d: set broker.max_payload to the same value in all regions",
 			s.held.MaxEntry, s.held.Region, h.To, h.MaxEntry)
 	case h.From == 0:
 		return "", ""
@@ -72,14 +72,14 @@ func (s *Source) objection(id geo.CommitLog) (Cause, string) {
 	return s.endObjection(id)
 }
 
-// epochObjection compares the epoch tables.
+// validateEpochs compares the epoch tables.
 func (s *Source) epochObjection(id geo.CommitLog) (Cause, string) {
 	h, ours := s.hello, s.held.Extent.Epochs
 	switch {
 	case !ours.Extends(h.Epochs):
 		cause := CauseEpochs
 		if h.Epochs.Extends(ours) && s.held.Region != id.Origin {
-			cause = CauseStale // it will hear of them by its own link
+			cause = CauseStale // this relay will learn them through its own link
 		}
 		return cause, fmt.Sprintf("%s has the epochs %s of %s, %s has %s", s.held.Region, ours, h.Log, h.To, h.Epochs)
 	case len(ours) == len(h.Epochs):
@@ -92,20 +92,19 @@ func (s *Source) epochObjection(id geo.CommitLog) (Cause, string) {
 	return "", ""
 }
 
-// beyondEpoch says what to do about a replica that ends at last, beyond the
-// first offset of an epoch it has not heard of: entries of another epoch stand
-// where those of e belong.
+// beyondEpoch returns the advice for a replica that ends at last, beyond the first offset of an epoch e that it does
+// not know. Entries of an older epoch then occupy offsets that belong to e.
 func beyondEpoch(id geo.CommitLog, to geo.Region, last geo.Offset, e geo.Epoch) string {
-	return fmt.Sprintf("epoch %d of %s begins at %d, but %s holds entries of an older one up to %d: run `geomq log repair %s --region %s`, which keeps them in the ledger and builds the replica anew",
+	return fmt.Sprintf("epoch %d of %s begins at %d, but %s holds entries of an older epoch up to %d: run `geomq log repair %s --region %s`, which moves them to the ledger and rebuilds the replica",
 		e.Number, id, e.First, to, last, id, to)
 }
 
-// outdated says that the sink's version has no message for what it would need.
+// outdated returns the error text for a sink whose protocol version cannot express what.
 func (s *Source) outdated(what string) string {
-	return fmt.Sprintf("%s has %s of %s, of which link protocol %d can't tell %s: upgrade %s", s.held.Region, what, s.hello.Log, s.version, s.hello.To, s.hello.To)
+	return fmt.Sprintf("%s has %s of %s, which link protocol %d cannot convey to %s: upgrade %s", s.held.Region, what, s.hello.Log, s.version, s.hello.To, s.hello.To)
 }
 
-// endObjection compares where the logs begin and end.
+// validateExtent compares the first and last offsets of the two copies.
 func (s *Source) endObjection(id geo.CommitLog) (Cause, string) {
 	h, extent := s.hello, s.held.Extent
 	if h.From > extent.Last+1 {
@@ -113,21 +112,21 @@ func (s *Source) endObjection(id geo.CommitLog) (Cause, string) {
 			h.Log, extent.Last, s.held.Region, h.To, h.From-1, s.held.Region)
 	}
 	if h.Deletions > s.held.LastDeletion && s.held.Region == id.Origin {
-		return CauseAhead, fmt.Sprintf("%s has recorded %d deletions of %s, but %s has had %d: %s has lost some of its records",
+		return CauseAhead, fmt.Sprintf("%s has recorded %d deletions of %s, but %s has received %d: %s has lost some of its records",
 			s.held.Region, s.held.LastDeletion, h.Log, h.To, h.Deletions, s.held.Region)
 	}
 	if h.DeletionSum != nil && s.held.DeletionSum != nil && *h.DeletionSum != *s.held.DeletionSum {
-		return CauseConflict, fmt.Sprintf("deletion %d of %s is one thing in %s and another in %s: look at both with `geomq events --kind log.deleted`, order again what %s lacks, then run `geomq log repair %s --region %s`",
+		return CauseConflict, fmt.Sprintf("deletion %d of %s differs between %s and %s: compare them with `geomq events --kind log.deleted`, repeat the deletions that %s is missing, then run `geomq log repair %s --region %s`",
 			h.Deletions, h.Log, s.held.Region, h.To, s.held.Region, h.Log, h.To)
 	}
 	if h.From < extent.First {
 		if _, left := s.known.explain(geo.Range{First: h.From, Last: extent.First - 1}); left.Len() > 0 {
 			s.missing = &left
-			return CauseTrimmed, fmt.Sprintf("%s begins at %d in %s: its retention removed %s before %s had it", h.Log, extent.First, s.held.Region, left, h.To)
+			return CauseTrimmed, fmt.Sprintf("%s begins at %d in %s: retention removed %s before %s had replicated it", h.Log, extent.First, s.held.Region, left, h.To)
 		}
 	}
 	if h.Last != nil && s.held.Digest != nil && *h.Last != *s.held.Digest {
-		return CauseConflict, fmt.Sprintf("offset %d of %s is one entry in %s and another in %s", h.From-1, h.Log, s.held.Region, h.To)
+		return CauseConflict, fmt.Sprintf("the entry at offset %d of %s differs between %s and %s", h.From-1, h.Log, s.held.Region, h.To)
 	}
 	return "", ""
 }

@@ -12,7 +12,7 @@ import (
 	"geomq/geo"
 )
 
-// farewell bounds how long telling the peer why a session ends may take.
+// closeTimeout limits the time spent on sending the peer the reason why a session ends.
 const farewell = 250 * time.Millisecond
 
 // sourceSession drives one Source.
@@ -27,10 +27,10 @@ type sourceSession struct {
 	start  time.Time
 	in     chan received
 	frames chan *Frame
-	events chan Event // what the goroutines of the session have found
+	events chan Event // results from the session's goroutines
 	looks  chan Look
 	seeks  chan Seek
-	// brought is how often the log's reader has brought something.
+	// batches counts the batches that the log's reader has returned.
 	brought  atomic.Uint64
 	ended    bool
 	starving starving
@@ -73,7 +73,7 @@ func (s *sourceSession) run(ctx context.Context, opened Opened) {
 		s.starving.note(frames == nil)
 		select {
 		case <-ctx.Done():
-			s.step(context.WithoutCancel(ctx), Failed{CauseDone, "the source's node is closing"})
+			s.step(context.WithoutCancel(ctx), Failed{CauseDone, "the source's node is shutting down"})
 		case r := <-s.in:
 			s.step(ctx, r.event())
 		case f := <-frames:
@@ -86,7 +86,7 @@ func (s *sourceSession) run(ctx context.Context, opened Opened) {
 	}
 }
 
-// event turns what came from the connection into an event.
+// event converts the result of a Receive into an event.
 func (r received) event() Event {
 	switch {
 	case errors.Is(r.err, ErrNoSource):
@@ -126,9 +126,9 @@ func (s *sourceSession) step(ctx context.Context, ev Event) {
 		case Read:
 			s.group.Go(func() { s.read(ctx, a) })
 		case Look:
-			s.looks <- a // the machine asks again only after an answer
+			s.looks <- a // never blocks: the machine waits for the answer before it asks again
 		case Seek:
-			s.seeks <- a // and so here
+			s.seeks <- a // likewise
 		case End:
 			s.ended = true
 			level := slog.LevelInfo
@@ -140,8 +140,8 @@ func (s *sourceSession) step(ctx context.Context, ev Event) {
 	}
 }
 
-// send gives up on a peer that takes nothing for as long as it may be silent.
-// That a refusal did not arrive changes nothing: the session is over.
+// send times out if the peer accepts nothing for the heartbeat timeout. A failure to send a Refusal is ignored, since
+// the session is over.
 func (s *sourceSession) send(ctx context.Context, m Message) *Failed {
 	limit := patience(s.machine.Heartbeat())
 	if m.Kind() == KindRefusal {
@@ -155,7 +155,7 @@ func (s *sourceSession) send(ctx context.Context, m Message) *Failed {
 	return nil
 }
 
-// watch answers the machine's questions to the holder's broker.
+// watch executes the state machine's queries to the local broker.
 func (s *sourceSession) watch(ctx context.Context) {
 	for {
 		var ev Event
@@ -165,7 +165,7 @@ func (s *sourceSession) watch(ctx context.Context) {
 		case seek := <-s.seeks:
 			seals, err := s.held.Seals(ctx, seek.First, seek.Last)
 			if err != nil {
-				s.log.Warn("could not read seals, trying again", "error", err)
+				s.log.Warn("could not read seals, retrying", "error", err)
 			}
 			ev = Sealed{seals}
 		case look := <-s.looks:
@@ -176,15 +176,15 @@ func (s *sourceSession) watch(ctx context.Context) {
 	}
 }
 
-// look asks for the deletions last: one is recorded before its entries go.
+// look reads the deletions after the extent, because a deletion is recorded before its entries are removed.
 func (s *sourceSession) look(ctx context.Context, look Look) Event {
 	extent, err := s.held.Extent(ctx)
 	if err != nil {
-		return Failed{CauseLocal, fmt.Sprintf("the holder's own broker does not say where the log ends: %v", err)}
+		return Failed{CauseLocal, fmt.Sprintf("the holder's broker did not return the log's last offset: %v", err)}
 	}
 	deletions, err := s.held.Deletions(ctx, look.After)
 	if err != nil {
-		return Failed{CauseLocal, fmt.Sprintf("the holder's own broker does not tell of deletions: %v", err)}
+		return Failed{CauseLocal, fmt.Sprintf("the holder's broker did not return the deletions: %v", err)}
 	}
 	return Headed{extent, deletions}
 }
@@ -196,7 +196,7 @@ func (s *sourceSession) report(ctx context.Context, ev Event) {
 	}
 }
 
-// read packs the log from a.From on into frames, for ever.
+// read packs the log into frames, starting at a.From, until the session ends.
 func (s *sourceSession) read(ctx context.Context, a Read) {
 	reader := s.front
 	if reader == nil {
@@ -221,9 +221,8 @@ func (s *sourceSession) openReader(ctx context.Context, from geo.Offset) (Reader
 	return Prove(ctx, proof, from)
 }
 
-// unread is why a session ends whose reader failed. A reader that won't give
-// out what is there, because it can't be proved, says by its error what that is
-// to a link.
+// readFailure converts a reader's error into a session failure. A reader that withholds entries that failed
+// verification supplies the Cause in its error.
 func unread(err error) Failed {
 	var cause interface{ Cause() Cause }
 	if errors.As(err, &cause) {

@@ -12,50 +12,46 @@ import (
 	"geomq/geo/entry"
 )
 
-// lookPatience bounds how long finding out where a log stands may take.
+// inspectTimeout limits a query for a log's state.
 const lookPatience = 2 * time.Second
 
-// Sources answers the sinks of other regions. It keeps nothing between
-// sessions and is safe for concurrent use.
+// Sources serves the sinks of other regions. It keeps no state between sessions and is safe for concurrent use.
 type Sources struct {
 	Region geo.Region
 	Holder Holder
-	// MaxEntry is the largest entry that this region's producers may write, in
-	// bytes; 0 leaves it to the sinks' brokers to refuse what is too large.
+	// MaxEntry is the largest entry that this region's producers may write, in bytes. If it is 0, the sinks' brokers
+	// reject oversized entries themselves.
 	MaxEntry int64
-	// Ready tells whether a log that is here may be served; nil: it may. An
-	// origin is not ready before it has opened its log.
+	// Ready reports whether a local log may be served. An origin is not ready until it has recovered its log. If Ready
+	// is nil, all logs are ready.
 	Ready func(geo.CommitLog) bool
-	// Denies says why a region, or the node of one, gets no entries of a log, and what to
-	// do; nothing where it does. Without the function everybody does.
+	// Denies returns the reason why a region, or one of its nodes, may not replicate a log, with advice, or "" if it
+	// may. If Denies is nil, all may.
 	Denies func(log geo.CommitLog, to geo.Region) string
-	// Strange says why who opened conn isn't of the region that it says to be of, nothing where it may be;
-	// without the function everybody is believed.
+	// Strange authenticates the peer. It returns the reason why conn cannot belong to the region that it claims, or ""
+	// if it may. If Strange is nil, every claim is accepted.
 	Strange func(conn Conn, to geo.Region) string
-	// Heard is the last word of a log's origin, nil where none is known; without the
-	// function none is told.
+	// Heard, if not nil, returns the last heartbeat of a log's origin, or nil if there is none.
 	Heard func(geo.CommitLog) *geo.LastWord
-	// Ended is where the origin of a log ended at a moment, as far as that is known here;
-	// without the function nobody is told.
+	// Ended, if not nil, returns the latest known sample of the origin's last offset and its time.
 	Ended func(context.Context, geo.CommitLog) (last geo.Offset, at time.Time, ok bool)
-	// Flushed tells whether what is in a log here is on the disk; nil: it need not be.
+	// Flushed reports whether a local log's entries are synced to disk. If it is nil, they are assumed not to be.
 	Flushed func(geo.CommitLog) bool
 	Log     *slog.Logger
 
-	sessions sync.Map // a *sourceSession by feeding
+	sessions sync.Map // *sourceSession by sessionKey
 }
 
 func (s *Sources) ready(log geo.CommitLog) bool { return s.Ready == nil || s.Ready(log) }
 
-// Serve runs one session over conn, whose first message was hello, until it
-// ends. It closes conn. What ended the session has been told to the sink and
-// logged.
+// Serve runs one session over conn, whose first message was hello, and closes conn when it ends. The reason is sent to
+// the sink and logged.
 func (s *Sources) Serve(ctx context.Context, conn Conn, hello []byte) {
 	defer conn.Close()
 	first, err := Decode(hello)
 	h, ok := first.(*Hello)
 	if err != nil || !ok {
-		s.Log.Warn("refused to open a link: its first message is no hello", "cause", CauseDamaged, "error", err)
+		s.Log.Warn("refused to open a link: its first message is not a hello", "cause", CauseDamaged, "error", err)
 		return
 	}
 	session := &sourceSession{machine: NewSource(), conn: conn, log: s.Log.With("log", h.Log, "to", h.To)}
@@ -80,17 +76,17 @@ func (s *Sources) Serve(ctx context.Context, conn Conn, hello []byte) {
 	session.run(ctx, Opened{Hello: h, Held: held})
 }
 
-// held finds what this region has of the log, and the entry by which sink and
-// source make sure that they speak of the same one.
+// held returns the local state of the log, including the digest by which sink and source check that they have not
+// diverged.
 func (s *Sources) held(ctx context.Context, h *Hello, session *sourceSession) (Held, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookPatience)
 	defer cancel()
 	held := Held{Region: s.Region, MaxEntry: s.MaxEntry}
 	id, err := geo.ParseCommitLog(h.Log)
 	if err != nil {
-		return held, nil // whatever that names, it is not here
+		return held, nil // an invalid name is treated as an unknown log
 	}
-	if s.Denies != nil { // also where there is no such log: the sink need not wait for one
+	if s.Denies != nil { // checked even if the log does not exist, so that the sink does not wait for it
 		if why := s.Denies(id, h.To); why != "" {
 			return Held{Region: s.Region, Denied: why}, nil
 		}
@@ -103,7 +99,7 @@ func (s *Sources) held(ctx context.Context, h *Hello, session *sourceSession) (H
 		return held, err
 	}
 	if !s.ready(id) {
-		return held, errors.New("it is still being opened there")
+		return held, errors.New("it is still being recovered there")
 	}
 	session.held = log
 	session.proof = ProveConfig{Log: id, At: s.Region, Held: log, Gaps: h.Gaps}
@@ -129,8 +125,8 @@ func (s *Sources) held(ctx context.Context, h *Hello, session *sourceSession) (H
 	return held, err
 }
 
-// digestAt is the digest of the entry at offset, nil if there is none. It fails
-// where there is no entry at offset or behind it.
+// digestAt returns the digest of the entry at offset, or nil if there is none. It fails if there is no entry at or
+// after offset.
 func digestAt(ctx context.Context, log HeldLog, offset geo.Offset) (*entry.Digest, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookPatience)
 	defer cancel()

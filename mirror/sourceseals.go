@@ -6,15 +6,15 @@ import (
 	"geomq/geo"
 )
 
-// passOver forgets the seals of blocks that the holder has not any more: nobody
-// may ever have sealed them, and looking for them would end at the first gap.
+// skipTrimmedSeals skips the seals of blocks that the holder no longer has. They may never have been sealed, and the
+// search would stop at the first gap.
 func (s *Source) passOver(extent geo.Extent) {
 	s.unsent = max(s.unsent, geo.BlockOf(max(extent.First, 1)))
 }
 
-// seek asks for the seals of the blocks that have been sent whole.
+// seek requests the seals of the blocks that have been sent completely.
 func (s *Source) seek() []Action {
-	whole := geo.Block(s.sent / geo.BlockSize) // blocks sent to their end
+	whole := geo.Block(s.sent / geo.BlockSize) // number of completely sent blocks
 	s.unsent = s.known.skipped.BlockOutside(s.unsent)
 	if s.seeking || s.unsent >= whole {
 		return nil
@@ -25,9 +25,8 @@ func (s *Source) seek() []Action {
 	return []Action{Seek{First: s.unsent, Last: min(whole-1, last)}}
 }
 
-// sealed sends seals on. A block without a seal is passed over only when a later
-// one has been sealed: the origin seals in order and leaves out for good what
-// its retention cut into, and what lies between two epochs as a whole.
+// sealed forwards seals to the sink. A block without a seal is skipped only once a later block is sealed: the origin
+// seals in order, and never seals a block that retention has truncated or that lies entirely between two epochs.
 func (s *Source) sealed(seals []geo.Seal) []Action {
 	s.seeking = false
 	if s.state != sourceStreaming {

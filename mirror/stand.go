@@ -10,10 +10,10 @@ import (
 	"geomq/geo/entry"
 )
 
-// deletionsAtOnce is how many deletions HeldLog.Deletions returns at most.
+// deletionPageSize is the maximum number of deletions that HeldLog.Deletions returns.
 const deletionsAtOnce = 256
 
-// standOf finds out where the replica of id stands.
+// replicaState returns the state of the replica of id.
 func standOf(ctx context.Context, id geo.CommitLog, replica Replica) (Stand, error) {
 	extent, err := replica.Extent(ctx)
 	if err != nil {
@@ -55,11 +55,11 @@ func eachDeletion(ctx context.Context, log HeldLog, after uint64, each func(*geo
 	for {
 		some, err := log.Deletions(ctx, after)
 		if err != nil {
-			return fmt.Errorf("read the deletions behind number %d: %w", after, err)
+			return fmt.Errorf("read the deletions after number %d: %w", after, err)
 		}
 		for i := range some {
 			if some[i].Number <= after {
-				return fmt.Errorf("%w: number %d came behind number %d", geo.ErrDeletion, some[i].Number, after)
+				return fmt.Errorf("%w: number %d came after number %d", geo.ErrDeletion, some[i].Number, after)
 			}
 			after = some[i].Number
 			each(&some[i])
@@ -70,8 +70,8 @@ func eachDeletion(ctx context.Context, log HeldLog, after uint64, each func(*geo
 	}
 }
 
-// deletionSum tells one deletion from another one with the same number. The reason
-// does not count: links cut it short.
+// deletionSum returns a digest that distinguishes deletions with the same number. It excludes the reason, which links
+// truncate.
 func deletionSum(d *geo.Deletion) *entry.Digest {
 	bare := *d
 	bare.Reason = ""
@@ -80,10 +80,9 @@ func deletionSum(d *geo.Deletion) *entry.Digest {
 	return &digest
 }
 
-// digestAt is the digest of the entry at offset, nil where there is none. Of a
-// known hole no entry is awaited: nothing may ever follow it. Others are awaited
-// for a moment: a log may end with an entry that is gone while its deletion, or
-// the epoch behind it, has yet to be recorded.
+// digestAt returns the digest of the entry at offset, or nil if there is none. It does not wait for a known hole, since
+// no entry may ever follow it. For other offsets it waits only briefly: a log's last entry may be gone before its
+// deletion, or the next epoch, is recorded.
 func (h *holes) digestAt(ctx context.Context, log HeldLog, offset geo.Offset) (*entry.Digest, error) {
 	if !h.compacted && h.covers(geo.Range{First: offset, Last: offset}) {
 		return nil, nil

@@ -10,28 +10,25 @@ import (
 	"geomq/geo/entry"
 )
 
-// stillPatience is how long a holder's reader may bring nothing although its log
-// goes on. It is longer than a broker's reader takes to notice that its server
-// says nothing at all, and than any question that a proof asks in between.
+// stallTimeout is how long a holder's reader may return nothing although the log has more entries. It exceeds the time
+// that a broker's reader needs to detect an unresponsive server, and any query made during verification.
 const stillPatience = 20 * time.Second
 
-// Brought tells a source how often the reader of its log has brought something
-// since the session began. It comes with each look.
+// Brought tells a source how many batches its reader has returned in this session. It precedes the result of each Look.
 type Brought struct{ Batches uint64 }
 
 func (Brought) event() {}
 
-// standstill is for how long a session has had nothing to send although its log
-// goes on. Beats go out meanwhile, so that nobody else would notice.
+// stallDetector measures how long a session has had nothing to send although its log has more entries. Heartbeats
+// continue meanwhile, so the sink would not notice.
 type standstill struct {
-	brought uint64 // as the reader says
-	known   uint64 // as it was when since was set
+	brought uint64 // as reported by the reader
+	known   uint64 // the value of batches at since
 	waiting bool
 	since   time.Duration
 }
 
-// look takes note of whether more is due, and tells whether it has been for too
-// long.
+// stalled records whether more entries are due, and reports whether they have been for too long.
 func (s *standstill) look(now time.Duration, due bool) bool {
 	if !due || !s.waiting || s.brought != s.known {
 		s.waiting, s.since, s.known = due, now, s.brought
@@ -40,8 +37,8 @@ func (s *standstill) look(now time.Duration, due bool) bool {
 	return now-s.since >= stillPatience
 }
 
-// unstick ends a session whose reader brings nothing: the next one reads anew.
-// What retention has removed meanwhile can't come any more.
+// checkStall ends a session whose reader has stalled, so that the next session opens a new reader. If retention has
+// removed the next entries meanwhile, it reports them as missing.
 func (s *Source) unstick(actions []Action) []Action {
 	last, first := s.held.Extent.Last, s.held.Extent.First
 	due := s.state == sourceStreaming && s.pending == nil && len(s.notes) == 0 && !s.more && last > s.sent
@@ -53,11 +50,11 @@ func (s *Source) unstick(actions []Action) []Action {
 			return s.lack(actions, left)
 		}
 	}
-	return s.refuse(actions, CauseLocal, fmt.Sprintf("nothing behind offset %d of %s was read in %s for %s although it ends at %d: reading it anew",
+	return s.refuse(actions, CauseLocal, fmt.Sprintf("nothing after offset %d of %s was read in %s for %s although it ends at %d: restarting the reader",
 		s.sent, s.hello.Log, s.held.Region, stillPatience, last))
 }
 
-// countedLog counts what its readers bring.
+// countedLog counts the batches that its readers return.
 type countedLog struct {
 	HeldLog
 	brought *atomic.Uint64

@@ -6,9 +6,8 @@ import (
 	"time"
 )
 
-// TestALinkDoesNotStandStillWhereItsHolderReadsNothing: the holder beats, answers,
-// and says that there is more, but the reader of its log brings one entry and then
-// nothing. With no other region to pull from, only the holder itself can mend it.
+// The holder sends heartbeats and reports more entries, but its reader returns one entry and then stalls. With no other
+// region to pull from, only the holder can recover.
 func TestALinkDoesNotStandStillWhereItsHolderReadsNothing(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.origin.publish(w.rand, 3000)
@@ -18,13 +17,13 @@ func TestALinkDoesNotStandStillWhereItsHolderReadsNothing(t *testing.T) {
 		if end := w.replica().end(); end != 1 {
 			t.Fatalf("the replica ends at %d, 1 entry has been read", end)
 		}
-		w.origin.change(func() { w.origin.faults.deaf = false }) // who reads already still hears nothing
+		w.origin.change(func() { w.origin.faults.deaf = false }) // the existing reader stays stalled
 		w.within(stillPatience, w.behind)
 		w.equal()
 		w.logMu.Lock()
 		defer w.logMu.Unlock()
-		if !strings.Contains(w.log.String(), "nothing behind offset 1 of ORDERS@us-east was read in us-east for 20s although it ends at 3000") {
-			t.Error("nobody said why the session ended")
+		if !strings.Contains(w.log.String(), "nothing after offset 1 of ORDERS@us-east was read in us-east for 20s although it ends at 3000") {
+			t.Error("the reason for ending the session was not logged")
 		}
 	})
 }

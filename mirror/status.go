@@ -10,75 +10,71 @@ import (
 	"geomq/mirror/holders"
 )
 
-// State is what a link is doing.
+// State is the state of a link.
 type State string
 
 // The states of a link.
 const (
-	StateConnecting State = "connecting" // looking for a source and asking it
-	StateStreaming  State = "streaming"  // connected; entries come as they are written
+	StateConnecting State = "connecting" // dialling a source or waiting for its reply
+	StateStreaming  State = "streaming"  // connected; entries arrive as they are written
 	StateWaiting    State = "waiting"    // between two sessions
 	StateHalted     State = "halted"     // something must change first; see Reason
 	StateClosed     State = "closed"     // Run has returned
 )
 
-// LinkStatus describes a link at one moment. Totals count from NewLink on.
+// LinkStatus is a snapshot of a link. Totals start at NewLink.
 type LinkStatus struct {
 	Log geo.CommitLog
-	// From is the present holder, or the last one, To our own region.
+	// From is the current or last holder, and To the local region.
 	From, To geo.Region
-	// Origin tells whether From is the log's origin; where the link is with
-	// another holder for a reason that it knows, Why says it.
+	// Origin reports whether From is the log's origin. If it is not, Why gives the reason, if known.
 	Origin bool
 	Why    string
-	// Holders says what is known of each region that the link may pull from.
+	// Holders describes each region that the link may pull from.
 	Holders []HolderStatus
 	State   State
 	Since   time.Time
-	// Cause and Reason say why a link is waiting or halted.
+	// Cause and Reason explain why a link is waiting or halted.
 	Cause  Cause
 	Reason string
-	// Missing is what a halted link can't get from anybody; without offsets where
-	// that is not why it is halted.
+	// Missing is the range that no holder can serve, if that is why the link is halted. Otherwise it is empty.
 	Missing geo.Range
 	Codec   Codec
 	// Applied is the replica's end; 0 until it is known.
 	Applied geo.Offset
-	// AppliedTime is the origin time of the newest entry that this link has
-	// applied, in nanoseconds since 1970; 0 until there is one.
+	// AppliedTime is the origin time of the newest entry that this link has applied, in Unix nanoseconds; 0 until there
+	// is one.
 	AppliedTime int64
-	// Head is the holder's end as last told, at HeadAt. Fresh is false where
-	// that is too old to say anything about a lag.
+	// Head is the extent that the holder last reported, at HeadAt. Fresh is false if it is too old to compute a lag
+	// from.
 	Head   Head
 	HeadAt time.Time
 	Fresh  bool
-	// Skipped are the offsets between the log's epochs, which no entry has.
+	// Skipped are the offsets between the log's epochs, which have no entries.
 	Skipped geo.Ranges
-	// Heard is the last word of the log's origin, whoever the holder is now.
+	// Heard is the last heartbeat of the log's origin, regardless of the current holder.
 	Heard geo.LastWord
-	// Age is how old the oldest entry may be that the origin has acknowledged and the
-	// replica lacks. It counts from when the origin was asked, at Asked, so that it is never
-	// too small, but too large by as long as that is ago. Without Asked it is not known.
+	// Age is an upper bound on the age of the oldest acknowledged entry that the replica is missing. It is based on the
+	// last query to the origin, at Asked, and overestimates by up to the time since then. It is unknown if Asked is
+	// zero.
 	Age   time.Duration
 	Asked time.Time
-	// Behind is since when the link has known of the oldest entry that the
-	// replica lacks; zero where it lacks none.
+	// Behind is when the link learned of the oldest entry that the replica is missing; zero if there is no lag.
 	Behind time.Time
-	// RoundTrip is how long the way to the holder's broker and back took when
-	// the session began; 0 where the connection does not know.
+	// RoundTrip is the round-trip time to the holder's broker at the start of the session; 0 if unknown.
 	RoundTrip time.Duration
-	Credit    uint64 // uncompressed bytes that may be under way
-	Used      uint64 // uncompressed bytes that are
-	// Unpaid is how many uncompressed bytes hold others up, as an order caps what may come.
+	Credit    uint64 // maximum uncompressed bytes in flight
+	Used      uint64 // uncompressed bytes received but not yet applied
+	// Unpaid is the number of uncompressed bytes that an operator's rate limit has not released yet.
 	Unpaid uint64
-	// Window is how much may be on the path for now, of Credit.
+	// Window is the part of Credit that may currently be on the network.
 	Window uint64
 	Flow   Flow
 	Totals
 	Refused map[Cause]uint64 // sessions ended, by cause
 }
 
-// Lacks are the offsets that a halted link can't get.
+// Lacks returns the offsets that a halted link cannot get from any holder.
 func (s *LinkStatus) Lacks() geo.Ranges {
 	if s.State != StateHalted || s.Missing.Len() == 0 {
 		return nil
@@ -86,7 +82,7 @@ func (s *LinkStatus) Lacks() geo.Ranges {
 	return geo.Ranges{s.Missing}
 }
 
-// LastWord is nil where a link has not heard of the origin.
+// LastWord returns the origin's last heartbeat, or nil if the link has received none.
 func (s *LinkStatus) LastWord() *geo.LastWord {
 	if s.Heard.At.IsZero() {
 		return nil
@@ -94,21 +90,20 @@ func (s *LinkStatus) LastWord() *geo.LastWord {
 	return &s.Heard
 }
 
-// HolderStatus is what a link knows of a region that it may pull from.
+// HolderStatus describes a region that a link may pull from.
 type HolderStatus struct {
 	Region geo.Region
 	Origin bool
-	// At is when it last answered, or failed to answer, the question where it
-	// stands; zero if it was not asked, as nobody is while the origin serves.
+	// At is when the last query to the holder was answered or timed out. It is zero if there was none; no queries are
+	// sent while the origin serves the link.
 	At time.Time
-	// Told tells whether it answered. Only then are the following set: whether it
-	// serves the log, its end and the time of its newest entry, which are
-	// what it had at At and may be more by now, and how long its answer took.
+	// Told reports whether the holder replied. Only then are the following fields set, as of At: whether it serves the
+	// log, its last offset, the time of its newest entry, and the latency of its reply.
 	Told, Ready bool
 	Last        geo.Offset
 	LastTime    time.Time
 	RoundTrip   time.Duration
-	// AvoidedUntil is zero if the link would pull from it; Avoided says why not.
+	// AvoidedUntil is zero unless the link avoids the holder, in which case Avoided gives the reason.
 	AvoidedUntil time.Time
 	Avoided      string
 }
@@ -117,17 +112,17 @@ type HolderStatus struct {
 type Totals struct {
 	Entries  uint64 // applied
 	Frames   uint64
-	Wire     uint64 // bytes received, headers of frames included
+	Wire     uint64 // bytes received, including frame headers
 	Raw      uint64 // the same before compression
-	Resent   uint64 // entries that were there already
-	Repeated uint64 // entries with a key that stands at another offset too
-	Seals    uint64 // blocks proved equal to the origin's seal
+	Resent   uint64 // entries that the replica already had
+	Repeated uint64 // entries whose key also appears at another offset
+	Seals    uint64 // blocks verified against the origin's seal
 	Sessions uint64
-	Switches uint64 // sessions with another holder than the one before
+	Switches uint64 // sessions with a different holder than the previous one
 }
 
-// Lag is how far the replica is behind the holder: in entries, and in bytes of the
-// holder's store, estimated from the mean. ok is false where there is no fresh head.
+// Lag returns the replica's lag behind the holder in entries, and in stored bytes estimated from the mean entry size.
+// ok is false if Head is not fresh.
 func (s *LinkStatus) Lag() (entries, bytes uint64, ok bool) {
 	if !s.Fresh {
 		return 0, 0, false
@@ -164,7 +159,7 @@ func (s *stats) totals() Totals {
 	}
 }
 
-// Status describes the link as it is now.
+// Status returns a snapshot of the link.
 func (l *Link) Status() LinkStatus {
 	l.mu.Lock()
 	status, choice := l.status, l.choice
@@ -182,8 +177,8 @@ func (l *Link) Status() LinkStatus {
 	return status
 }
 
-// note enters a state. Waiting and connecting keep the reason of the session
-// before, since that is what a person wants to know meanwhile.
+// setState changes the link's state. Waiting and connecting keep the previous session's reason, which is what an
+// operator needs to see meanwhile.
 func (l *Link) note(state State, cause Cause, reason string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -201,7 +196,7 @@ func (l *Link) note(state State, cause Cause, reason string) {
 	}
 }
 
-// lacks keeps what a halted link can't get; nil if that is not why it is halted.
+// setMissing records the offsets that a halted link cannot get; nil if it is halted for another reason.
 func (l *Link) lacks(missing *geo.Range) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -210,20 +205,20 @@ func (l *Link) lacks(missing *geo.Range) {
 	}
 }
 
-// choice is a Chooser's View and the beginning of its time.
+// choice is a Chooser's View together with the Chooser's time zero.
 type choice struct {
 	holders.View
 	start time.Time
 }
 
-// view takes note of what the Chooser knows. The View is not changed any more.
+// view stores the Chooser's state. v must not be modified afterwards.
 func (l *Link) view(v holders.View, start time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.choice = choice{v, start}
 }
 
-// holders describes the holders as of now.
+// holders returns the current status of the holders.
 func (k choice) holders() []HolderStatus {
 	described := make([]HolderStatus, 0, len(k.Holders))
 	for _, h := range k.Holders {
@@ -242,5 +237,5 @@ func (k choice) holders() []HolderStatus {
 	return described
 }
 
-// nothing is a range without offsets; the zero Range holds offset 0.
+// emptyRange contains no offsets, unlike the zero Range, which contains offset 0.
 var nothing = geo.Range{First: 1}

@@ -7,26 +7,23 @@ import (
 	"geomq/geo/entry"
 )
 
-// Event is something that happened to one side of a link. The state machines
-// Sink and Source take events and give actions; they know no clock and do no
-// I/O, so that every sequence of events can be replayed by a test.
+// Event is an input to one side of a link. The state machines Sink and Source take events and return actions. They have
+// no clock and do no I/O, so a test can replay any sequence of events.
 type Event interface{ event() }
 
-// Action is something that the runner of a state machine has to do, in the order
-// given.
+// Action is an output of a state machine. The driver must execute actions in order.
 type Action interface{ action() }
 
 // Events of both sides.
 type (
 	// Received is a message from the peer.
 	Received struct{ Message Message }
-	// Came tells a sink how many bytes have come over the connection, those of messages
-	// that are not whole yet included. Where that is known it precedes each Tick.
+	// Came tells a sink how many bytes the connection has received, including incomplete messages. If the connection
+	// counts them, it precedes each Tick.
 	Came struct{ Bytes uint64 }
-	// Tick tells the time since the session began; it comes at least once per
-	// heartbeat.
+	// Tick carries the time since the session started. It occurs at least once per heartbeat.
 	Tick struct{ Now time.Duration }
-	// Failed says that something outside the state machine ends the session.
+	// Failed ends the session because of an error outside the state machine.
 	Failed struct {
 		Cause Cause
 		Text  string
@@ -37,45 +34,45 @@ type (
 type (
 	// Start begins the session.
 	Start struct{ Stand Stand }
-	// Renewed says that a Renew has been carried out.
+	// Renewed reports that a Renew has completed.
 	Renewed struct{}
-	// Applied says that the replica now ends at Last and has the deletions up to
-	// number Deletions.
+	// Applied reports that the replica now ends at Last and has the deletions up to number Deletions.
 	Applied struct {
 		Last      geo.Offset
 		Deletions uint64
 	}
 )
 
-// Events of a sink, by orders about its link.
+// Events of a sink that come from flow control and tuning.
 type (
-	// Allowed says how many of the uncompressed bytes received are paid, and what is left.
+	// Allowed reports how many of the received uncompressed bytes the rate limiter has released, and the link's
+	// allowance.
 	Allowed struct {
 		Paid uint64
 		Allowance
 	}
-	// Lent says how many bytes may be under way beyond the credit.
+	// Lent reports the credit borrowed from the pool, in bytes.
 	Lent struct{ Bytes uint64 }
-	// Retuned says that the next session will have other settings.
+	// Retuned reports that the link's settings have changed, which requires a new session.
 	Retuned struct{}
 )
 
 // Events of a source.
 type (
-	// Opened begins the session with the sink's Hello and what the holder has.
+	// Opened starts the session with the sink's Hello and the holder's state.
 	Opened struct {
 		Hello *Hello
 		Held  Held
 	}
-	// Packed brings the next frame, its session and number still unset.
+	// Packed carries the next frame, without session and number.
 	Packed struct{ Frame *Frame }
-	// Headed brings the holder's extent, asked for by the last Look, and the first
-	// deletions behind the number named there, in ascending order.
+	// Headed carries the result of the last Look: the holder's extent, and the first deletions after Look.After in
+	// ascending order.
 	Headed struct {
 		Extent    geo.Extent
 		Deletions []geo.Deletion
 	}
-	// Sealed brings seals in ascending order of blocks.
+	// Sealed carries the result of a Seek, in block order.
 	Sealed struct{ Seals []geo.Seal }
 )
 
@@ -87,51 +84,50 @@ type (
 	End struct {
 		Cause Cause
 		Text  string
-		// Missing is what the holder can't give, if that is why.
+		// Missing is the range that the holder cannot serve, if that is the cause.
 		Missing *geo.Range
-		// Renewed says that the next session goes on with the same holder at once: the
-		// replica has caught on with its epochs, or frames did not fit the path.
+		// Renewed indicates that the next session starts immediately with the same holder, because the replica adopted
+		// its epochs or the frame size did not suit the path.
 		Renewed bool
 	}
 )
 
 // Actions of a sink.
 type (
-	// Adopt opens the replica, or creates it so that From is its first offset.
-	// Mend takes out of it again what its epochs and deletions took out once.
+	// Adopt opens the replica, or creates it with From as its first offset. If Mend is set, it also removes retired or
+	// deleted entries that have reappeared.
 	Adopt struct {
 		From   geo.Offset
 		Epochs geo.Epochs
 		Exists bool
 		Mend   bool
 	}
-	// Renew gives the replica a longer epoch table. What stands at offsets that it
-	// skips is retired before. Each step may be done again. Renewed follows.
+	// Renew extends the replica's epoch table, after retiring the entries at offsets that the new table skips. Each
+	// step is idempotent. The driver answers with Renewed.
 	Renew struct {
 		Epochs geo.Epochs
 		Retire geo.Range
 		// Last is the last offset that the replica may have seals for.
 		Last geo.Offset
 	}
-	// Apply unpacks Frame and appends its entries to the replica, but for the
-	// first Skip, which were handed over before: they are only compared. The
-	// entries at Without have been deleted: they become holes at once.
+	// Apply unpacks Frame and appends its entries to the replica. The first Skip entries were applied before and are
+	// only compared. The entries in Without have been deleted and become holes.
 	Apply struct {
 		Frame   *Frame
 		Skip    uint32
 		Without geo.Ranges
 	}
-	// Leave makes the next offsets of the replica, First to Last, holes.
+	// Leave turns the replica's next offsets, First to Last, into holes.
 	Leave struct {
 		First, Last geo.Offset
 		Why         Why
 	}
-	// Delete removes from the replica what a deletion names, when all of it that
-	// was handed over is there, and records it.
+	// Delete waits for pending appends, removes the entries that a deletion names from the replica, and records the
+	// deletion.
 	Delete struct{ Deletion geo.Deletion }
-	// Check compares the replica's block with Seal and then keeps the seal.
+	// Check verifies the replica's block against Seal and then stores the seal.
 	Check struct{ Seal geo.Seal }
-	// Trim removes what lies before First from the replica.
+	// Trim removes the entries before First from the replica.
 	Trim struct{ First geo.Offset }
 )
 
@@ -143,41 +139,38 @@ type (
 		Codec Codec
 		Frame int
 	}
-	// Look asks the holder's broker for its extent and for the deletions whose
-	// numbers are above After, to be given back by Headed.
+	// Look queries the holder's broker for its extent and for the deletions numbered above After. The driver answers
+	// with Headed.
 	Look struct{ After uint64 }
-	// Seek looks for the seals of the blocks First to Last, to be given back by
-	// Sealed.
+	// Seek looks up the seals of the blocks First to Last. The driver answers with Sealed.
 	Seek struct{ First, Last geo.Block }
 )
 
-// Stand says where a replica stands when a session begins.
+// Stand is the state of a replica at the start of a session.
 type Stand struct {
-	// Exists is false where the replica has yet to be created; nothing else is
-	// set then.
+	// Exists is false if the replica has not been created yet, in which case no other field is set.
 	Exists bool
 	Last   geo.Offset
-	// Digest is that of the entry at Last, nil where Last is a hole.
+	// Digest is the digest of the entry at Last, or nil if Last is a hole.
 	Digest *entry.Digest
 	Epochs geo.Epochs
-	// Unsealed is the first block whose seal the replica lacks; a seal of a block
-	// that ends behind Last counts as lacking.
+	// Unsealed is the first block whose seal the replica does not have. Seals of blocks that end after Last are
+	// ignored.
 	Unsealed geo.Block
 	// Deletions is the number of the last deletion that the replica has.
 	Deletions uint64
-	// DeletionSum is that one's digest, nil where there is none.
+	// DeletionSum is the digest of that deletion, or nil if there is none.
 	DeletionSum *entry.Digest
-	// Gaps are what an operator has given up for the replica.
+	// Gaps are the offsets that an operator has accepted as lost for the replica.
 	Gaps geo.Ranges
 	// Deleted are the offsets that the replica's deletions name.
 	Deleted Offsets
-	// Surplus says that the replica has more entries than its epochs and
-	// deletions leave, or seals of blocks beyond its end: they came back, or stayed
-	// behind, with a power cut.
+	// Surplus indicates that the replica has more entries than its epochs and deletions allow, or seals beyond its end.
+	// A power cut can cause both.
 	Surplus bool
 }
 
-// Held says what a holder has of the log that a Hello asks for.
+// Held is a holder's state of the log that a Hello requests.
 type Held struct {
 	Region geo.Region
 	Exists bool
@@ -185,12 +178,11 @@ type Held struct {
 	// MaxEntry is the largest entry that producers may write there, header and
 	// body together in bytes; 0 where that is unknown.
 	MaxEntry int64
-	// Denied says why the sink's region gets nothing of the log; only Region is set then.
+	// Denied is the reason why the sink's region may not replicate the log. If it is set, only Region is set as well.
 	Denied string
-	// Problem says why the holder could not look up the rest; empty if it could.
+	// Problem is the error that prevented the lookup, if any.
 	Problem string
-	// Digest is that of the holder's entry at Hello.From − 1, nil if it holds
-	// none there.
+	// Digest is the digest of the holder's entry at Hello.From-1, or nil if there is none.
 	Digest *entry.Digest
 	// Deleted are the offsets that the holder's deletions name, LastDeletion is
 	// the number of the last.
@@ -199,8 +191,7 @@ type Held struct {
 	// DeletionSum is the digest of the holder's deletion number Hello.Deletions, nil
 	// where it has none.
 	DeletionSum *entry.Digest
-	// Deletions are the first behind number Hello.Deletions, as
-	// HeldLog.Deletions returns them.
+	// Deletions is the first page of deletions after number Hello.Deletions, as returned by HeldLog.Deletions.
 	Deletions []geo.Deletion
 }
 

@@ -14,47 +14,44 @@ import (
 	"geomq/mirror/shapes"
 )
 
-// A link that is behind sends full frames one after the other, and what repeats
-// within one repeats in the next. So they are one stream of zstd that is flushed
-// at the end of each frame, and between its numbers and its texts: each of them gets
-// codes that suit it, which saves more than a byte an event. docs/design/links.md has the figures.
-// Every other frame ends the stream, so a link that keeps up, or rests, holds no
-// window on either side.
+// A link that is catching up sends full frames back to back, and they repeat each other's content. They therefore form
+// one zstd stream, which is flushed at the end of each frame and between its numbers and its texts. Each part then gets
+// its own entropy codes, which saves more than a byte per event (see docs/design/links.md). Any other frame ends the
+// stream, so a link that has caught up or is idle holds no window on either side.
 
-// A sink that offers Zstd offers these, too, the last one first; a source chooses the first that it
-// knows. Each allows what those before it do.
+// A sink that offers Zstd also offers these, in reverse order, and a source chooses the first that it supports. Each
+// includes the capabilities of those before it.
 const (
-	zstdStream Codec = 3 // quick streams
-	zstdStrong Codec = 6 // strong ones, where they pay (effort.go)
-	zstdShapes Codec = 7 // all of them written by shapes (package shapes)
+	zstdStream Codec = 3 // fast streams
+	zstdStrong Codec = 6 // strong compression where it pays (see compressionTuner)
+	zstdShapes Codec = 7 // all streams use the shapes encoding (package shapes)
 )
 
-// Frames are of these codecs, or of Zstd where none follows at once.
+// The frames of a stream use these codecs. A frame that is not immediately followed by another uses Zstd.
 const (
 	zstdFirst Codec = 4 // begins a stream
-	zstdNext  Codec = 5 // goes on where the frame before ended
-	// shapesFirst begins a stream that is written by shapes. In front of each of its parts stands how
-	// long that is when zstd is undone (uvarint).
+	zstdNext  Codec = 5 // continues the previous frame's stream
+	// shapesFirst starts a stream in the shapes encoding. Each part is prefixed with its length after zstd
+	// decompression (uvarint).
 	shapesFirst Codec = 8
 )
 
-// streamed tells whether a frame of c is a part of a stream.
+// streamed reports whether a frame with codec c is part of a stream.
 func (c Codec) streamed() bool { return c == zstdFirst || c == zstdNext || c == shapesFirst }
 
 const (
-	// quickWindow and strongWindow are how far back a stream looks, in bytes.
+	// fastWindow and strongWindow are the zstd window sizes in bytes.
 	quickWindow  = 1 << 20
 	strongWindow = 2 << 20
-	// maxStreamed is the longest payload of a frame in a stream before
-	// compression. What is larger compresses well enough alone.
+	// maxStreamed is the largest uncompressed payload of a frame in a stream. Larger frames compress well enough alone.
 	maxStreamed = maxFrame + 64<<10
-	// maxQuick and maxStrong are how many streams a process sends at once: each takes
-	// 4 MiB, a strong one 9. Links beyond that send frames of their own.
+	// maxFast and maxStrong limit the concurrent streams of a process. A fast stream uses 4 MiB and a strong one 9 MiB.
+	// Further links send standalone frames.
 	maxQuick  = 16
 	maxStrong = 8
 )
 
-// offered are the names of the codecs that a sink which prefers codecs can undo.
+// offered returns the codec names that a sink with the given preferences can decompress.
 func offered(codecs []string) []string {
 	at := slices.Index(codecs, Zstd.String())
 	if at < 0 {
@@ -63,7 +60,7 @@ func offered(codecs []string) []string {
 	return slices.Insert(slices.Clone(codecs), at, zstdShapes.String(), zstdStrong.String(), zstdStream.String())
 }
 
-// encoders are those of streams that are packed alike.
+// encoderPool is a bounded pool of stream encoders with the same settings.
 type encoders struct {
 	idle sync.Pool
 	busy atomic.Int32
@@ -72,7 +69,7 @@ type encoders struct {
 
 var (
 	quickly  = newEncoders(zstd.SpeedFastest, quickWindow, maxQuick)
-	unshaped = newEncoders(zstd.SpeedDefault, quickWindow, maxQuick) // quick ones for older sinks
+	unshaped = newEncoders(zstd.SpeedDefault, quickWindow, maxQuick) // fast encoders for older sinks
 	strongly = newEncoders(zstd.SpeedBetterCompression, strongWindow, maxStrong)
 )
 
@@ -87,7 +84,7 @@ func newEncoders(level zstd.EncoderLevel, window int, most int32) *encoders {
 	}}}
 }
 
-// take returns nil where too many are busy.
+// take returns nil if the pool's limit is reached.
 func (e *encoders) take() *zstd.Encoder {
 	if e.busy.Add(1) > e.most {
 		e.busy.Add(-1)
@@ -110,18 +107,18 @@ func newStreamDecoder() *zstd.Decoder {
 	return d
 }
 
-// packStream compresses the frames of one stream after the other. The zero
-// packStream is ready; end it, or it counts as being sent for ever.
+// packStream compresses the frames of successive streams. The zero value is ready for use. Call end, or its encoder is
+// never returned to the pool.
 type packStream struct {
-	codec    Codec     // that was asked for: zstdStream or zstdStrong
-	from     *encoders // where encoder belongs
+	codec    Codec     // as requested: zstdStream or zstdStrong
+	from     *encoders // the pool of encoder
 	encoder  *zstd.Encoder
 	splitter shapes.Splitter
 	out      bytes.Buffer
 }
 
-// open goes on with the stream, or begins a new one if asked is another codec than before. ok is
-// false where there is no stream and none can begin now.
+// open continues the stream, or starts a new one if the requested codec has changed. ok is false if no stream is open
+// and no encoder is available.
 func (s *packStream) open(asked Codec, shaped bool) (first, ok bool) {
 	if asked != s.codec {
 		s.end()
@@ -132,21 +129,21 @@ func (s *packStream) open(asked Codec, shaped bool) (first, ok bool) {
 	return true, s.begin(asked, shaped)
 }
 
-// next returns head as it is, and numbers and texts as the next part of the open stream. The result is
-// valid until the next call.
+// next returns head unchanged, followed by numbers and texts compressed as the next part of the open stream. The result
+// is valid until the next call.
 func (s *packStream) next(head, numbers, texts []byte) []byte {
 	s.out.Reset()
 	s.out.Write(head)
 	for _, raw := range [...][]byte{numbers, texts} {
 		_, err := s.encoder.Write(raw)
 		if err = errors.Join(err, s.encoder.Flush()); err != nil {
-			panic(err) // a bytes.Buffer takes everything
+			panic(err) // writes to a bytes.Buffer cannot fail
 		}
 	}
 	return s.out.Bytes()
 }
 
-// begin takes a quick encoder where no strong one is to be had.
+// begin falls back to a fast encoder if no strong one is available.
 func (s *packStream) begin(asked Codec, shaped bool) bool {
 	s.codec = asked
 	if asked == zstdStrong {
@@ -165,7 +162,7 @@ func (s *packStream) begin(asked Codec, shaped bool) bool {
 	return true
 }
 
-// end gives the window back.
+// end closes the stream and releases its window.
 func (s *packStream) end() {
 	if s.encoder != nil {
 		s.from.give(s.encoder)
@@ -173,20 +170,18 @@ func (s *packStream) end() {
 	}
 }
 
-// unpackStream undoes packStream. The zero unpackStream is ready.
+// unpackStream reverses packStream. The zero value is ready for use.
 type unpackStream struct {
 	decoder *zstd.Decoder
 	in      bytes.Reader
-	shapes  bool   // the stream is written by shapes
+	shapes  bool   // the stream uses the shapes encoding
 	shaped  []byte // scratch
 }
 
-// errStream says that a frame continues a stream that did not begin, or goes on
-// behind what it claims.
+// errStream indicates that a frame continues a stream that was never started, or has trailing data.
 var errStream = errors.New("not the stream's next part")
 
-// next expands a part of the stream into dst[:0]. raw is its length. After an
-// error, the stream is lost.
+// next decompresses a part of the stream into dst[:0]. raw is its length. An error ends the stream.
 func (s *unpackStream) next(codec Codec, dst, packed []byte, raw int) ([]byte, error) {
 	dst, err := s.expand(codec, dst, packed, raw)
 	if err != nil {
@@ -225,7 +220,7 @@ func (s *unpackStream) expand(codec Codec, dst, packed []byte, raw int) ([]byte,
 	return shapes.Join(dst, s.shaped, raw)
 }
 
-// read undoes zstd.
+// read decompresses packed.
 func (s *unpackStream) read(dst, packed []byte, raw int) ([]byte, error) {
 	s.in.Reset(packed)
 	if cap(dst) < raw {
@@ -240,7 +235,7 @@ func (s *unpackStream) read(dst, packed []byte, raw int) ([]byte, error) {
 	return dst[:raw], nil
 }
 
-// end gives the window back.
+// end closes the stream and releases its window.
 func (s *unpackStream) end() {
 	if s.decoder != nil {
 		s.decoder.Close()
@@ -248,6 +243,5 @@ func (s *unpackStream) end() {
 	}
 }
 
-// onlyReader hides what else a bytes.Reader can do: the decoder would take all
-// of it at once.
+// onlyReader hides the other methods of a bytes.Reader, with which the decoder would consume all input at once.
 type onlyReader struct{ io.Reader }

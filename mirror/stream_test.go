@@ -13,7 +13,7 @@ import (
 	"geomq/geo/entry"
 )
 
-// filled packs entries of a busy log until n full frames are there.
+// filled packs the entries of a busy log into n full frames.
 func filled(n int, shapes bool, codec ...Codec) (frames []*Frame, entries [][]entry.Entry) {
 	p := Packer{shapes: shapes}
 	defer p.Close()
@@ -29,7 +29,7 @@ func filled(n int, shapes bool, codec ...Codec) (frames []*Frame, entries [][]en
 	return frames, entries
 }
 
-// TestFullFramesInARowAreOneStream until the source packs them otherwise.
+// A stream continues until the source changes the codec.
 func TestFullFramesInARowAreOneStream(t *testing.T) {
 	t.Run("plain", func(t *testing.T) { areOneStream(t, zstdFirst) })
 	t.Run("by shapes", func(t *testing.T) { areOneStream(t, shapesFirst) })
@@ -95,8 +95,7 @@ func damageIsRefused(t *testing.T, shapes bool) {
 	}
 }
 
-// TestALinkThatKeepsUpHoldsNoWindow: the frame that ends a stretch of full ones
-// travels alone, and both sides let go of what the stream took.
+// The frame after a run of full frames is standalone, and both sides release the stream's memory.
 func TestALinkThatKeepsUpHoldsNoWindow(t *testing.T) {
 	var p Packer
 	var u Unpacker
@@ -111,7 +110,7 @@ func TestALinkThatKeepsUpHoldsNoWindow(t *testing.T) {
 	}
 }
 
-// TestOnlySoManyStreamsAreSentAtOnce: the links beyond send frames of their own.
+// Links beyond the limit send standalone frames.
 func TestOnlySoManyStreamsAreSentAtOnce(t *testing.T) {
 	var packers [maxStrong + maxQuick + 1]Packer
 	for i := range packers {
@@ -137,7 +136,7 @@ func TestOnlySoManyStreamsAreSentAtOnce(t *testing.T) {
 	}
 }
 
-// TestOnlyASinkThatKnowsShapesGetsThem: one of an older release would take the frame for damage.
+// A sink of an older release would treat the frame as corrupt.
 func TestOnlyASinkThatKnowsShapesGetsThem(t *testing.T) {
 	for agreed, want := range map[Codec]Codec{zstdShapes: shapesFirst, zstdStrong: zstdFirst, zstdStream: zstdFirst} {
 		out := make(chan *Frame, 1)
@@ -163,8 +162,7 @@ func (r *readOnce) Next(context.Context) (entries []entry.Entry, err error) {
 
 func (*readOnce) Close() error { return nil }
 
-// TestWhatIsOffered: an older source finds a name that it knows, and none is asked for
-// what the sink can't undo.
+// An older source finds a codec that it knows, and nothing is offered that the sink cannot decompress.
 func TestWhatIsOffered(t *testing.T) {
 	for _, c := range []struct {
 		sink []string
@@ -186,7 +184,7 @@ func TestWhatIsOffered(t *testing.T) {
 	}
 }
 
-// FuzzUnpackStream gives two frames of one stream in a row.
+// FuzzUnpackStream unpacks two consecutive frames of one stream.
 func FuzzUnpackStream(f *testing.F) {
 	for _, shapes := range []bool{false, true} {
 		frames, _ := filled(2, shapes, zstdStrong)

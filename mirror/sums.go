@@ -10,12 +10,11 @@ import (
 	"geomq/geo/entry"
 )
 
-// maxSums is how many finished blocks wait for their seals at most; the seals
-// of others are checked by reading the block again.
+// maxSums limits the complete blocks that wait for their seals. Other blocks are verified by reading them again.
 const maxSums = 1 << 14
 
-// blockSums collects the digests of entries that pass by in order and keeps the
-// sum of each block that passed whole. It is safe for concurrent use.
+// blockSums collects the digests of entries as they are applied, and keeps the sum of each block that it saw
+// completely. It is safe for concurrent use.
 type blockSums struct {
 	mu      sync.Mutex
 	block   geo.Block
@@ -23,15 +22,15 @@ type blockSums struct {
 	done    map[geo.Block]entry.Digest
 }
 
-// add takes the digest of the entry at offset.
+// add records the digest of the entry at offset.
 func (b *blockSums) add(offset geo.Offset, digest entry.Digest) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.push(offset, digest)
 }
 
-// hole takes note that the offsets of r, which lie between two epochs, hold no
-// entries. Only the blocks that r begins and ends in can have seals.
+// hole records that the offsets of r, which lie between two epochs, have no entries. Only the first and last block of r
+// can have seals.
 func (b *blockSums) hole(r geo.Range) {
 	if r.Len() == 0 {
 		return
@@ -85,20 +84,17 @@ func (b *blockSums) take(block geo.Block) (sum entry.Digest, ok bool) {
 	return sum, ok
 }
 
-// blockCheck says which holder's blocks are compared with their seals.
+// blockCheck identifies the copy whose blocks are verified against their seals.
 type blockCheck struct {
 	Log  geo.CommitLog
 	At   geo.Region
 	Held HeldLog
-	// Gaps are what an operator has given up, for this replica or for the one that
-	// is to be filled from it.
+	// Gaps are the offsets that an operator has accepted as lost, for this replica or for the one that it serves.
 	Gaps geo.Ranges
 }
 
-// check reads one block, which the log has reached the end of, and compares it
-// with its seal: nil if they agree, a *BlockError if not, errUnprovable for a
-// block that isn't kept whole here, any other error where that can't be found
-// out now.
+// check reads one complete block and compares it with its seal. It returns nil if they match, a *BlockError if they do
+// not, errUnverifiable if only part of the block is stored, and any other error if the check could not be done.
 func (c blockCheck) check(ctx context.Context, seal geo.Seal) error {
 	if len(c.Gaps.Intersect(seal.Block.Range())) > 0 {
 		return errUnprovable
@@ -117,7 +113,7 @@ func (c blockCheck) check(ctx context.Context, seal geo.Seal) error {
 	return c.judge(ctx, &d, seal, &deletionIndex{held: c.Held}, late)
 }
 
-// unreadable is what err, met while reading block, says about the block.
+// unreadable classifies an error that occurred while reading block.
 func (c blockCheck) unreadable(block geo.Block, err error) error {
 	if errors.Is(err, entry.ErrStored) {
 		return &BlockError{Log: c.Log, Block: block, At: c.At, Kind: Damaged, Err: err}
@@ -125,9 +121,8 @@ func (c blockCheck) unreadable(block geo.Block, err error) error {
 	return fmt.Errorf("read block %d of %s: %w", block, c.Log, err)
 }
 
-// judge compares the digests of a block that has been read with its seal; late
-// is why reading ended before the block's end, if it did. It fills in the digests
-// of deleted entries.
+// judge compares the digests of a block with its seal, after filling in those of deleted entries. late is the error
+// that ended reading early, if any.
 func (c blockCheck) judge(ctx context.Context, d *BlockDigests, seal geo.Seal, deleted *deletionIndex, late error) error {
 	missing, err := deleted.fill(ctx, d, d.unseen(seal.Absent))
 	if err != nil {
@@ -136,10 +131,10 @@ func (c blockCheck) judge(ctx context.Context, d *BlockDigests, seal geo.Seal, d
 	if len(missing) == 0 && d.sum() == entry.Digest(seal.Digest) {
 		return nil
 	}
-	// Retention may have cut into the block before it was read.
+	// Retention may have truncated the block before it was read.
 	extent, err := c.Held.Extent(ctx)
 	if err != nil {
-		return fmt.Errorf("ask where %s begins: %w", c.Log, err)
+		return fmt.Errorf("query the first offset of %s: %w", c.Log, err)
 	}
 	switch {
 	case extent.First > seal.Block.Range().First:

@@ -5,21 +5,20 @@ import (
 	"time"
 )
 
-// Tuning is what may change while a link runs.
+// Tuning holds the settings that may change while a link runs.
 type Tuning struct {
-	Credit uint64 // uncompressed bytes under way at most
+	Credit uint64 // maximum uncompressed bytes in flight
 	Frame  int    // uncompressed bytes per frame
 	Codec  Codec
-	// Bank lends the link more than Credit where that would hold it up; nil: Credit stays.
+	// Bank is the pool from which the link borrows when Credit limits its throughput. If it is nil, Credit is fixed.
 	Bank *Bank
-	// Purse is what the link shares with others of what an order lets them carry; nil: no order
-	// does. First has it go before those of them that don't.
+	// Purse is the rate limiter that the link shares with others, or nil for no limit. First gives the link priority
+	// over those without it.
 	Purse *Purse
 	First bool
 }
 
-// Tune has the link go on with other settings. Credit, Frame and Codec need another session, which
-// follows at once.
+// Tune changes the link's settings. Changing Credit, Frame or Codec restarts the session immediately.
 func (l *Link) Tune(t Tuning) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -34,29 +33,30 @@ func (l *Link) Tune(t Tuning) {
 	}
 }
 
-// tuned are the link's settings; the channel is closed when a session needs others.
+// tuned returns the link's settings, and a channel that is closed when the session must restart with new ones.
 func (l *Link) tuned() (Tuning, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.tuning, l.retuned
 }
 
-// bill is what a session has received and not paid for. Without a cap it is empty.
+// throttle tracks the bytes that a session has received and the rate limiter has not released. It is empty without a
+// rate limit.
 type bill struct {
 	purse     *Purse
 	payer     *payer
 	allowance Allowance
-	wire      uint64 // bytes that have come on the path
+	wire      uint64 // wire bytes received
 	received  uint64 // uncompressed bytes of frames
-	paid      uint64 // of these
+	paid      uint64 // of these, released
 	open      []message
-	due       *time.Timer // when the first of them may be paid
+	due       *time.Timer // fires when the first of open may be released
 }
 
-// message says where a session's counts stood behind one or several messages.
+// byteCounts holds a session's counters after one or more messages.
 type message struct{ wire, received uint64 }
 
-// pay takes in what has come since the last time, and has the machine know what is paid.
+// updateThrottle charges the bytes received since the last call, and tells the state machine how many are released.
 func (s *sinkSession) pay(ctx context.Context) {
 	b := &s.bill
 	if path, counts := s.conn.(*pathConn); counts {

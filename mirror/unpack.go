@@ -8,21 +8,19 @@ import (
 	"geomq/geo/entry"
 )
 
-// maxHeaders is how long all headers of a frame with several entries can be: a
-// frame that a Packer was given in time is not larger in memory.
+// maxHeaders limits the total size of the headers in a frame with several entries. A correctly sized frame is no larger
+// than this in memory.
 const maxHeaders = maxFrame
 
-// Unpacker takes frames apart. It is used by one goroutine at a time; the zero
-// Unpacker is ready.
+// Unpacker decodes frames. It is not safe for concurrent use. The zero value is ready for use.
 type Unpacker struct {
 	raw, headers []byte
-	// stream, if set, is shared by Unpackers that take turns in one session.
+	// stream, if set, is shared by the Unpackers that alternate in one session.
 	stream *unpackStream
 }
 
-// Unpack appends the frame's entries to dst. They point into the Unpacker and
-// are valid until the next call. The error wraps ErrFrame; nothing of a damaged
-// frame is returned.
+// Unpack appends the frame's entries to dst. They alias the Unpacker's buffers and are valid until the next call. The
+// error wraps ErrFrame; no entry of a corrupt frame is returned.
 func (u *Unpacker) Unpack(dst []entry.Entry, f *Frame) ([]entry.Entry, error) {
 	if f.Count > MaxEntries {
 		return dst, fmt.Errorf("%w: %d entries, at most %d are allowed", ErrFrame, f.Count, MaxEntries)
@@ -36,7 +34,7 @@ func (u *Unpacker) Unpack(dst []entry.Entry, f *Frame) ([]entry.Entry, error) {
 	for i := range c.columns {
 		length, rest, ok := uvarint(c.texts)
 		if !ok || length > uint64(len(rest)) {
-			return dst, fmt.Errorf("%w: column %d is cut off", ErrFrame, i)
+			return dst, fmt.Errorf("%w: column %d is truncated", ErrFrame, i)
 		}
 		c.columns[i], c.texts = rest[:length], rest[length:]
 	}
@@ -44,7 +42,7 @@ func (u *Unpacker) Unpack(dst []entry.Entry, f *Frame) ([]entry.Entry, error) {
 	for i := range f.Count {
 		e := entry.Entry{Offset: f.First + geo.Offset(i)}
 		if !c.next(&e) {
-			return dst[:start], fmt.Errorf("%w: entry %d of %d is cut off or damaged", ErrFrame, i, f.Count)
+			return dst[:start], fmt.Errorf("%w: entry %d of %d is truncated or corrupt", ErrFrame, i, f.Count)
 		}
 		dst = append(dst, e)
 	}
@@ -55,7 +53,7 @@ func (u *Unpacker) Unpack(dst []entry.Entry, f *Frame) ([]entry.Entry, error) {
 	return dst, nil
 }
 
-// expand undoes the compression of f.
+// decompress returns the uncompressed payload of f.
 func (u *Unpacker) expand(f *Frame) ([]byte, error) {
 	if u.stream == nil {
 		u.stream = new(unpackStream)
@@ -100,7 +98,7 @@ func (c *cursor) next(e *entry.Entry) bool {
 	return okBody
 }
 
-// rebuild puts the next header together, which has length bytes.
+// rebuild reconstructs the next header, which has length bytes.
 func (c *cursor) rebuild(length uint64) bool {
 	prefix, okPrefix := c.number(columnPrefixes)
 	suffix, okSuffix := c.number(columnSuffixes)

@@ -17,8 +17,8 @@ import (
 	"geomq/geo"
 )
 
-// world is an origin in us-east with its Sealer, and a Link that pulls its log
-// into eu-west: everything of the product but broker and network.
+// world is an origin in us-east with its Sealer, and a Link that replicates its log to eu-west. Only the broker and the
+// network are fake.
 type world struct {
 	t      *testing.T
 	rand   *rand.Rand
@@ -112,7 +112,7 @@ func (w *world) startLink() {
 	}()
 }
 
-// restartLink is what a restart of the sink's node is to a link.
+// restartLink simulates a restart of the sink's node.
 func (w *world) restartLink() {
 	w.stopLink()
 	<-w.linkDone
@@ -129,7 +129,7 @@ func (w *world) close() {
 
 func (w *world) replica() *memLog { return w.home.held() }
 
-// within waits until done says nothing, looking each millisecond of fake time.
+// within polls done every millisecond of fake time until it returns "".
 func (w *world) within(limit time.Duration, done func() string) {
 	w.t.Helper()
 	for end := time.Now().Add(limit); ; time.Sleep(time.Millisecond) {
@@ -145,7 +145,7 @@ func (w *world) within(limit time.Duration, done func() string) {
 	}
 }
 
-// behind says how far the replica is behind its origin, or nothing.
+// behind describes the replica's lag, or returns "".
 func (w *world) behind() string {
 	r := w.replica()
 	if r == nil {
@@ -159,7 +159,7 @@ func (w *world) behind() string {
 
 func (w *world) caughtUp() { w.t.Helper(); w.within(30*time.Second, w.behind) }
 
-// sealed waits until the replica has proved all seals of the origin.
+// sealed waits until the replica has verified all seals of the origin.
 func (w *world) sealed() {
 	w.t.Helper()
 	w.within(10*time.Second, func() string {

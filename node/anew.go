@@ -9,15 +9,13 @@ import (
 	"geomq/node/settings"
 )
 
-// errAnew ends a Node's Run that an order wants to begin anew: some things can change
-// only while nothing runs.
-var errAnew = errors.New("the node is to begin anew")
+// errRestart is returned by Node.Run when the node must restart to apply a change that cannot be made while it runs.
+var errAnew = errors.New("the node must restart")
 
-// Run runs a node until ctx ends, and returns nil then. Where an order has it begin
-// anew, the node ends and another one takes its place, in the same folder and at the
-// same ports; producers are refused for that second or two. begun is called for each of
-// them, with a context that ends with it, and is waited for. The same happens when the
-// address of the name in advertise.gossip changes.
+// Run runs a node until ctx is cancelled, and then returns nil. If an operation requires a restart, or the name in
+// advertise.gossip resolves to a new address, Run replaces the node with a new one on the same data directory and
+// ports. Publishes are rejected for a second or two meanwhile. Run calls onStart for each node, with a context that is
+// cancelled when that node stops, and waits for it to return.
 func Run(ctx context.Context, cfg *configs.Config, opts Options, begun func(context.Context, *Node)) error {
 	var before *settings.File
 	for {
@@ -38,7 +36,7 @@ func Run(ctx context.Context, cfg *configs.Config, opts Options, begun func(cont
 		case <-n.members.Moved():
 			n.log.Info("restarting the node to announce its new address")
 		default:
-			n.log.Info("the node begins anew, by order")
+			n.log.Info("restarting the node to apply an operation")
 		}
 		before = n.settings
 		cfg = before.Running()

@@ -16,7 +16,7 @@ import (
 	"geomq/node/unreplicated"
 )
 
-// backend is what the admin API shows of a node, and who carries out its orders.
+// backend implements the admin API's queries and operations for a node.
 type backend struct {
 	*status.Keeper
 	events.Archive
@@ -38,10 +38,10 @@ type backend struct {
 	admin.Tracer
 }
 
-// statusNode is a node as its status wants to know it.
+// statusNode adapts a Node for package status.
 type statusNode struct{ node *Node }
 
-// show adds what other jobs know.
+// show adds the state of the other components to a status.
 func (s statusNode) show(to *admin.Status, held []broker.Held) {
 	n := s.node
 	to.ToleranceSeconds = n.settings.Running().Status.Tolerance.Seconds()
@@ -60,16 +60,15 @@ func (s statusNode) show(to *admin.Status, held []broker.Held) {
 	defer cancel()
 	to.Buckets = n.buckets.Show(ctx)
 	if disk := n.disk.Now(); disk.State != "" {
-		if failing := n.broker.Failing(); failing != nil && disk.State != admin.DiskFull { // which is why, then
+		if failing := n.broker.Failing(); failing != nil && disk.State != admin.DiskFull { // a full disk is reported as the cause instead
 			disk.State, disk.Problem = admin.DiskFailing, failing.Error()
 		}
 		to.Disks = []admin.Disk{disk}
 	}
 }
 
-// findings are what this node has for a person to see to: copies that are made anew, who does
-// not take part in the election, a file that it doesn't go by, gossip with another key, a webhook
-// that takes no alerts, and groups that stand still.
+// findings returns the problems that need an operator: copies being rebuilt, nodes missing from the election,
+// configuration that is not applied, mismatched gossip keys, a failing alert webhook, and stalled groups.
 func (s statusNode) findings() (all []admin.Trouble) {
 	n := s.node
 	add := func(kind admin.TroubleKind, texts []string) {
@@ -83,13 +82,13 @@ func (s statusNode) findings() (all []admin.Trouble) {
 	add(admin.TroubleConfiguration, n.users.Problems(n.cfg.Node))
 	add(admin.TroubleConfiguration, n.users.UnknownGroups(n.cfg.Node, groupCatalog{n}.groupNames()))
 	add(admin.TroubleConfiguration, identity.OtherKey(n.cfg.Node, n.members))
-	for _, text := range n.alerts.Problems(n.cfg.Node) { // nobody is called of anything else
+	for _, text := range n.alerts.Problems(n.cfg.Node) { // critical, because no other problem can raise an alert
 		all = append(all, admin.Trouble{Kind: admin.TroubleConfiguration, Grave: true, Region: n.cfg.Region, Node: n.cfg.Node, Text: text})
 	}
 	return slices.Concat(all, n.lead.Copies(), n.groups.Troubles())
 }
 
-// unlisted is who came to the node's broker without being a user; nothing where there are no users.
+// unlisted returns the clients that connected without being in the users file, or nil if there is no such file.
 func (s statusNode) unlisted() []admin.Unlisted {
 	n := s.node
 	if n.users == nil {

@@ -10,7 +10,7 @@ import (
 	"geomq/node/retired"
 )
 
-// bucketNode is a node as the Keeper of its buckets wants to know it.
+// bucketNode adapts a Node for package buckets.
 type bucketNode struct{ node *Node }
 
 func (b bucketNode) Begin(bucket geo.Bucket, log configs.Log, id geo.CommitLog) {
@@ -21,11 +21,11 @@ func (b bucketNode) Begin(bucket geo.Bucket, log configs.Log, id geo.CommitLog) 
 		}
 	}
 	if _, named := n.logs.Named(id.Log); !named || len(n.duties.all()) == 0 {
-		return // it is deleted, or planned with the others
+		return // deleted, or started later by plan
 	}
 	if id.Origin == n.cfg.Region {
 		if err := n.broker.Shut(log.Topics); err != nil { // until it is open
-			n.log.Error("could not keep clients out of a bucket until it is open", "log", log.Name, "error", err)
+			n.log.Error("could not block writes to a bucket until it is open", "log", log.Name, "error", err)
 		}
 	}
 	n.queues.Begin(id.Origin, logs.Generation{Log: log.Name})

@@ -17,7 +17,7 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// bucket makes one by order and returns it as clients in these regions have it.
+// bucket creates a bucket and opens it as a client in each of the regions.
 func (w *world) bucket(name geo.Bucket, home geo.Region, regions ...geo.Region) map[geo.Region]jetstream.KeyValue {
 	w.t.Helper()
 	order := admin.CreateBucketOrder{Bucket: name, Home: home, History: 2}
@@ -35,7 +35,7 @@ func (w *world) bucket(name geo.Bucket, home geo.Region, regions ...geo.Region) 
 	return all
 }
 
-// sees waits until a client finds a value under that revision.
+// awaitValue waits until a client reads the value at the given revision.
 func (w *world) sees(kv jetstream.KeyValue, key, value string, revision uint64) {
 	w.t.Helper()
 	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
@@ -47,8 +47,8 @@ func (w *world) sees(kv jetstream.KeyValue, key, value string, revision uint64) 
 	})
 }
 
-// TestABucketIsOneInAllRegions: written and watched anywhere by plain clients, decided at home, through restarts,
-// until it is deleted everywhere.
+// Plain clients write and watch a bucket in any region, across restarts, and its home region orders the writes.
+// Deletion removes it everywhere.
 func TestABucketIsOneInAllRegions(t *testing.T) {
 	sidebyside.RunInShort(t)
 	t.Parallel()
@@ -65,7 +65,7 @@ func TestABucketIsOneInAllRegions(t *testing.T) {
 		t.Fatalf("create elsewhere: %d, %v", revision, err)
 	}
 	if _, err := near.Create(ctx, "color", nil); !errors.Is(err, jetstream.ErrKeyExists) {
-		t.Errorf("create at home what is there: %v", err)
+		t.Errorf("create an existing key in the home region: %v", err)
 	}
 	w.sees(near, "color", "red", 1)
 	if revision, err := near.Update(ctx, "color", []byte("blue"), 1); err != nil || revision != 2 {
@@ -76,7 +76,7 @@ func TestABucketIsOneInAllRegions(t *testing.T) {
 		t.Errorf("update elsewhere from an old revision: %v", err)
 	}
 	if _, err := far.Create(ctx, "short", nil, jetstream.KeyTTL(time.Minute)); err == nil || !strings.Contains(err.Error(), "TTL") {
-		t.Errorf("a time to live that nobody keeps: %v", err)
+		t.Errorf("unsupported TTL: %v", err)
 	}
 	w.sees(far, "color", "blue", 2)
 	if err := far.Delete(ctx, "color"); err != nil {
@@ -91,7 +91,7 @@ func TestABucketIsOneInAllRegions(t *testing.T) {
 				}
 			}
 		case <-ctx.Done():
-			t.Fatalf("the watcher does not hear of %q", want)
+			t.Fatalf("the watcher did not receive %q", want)
 		}
 	}
 
@@ -116,7 +116,7 @@ func TestABucketIsOneInAllRegions(t *testing.T) {
 	if _, err := w.nodes["eu-west"].Orders().DeleteBucket(ctx, admin.DeleteBucketOrder{Bucket: "conf"}, func(admin.Step) {}); err != nil {
 		t.Fatal(err)
 	}
-	for region := range kv { // clients may have the name for themselves now
+	for region := range kv { // the name is now free for a plain bucket
 		geotest.Await(t, startPatience, func(ctx context.Context) error {
 			own, err := w.client(region).CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "conf", TTL: time.Hour})
 			if err == nil {
@@ -127,7 +127,7 @@ func TestABucketIsOneInAllRegions(t *testing.T) {
 	}
 }
 
-// TestABucketWithoutItsHome can be read, and refuses at once what is put.
+// While its home region is down, a bucket serves reads and rejects writes immediately.
 func TestABucketWithoutItsHome(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
@@ -149,13 +149,13 @@ func TestABucketWithoutItsHome(t *testing.T) {
 	})
 }
 
-// move gives a bucket another home by order.
+// move changes a bucket's home region.
 func (w *world) move(name geo.Bucket, home geo.Region, lost bool) (admin.Outcome, error) {
 	order := admin.MoveBucketOrder{Bucket: name, Home: home, Lost: lost}
 	return w.nodes[home].Orders().MoveBucket(w.t.Context(), order, func(admin.Step) {})
 }
 
-// TestABucketGetsAnotherHome: keys keep their values and revisions, and it may come back.
+// Moving a bucket, and moving it back, preserves values and revisions.
 func TestABucketGetsAnotherHome(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
@@ -169,7 +169,7 @@ func TestABucketGetsAnotherHome(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := w.move("conf", "eu-west", true); err == nil || !strings.Contains(err.Error(), "without --lost") {
-		t.Errorf("its home lives, and is taken for lost: %v", err)
+		t.Errorf("--lost with a live home region: %v", err)
 	}
 	revision := uint64(6)
 	for _, home := range []geo.Region{"eu-west", "us-east"} {
@@ -187,12 +187,12 @@ func TestABucketGetsAnotherHome(t *testing.T) {
 	}
 }
 
-// TestABucketLosesItsHome: it goes on elsewhere with what is there, and what the old home alone had
-// acknowledged is in its ledger when that is back.
+// A bucket continues in another region from its replicated state. The old home's unreplicated writes are in its ledger
+// after it returns.
 func TestABucketLosesItsHome(t *testing.T) {
 	sidebyside.Long(t)
 	soon := func(c *configs.Config) { c.Failover.DownAfter = 5 * time.Second }
-	w := newWorld(t, soon, "eu-west", "us-east", "ap-south") // the first one is where the others find each other
+	w := newWorld(t, soon, "eu-west", "us-east", "ap-south") // the first region is the gossip seed
 	kv := w.bucket("conf", "us-east", "us-east", "eu-west", "ap-south")
 	if _, err := kv["us-east"].Put(t.Context(), "color", []byte("red")); err != nil {
 		t.Fatal(err)
@@ -211,20 +211,20 @@ func TestABucketLosesItsHome(t *testing.T) {
 	w.await("eu-west")
 	geotest.Await(t, startPatience, func(context.Context) error {
 		_, err := w.move("conf", "eu-west", true)
-		return err // it is noticed after a while that the home is silent
+		return err // fails until the home region is seen as unreachable
 	})
 	w.sees(kv["ap-south"], "color", "red", 1)
-	geotest.Await(t, startPatience, func(ctx context.Context) error { // clients that come now find it, too
+	geotest.Await(t, startPatience, func(ctx context.Context) error { // new clients find it too
 		_, err := w.client("eu-west").KeyValue(ctx, "conf")
 		return err
 	})
 	revision := uint64(0)
-	geotest.Await(t, startPatience, func(ctx context.Context) (err error) { // the third region may have begun a moment ago
+	geotest.Await(t, startPatience, func(ctx context.Context) (err error) { // the third region may have just started
 		revision, err = kv["ap-south"].Update(ctx, "color", []byte("green"), 1)
 		return err
 	})
 	if revision < 50_000 {
-		t.Errorf("revisions go on at %d, which the old home may have given", revision)
+		t.Errorf("revisions continue at %d, which the old home may have used", revision)
 	}
 	w.start("us-east")
 	w.sees(kv["us-east"], "color", "green", revision)

@@ -14,10 +14,10 @@ import (
 	"geomq/node/groups"
 )
 
-// catalog implements broker.Catalog. The broker uses it from its start, before the node's jobs exist.
+// catalog implements broker.Catalog. The broker uses it from its start, before the node's components exist.
 type catalog struct {
 	node  *Node
-	ready atomic.Bool // set once the node's jobs exist
+	ready atomic.Bool // set once the node's components exist
 }
 
 func (c *catalog) Streams() (streams []broker.VirtualStream) {
@@ -90,7 +90,7 @@ func (c *catalog) Group(name string) *group.Definition {
 	return nil
 }
 
-// The remaining methods take a group or follow a call of Parts, so the jobs exist.
+// The remaining methods take a group or follow a call of Parts, so the components exist.
 
 func (c *catalog) groups() groups.Applications { return groups.Applications{Keeper: c.node.groups} }
 

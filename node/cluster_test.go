@@ -18,8 +18,8 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// newCluster is a region us-east of three brokers, which go by the names of
-// regions in the world, and a region eu-west of one.
+// newCluster starts us-east with three brokers and eu-west with one. The deployment's maps use the brokers' names in
+// place of region names.
 func newCluster(t *testing.T, changes ...func(*configs.Config)) (w *world, brokers []geo.Region) {
 	t.Helper()
 	sidebyside.SkipInShort(t)
@@ -57,7 +57,7 @@ func newCluster(t *testing.T, changes ...func(*configs.Config)) (w *world, broke
 	return w, brokers
 }
 
-// leader is the node that leads us-east's log.
+// leader returns the node that leads us-east's log.
 func (w *world) leader(at geo.Region) (leader geo.Region) {
 	w.t.Helper()
 	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
@@ -67,15 +67,15 @@ func (w *world) leader(at geo.Region) (leader geo.Region) {
 		}
 		name, err := log.Leader(ctx)
 		if leader = geo.Region(name); err == nil && name == "" {
-			err = errors.New("nobody leads")
+			err = errors.New("no leader")
 		}
 		return err
 	})
 	return leader
 }
 
-// TestAClusterWhoseNodesHaveTroubles: each of them is heard, whoever leads the
-// control log, and a fence for one node's disk does not outlive that node's lead.
+// Every node's events are recorded, whichever node leads the control log. A fence for one node's full disk ends when
+// that node loses leadership.
 func TestAClusterWhoseNodesHaveTroubles(t *testing.T) {
 	sidebyside.Long(t)
 	w, brokers := newCluster(t)
@@ -88,8 +88,8 @@ func TestAClusterWhoseNodesHaveTroubles(t *testing.T) {
 	last := w.publish(w.client(brokers[0]), 50)
 	w.holds("eu-west", orders.Stream(), last)
 
-	// The control log has lost the fence that its writers need, as when its lead moves
-	// while it is opened. It loses it once more while its leader puts it up again.
+	// The control log loses the fence that its writers need, as when leadership moves during recovery. It loses it
+	// again while the leader restores it.
 	control, err := w.nodes[brokers[0]].Broker().Lookup(t.Context(), geo.ControlLog("us-east"))
 	if err != nil {
 		t.Fatal(err)
@@ -114,7 +114,7 @@ func TestAClusterWhoseNodesHaveTroubles(t *testing.T) {
 		w.awaitEvent("eu-west", "us-east", "fence seen by "+string(name))
 	}
 
-	// A full disk moves the work to brokers that have room; nobody is refused.
+	// A full disk moves leadership to a broker with free space, without rejecting publishes.
 	full := w.leader(brokers[0])
 	other := brokers[0]
 	if other == full {
@@ -130,7 +130,7 @@ func TestAClusterWhoseNodesHaveTroubles(t *testing.T) {
 	})
 	last = max(last, w.taken(js))
 
-	// With all disks full producers are refused, until one that has room leads.
+	// With all disks full, publishes are rejected until a broker with free space leads.
 	for _, name := range brokers {
 		w.free(name, 3)
 	}
@@ -158,12 +158,12 @@ func TestAClusterWhoseNodesHaveTroubles(t *testing.T) {
 		return err
 	})
 	if next <= last {
-		t.Errorf("offset %d was given behind %d", next, last)
+		t.Errorf("got offset %d after %d", next, last)
 	}
 	w.holds("eu-west", orders.Stream(), next)
 }
 
-// TestLogsOfSeveralBrokers shares one cluster among its stories: it takes seconds to start.
+// TestLogsOfSeveralBrokers runs several scenarios on one cluster, which takes seconds to start.
 func TestLogsOfSeveralBrokers(t *testing.T) {
 	sidebyside.RunInShort(t)
 	sidebyside.Long(t)
@@ -174,7 +174,8 @@ func TestLogsOfSeveralBrokers(t *testing.T) {
 	eachBrokerHasOtherRegionsControlLogs(t, w, brokers)
 }
 
-// eachBrokerKeepsItsNoteAhead of a log that another one leads, and at rest none keeps asking JetStream for it.
+// checkFollowerCheckpoints checks that followers keep their checkpoints ahead of the log, without polling JetStream
+// while idle.
 func eachBrokerKeepsItsNoteAhead(t *testing.T, w *world, brokers []geo.Region) {
 	t.Helper()
 	js := w.client(brokers[0])
@@ -183,12 +184,12 @@ func eachBrokerKeepsItsNoteAhead(t *testing.T, w *world, brokers []geo.Region) {
 	for _, name := range brokers {
 		geotest.Await(t, startPatience, func(context.Context) error {
 			if promised[name] = w.nodes[name].Promised(orders); promised[name] == 0 {
-				return fmt.Errorf("%s has no note", name)
+				return fmt.Errorf("%s has no checkpoint", name)
 			}
 			return nil
 		})
 	}
-	for range 30 { // more than half of a note's headroom
+	for range 30 { // more than half of a checkpoint's headroom
 		for range 999 {
 			if err := js.Conn().Publish("orders.created", nil); err != nil {
 				t.Fatal(err)
@@ -199,32 +200,32 @@ func eachBrokerKeepsItsNoteAhead(t *testing.T, w *world, brokers []geo.Region) {
 	for name, before := range promised {
 		geotest.Await(t, startPatience, func(context.Context) error {
 			if w.nodes[name].Promised(orders) <= before {
-				return fmt.Errorf("the note of %s stays at %d", name, before)
+				return fmt.Errorf("the checkpoint of %s stays at %d", name, before)
 			}
 			return nil
 		})
 	}
-	// Two brokers that asked for the ends of this log and the control log would do so 27 times a second.
+	// Two brokers polling the ends of this log and the control log would send 27 requests per second.
 	const span, most = 3 * time.Second, 20
 	geotest.Await(t, startPatience, func(ctx context.Context) error {
 		before, err := js.AccountInfo(ctx)
 		if err != nil {
 			return err
 		}
-		time.Sleep(span) // in which brokers tell each other their counts twice
+		time.Sleep(span) // brokers exchange their counts twice in this time
 		after, err := js.AccountInfo(ctx)
 		if err != nil {
 			return err
 		}
 		if asked := float64(after.API.Total-before.API.Total) / span.Seconds(); asked > most {
-			return fmt.Errorf("at rest JetStream is asked %.0f times a second", asked)
+			return fmt.Errorf("%.0f JetStream requests per second while idle", asked)
 		}
 		return nil
 	})
 }
 
-// aLeadIsLostInTheMiddleOfAnEpoch: who led the log before had put up its fence and
-// recorded a new epoch, and not made its holes yet. Nobody may write into them.
+// checkInterruptedEpoch simulates a leader that fenced the log and recorded a new epoch, but did not create its holes.
+// No message may be written into them.
 func aLeadIsLostInTheMiddleOfAnEpoch(t *testing.T, w *world, brokers []geo.Region) {
 	t.Helper()
 	js := w.client(brokers[0])
@@ -245,13 +246,13 @@ func aLeadIsLostInTheMiddleOfAnEpoch(t *testing.T, w *world, brokers []geo.Regio
 		t.Fatal(err)
 	}
 	if got := geo.Offset(w.taken(js)); got < next.First {
-		t.Errorf("offset %d was given, which lies in front of the epoch that begins at %d", got, next.First)
+		t.Errorf("got offset %d, before the epoch that begins at %d", got, next.First)
 	}
 	w.holds("eu-west", orders.Stream(), uint64(next.First))
 }
 
-// anOpenLogGetsItsCopiesBack: after a power cut they were given up, and a broker that had only lost
-// its connections to the others was not there to take one again. It doesn't start, and asks for none.
+// checkOpenLogRestoresCopies simulates copies that were dropped after a power cut while one broker was merely
+// disconnected. That broker does not restart, so it never requests a copy.
 func anOpenLogGetsItsCopiesBack(t *testing.T, w *world, brokers []geo.Region) {
 	t.Helper()
 	w.keptBy(brokers[0], orders, 3)
@@ -266,7 +267,7 @@ func anOpenLogGetsItsCopiesBack(t *testing.T, w *world, brokers []geo.Region) {
 	w.keptBy(brokers[0], orders, 3)
 }
 
-// keptBy waits until so many of a region's brokers keep a log, and three or more each other one.
+// awaitCopies waits until a log has want copies, and every other log at least three.
 func (w *world) keptBy(at geo.Region, id geo.CommitLog, want int) {
 	w.t.Helper()
 	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
@@ -284,8 +285,8 @@ func (w *world) keptBy(at geo.Region, id geo.CommitLog, want int) {
 	})
 }
 
-// eachBrokerHasOtherRegionsControlLogs, also where an older version kept them once; nothing
-// of them is lost on the way.
+// checkControlLogCopies checks that every broker gets the other regions' control logs, even if an older version kept
+// one copy, and that no record is lost.
 func eachBrokerHasOtherRegionsControlLogs(t *testing.T, w *world, brokers []geo.Region) {
 	t.Helper()
 	control := geo.ControlLog("eu-west")

@@ -15,7 +15,7 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// ask asks as any NATS client would.
+// requestConfirm sends a confirmation request as a plain NATS client.
 func (w *world) ask(region geo.Region, stream, request string) confirm.Answer {
 	w.t.Helper()
 	nc, err := nats.Connect(w.nodes[region].NATS())
@@ -42,8 +42,7 @@ func states(a confirm.Answer) map[geo.Region]confirm.State {
 	return states
 }
 
-// TestOtherRegionsConfirmAMessage, say whether it is on their disks, and tell the
-// truth when one of them is away.
+// Other regions confirm a message and report whether it is flushed. A stopped region is reported as unreachable.
 func TestOtherRegionsConfirmAMessage(t *testing.T) {
 	sidebyside.RunInShort(t)
 	t.Parallel()
@@ -86,8 +85,7 @@ func TestOtherRegionsConfirmAMessage(t *testing.T) {
 	}
 }
 
-// TestConfirmationsAddLittle measures what waiting for one other region costs a
-// producer on this machine.
+// TestConfirmLatency measures the latency that waiting for one other region adds.
 func TestConfirmationsAddLittle(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
@@ -111,7 +109,7 @@ func TestConfirmationsAddLittle(t *testing.T) {
 		took = append(took, time.Since(began))
 	}
 	slices.Sort(took)
-	t.Logf("behind the acknowledgement: p50 %s, p99 %s", took[len(took)/2], took[len(took)*99/100])
+	t.Logf("after the acknowledgement: p50 %s, p99 %s", took[len(took)/2], took[len(took)*99/100])
 	if median := took[len(took)/2]; median > 500*time.Millisecond {
 		t.Errorf("the median is %s", median)
 	}

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// TestSlowNobodyWritesAControlLogBeforeItIsOpen: all brokers of a region get older disks, and another
-// region has more of their control log. What they have to record waits until that is back.
+// All brokers of a region are restored from old disks, while another region has more of their control log. New records
+// wait until the log is recovered.
 func TestSlowNobodyWritesAControlLogBeforeItIsOpen(t *testing.T) {
 	t.Parallel()
 	w, brokers := newCluster(t, waits(t))

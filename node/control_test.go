@@ -19,7 +19,7 @@ import (
 	"geomq/node/marks"
 )
 
-// events are what a region knows of another one's control log, behind a cursor.
+// events returns the events of region of after a cursor, as seen in region at.
 func (w *world) events(at, of geo.Region, after admin.EventCursor) (found []admin.Event, next admin.EventCursor) {
 	w.t.Helper()
 	for more := true; more; after = next {
@@ -33,7 +33,7 @@ func (w *world) events(at, of geo.Region, after admin.EventCursor) (found []admi
 	return slices.DeleteFunc(found, func(e admin.Event) bool { return e.Region != of }), next
 }
 
-// awaitEvent waits until a region shows a text of another one's control log.
+// awaitEvent waits until region at shows an event of region of that contains text.
 func (w *world) awaitEvent(at, of geo.Region, text string) {
 	w.t.Helper()
 	geotest.Await(w.t, startPatience, func(context.Context) error {
@@ -49,8 +49,8 @@ func note(key, text string) control.Record {
 	return control.Record{Kind: control.DiskState, Key: key, Text: text}
 }
 
-// TestAnEventWaitsForTheEntriesThatItNames, and what comes behind it waits, too: a
-// cursor that has passed an offset never comes back to it.
+// An event is held until the entries that it names are replicated. Later events wait too, because a cursor never moves
+// back.
 func TestAnEventWaitsForTheEntriesThatItNames(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
@@ -58,7 +58,7 @@ func TestAnEventWaitsForTheEntriesThatItNames(t *testing.T) {
 	w.holds("eu-west", "ORDERS@us-east", w.publish(js, 10))
 	w.awaitEvent("eu-west", "us-east", "is open")
 	w.awaitEvent("us-east", "us-east", "is open")
-	_, cursor := w.events("us-east", "us-east", nil) // one node's cursor means the same at another
+	_, cursor := w.events("us-east", "us-east", nil) // cursors are valid on every node
 	w.free("eu-west", 8)
 	w.link("eu-west", func(l admin.Link) bool { return l.State == admin.LinkWaiting })
 	w.publish(js, 10)
@@ -66,7 +66,7 @@ func TestAnEventWaitsForTheEntriesThatItNames(t *testing.T) {
 	w.nodes["us-east"].Event(note("later", "it comes later"))
 	w.awaitEvent("us-east", "us-east", "it comes later")
 	w.holds("eu-west", "GEOMQ@us-east", w.ends("us-east", "GEOMQ@us-east"))
-	<-time.After(1500 * time.Millisecond) // held records are looked at every second
+	<-time.After(1500 * time.Millisecond) // held records are checked every second
 	if found, _ := w.events("eu-west", "us-east", cursor); len(found) > 0 {
 		t.Errorf("eu-west shows %v before it holds what they name", found)
 	}
@@ -74,11 +74,11 @@ func TestAnEventWaitsForTheEntriesThatItNames(t *testing.T) {
 	w.awaitEvent("eu-west", "us-east", "it comes later")
 	found, _ := w.events("eu-west", "us-east", cursor)
 	if len(found) != 2 || found[0].Key != "named" || found[1].Key != "later" {
-		t.Errorf("behind the cursor eu-west shows %v", found)
+		t.Errorf("after the cursor eu-west shows %v", found)
 	}
 }
 
-// TestEachOrderAboutARegionIsKept: the one that was broken off stays beside the one that was not.
+// The record of a cancelled operation is kept alongside that of a completed one.
 func TestEachOrderAboutARegionIsKept(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east")
@@ -102,11 +102,11 @@ func TestEachOrderAboutARegionIsKept(t *testing.T) {
 		kept++
 	}
 	if kept != 2 {
-		t.Errorf("%d orders are kept", kept)
+		t.Errorf("%d operations are kept", kept)
 	}
 }
 
-// ends is where a log ends in a region.
+// lastOffset returns the last offset of a log in a region.
 func (w *world) ends(region geo.Region, stream string) uint64 {
 	w.t.Helper()
 	s, err := w.client(region).Stream(w.t.Context(), stream)
@@ -116,8 +116,7 @@ func (w *world) ends(region geo.Region, stream string) uint64 {
 	return s.CachedInfo().State.LastSeq
 }
 
-// TestOfEachKeyTheLastRecordStays, over a restart too, and a replica that is made
-// later agrees.
+// Compaction keeps the last record of each key, across a restart and in a rebuilt replica.
 func TestOfEachKeyTheLastRecordStays(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
@@ -145,16 +144,16 @@ func TestOfEachKeyTheLastRecordStays(t *testing.T) {
 		w.holds("eu-west", "GEOMQ@us-east", end)
 		n, err := w.records(ctx, "eu-west")
 		if w.ends("us-east", "GEOMQ@us-east") != end {
-			return errors.New("the node is still telling of its start")
+			return errors.New("the node is still recording startup events")
 		}
 		if err != nil || n != keys {
-			t.Errorf("the replica that was made anew holds %d records for %d keys: %v", n, keys, err)
+			t.Errorf("the rebuilt replica holds %d records for %d keys: %v", n, keys, err)
 		}
 		return nil
 	})
 }
 
-// records is how many records of us-east's control log a region holds.
+// records counts the records of us-east's control log in a region.
 func (w *world) records(ctx context.Context, region geo.Region) (int, error) {
 	s, err := w.client(region).Stream(ctx, "GEOMQ@us-east")
 	if err != nil {
@@ -163,7 +162,6 @@ func (w *world) records(ctx context.Context, region geo.Region) (int, error) {
 	return int(s.CachedInfo().State.Msgs), nil
 }
 
-// TestAControlLogThatIsShorterThanWhatWasRead is read again from its beginning.
 func TestAControlLogThatIsShorterThanWhatWasRead(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
@@ -192,7 +190,7 @@ func record(t *testing.T, r control.Record) entry.Entry {
 	return entry.Entry{Offset: 1, Time: time.Now().UnixNano(), Subject: []byte(r.Subject()), Body: body}
 }
 
-// replace makes a replica anew that holds these entries.
+// replace rebuilds a replica with the given entries.
 func (w *world) replace(region geo.Region, id geo.CommitLog, held []entry.Entry) *broker.CommitLog {
 	w.t.Helper()
 	b, ctx := w.nodes[region].Broker(), w.t.Context()
@@ -221,7 +219,7 @@ func (w *world) forge(log *broker.CommitLog, forged []entry.Entry) {
 	}
 }
 
-// TestAControlLogWithManyHoles is read in no time: it holds few records.
+// Reading a control log takes time in proportion to its records, not its holes.
 func TestAControlLogWithManyHoles(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east")
@@ -253,19 +251,19 @@ func TestAControlLogWithManyHoles(t *testing.T) {
 	}
 }
 
-// TestANodeTellsThatItStartsAndStops, and how the run before it ended.
+// A node records its start, its stop, and how its previous run ended.
 func TestANodeTellsThatItStartsAndStops(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
 	name := w.nodes["us-east"].Name()
-	w.awaitEvent("eu-west", "us-east", "node "+name+" is started, version test, in a new data folder")
+	w.awaitEvent("eu-west", "us-east", "node "+name+" started, version test, with a new data directory")
 	w.stops["us-east"]()
 	w.start("us-east")
 	w.await("us-east")
-	w.awaitEvent("eu-west", "us-east", "node "+name+" is started, version test")
-	w.awaitEvent("us-east", "us-east", "node "+name+" is stopped")
+	w.awaitEvent("eu-west", "us-east", "node "+name+" started, version test")
+	w.awaitEvent("us-east", "us-east", "node "+name+" stopped")
 	w.stops["us-east"]()
-	running, err := marks.Open(w.cfgs["us-east"].Data) // as a process that died leaves it
+	running, err := marks.Open(w.cfgs["us-east"].Data) // the state after a crash
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -274,7 +272,7 @@ func TestANodeTellsThatItStartsAndStops(t *testing.T) {
 	}
 	w.start("us-east")
 	w.await("us-east")
-	w.awaitEvent("us-east", "us-east", "it was not stopped before: its process died")
+	w.awaitEvent("us-east", "us-east", "unclean shutdown: its process crashed")
 	found, _ := w.events("us-east", "us-east", nil)
 	for _, kind := range []control.Kind{control.NodeStarted, control.NodeStopped} {
 		if !slices.ContainsFunc(found, func(e admin.Event) bool { return e.Kind == string(kind) }) {
@@ -283,16 +281,16 @@ func TestANodeTellsThatItStartsAndStops(t *testing.T) {
 	}
 }
 
-// TestAHaltedLinkThatGoesOnBehindARestart: the record that it is halted does not stay.
+// The record of a halted link is replaced when the link resumes after a restart.
 func TestAHaltedLinkThatGoesOnBehindARestart(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
 	w.holds("eu-west", "ORDERS@us-east", w.publish(w.client("us-east"), 10))
 	key := "link.halted/ORDERS@us-east/eu-west"
-	// A link that has yet to look for such a record takes the first one back.
+	// A link that has not checked for such a record yet replaces the first one.
 	for last := ""; last != string(control.LinkHalted); last = w.lastEvent("eu-west", key) {
 		w.nodes["eu-west"].Event(control.Record{Kind: control.LinkHalted, Key: key, Log: "ORDERS@us-east", Text: "it is halted"})
-		time.Sleep(2 * time.Second) // links are looked at once a second
+		time.Sleep(2 * time.Second) // links are checked once per second
 	}
 	w.stops["eu-west"]()
 	w.start("eu-west")
@@ -323,8 +321,7 @@ func (w *world) lastEvent(of geo.Region, key string) (kind string) {
 	return kind
 }
 
-// TestAControlLogThatIsMadeAnew leaves nothing in the ledger: what it lacked, and what
-// it had, are records that others have replaced.
+// Rebuilding a control log adds nothing to the ledger, because the differing records are superseded.
 func TestAControlLogThatIsMadeAnew(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")

@@ -18,15 +18,15 @@ import (
 	"geomq/node/controllog"
 )
 
-// controlMemory is a Log. It is used inside synctest bubbles, by one goroutine at a time but for away.
+// memControlLog is an in-memory controllog.Log for synctest bubbles. Only down is safe for concurrent use.
 type controlMemory struct {
-	entries []entry.Entry // those that are left, in order
+	entries []entry.Entry // remaining entries, in order
 	last    geo.Offset
 	writes  int
 	away    atomic.Bool
 }
 
-var errAway = errors.New("the broker is away")
+var errAway = errors.New("the broker is down")
 
 func (m *controlMemory) Extent(context.Context) (geo.Extent, error) {
 	if m.away.Load() {
@@ -58,7 +58,7 @@ func (m *controlMemory) DeleteEntries(_ context.Context, offsets []geo.Offset) e
 	return nil
 }
 
-// texts are those of the records that the log holds.
+// texts returns the text of each stored record.
 func (m *controlMemory) texts(t *testing.T) (texts []string) {
 	t.Helper()
 	for _, e := range m.entries {
@@ -75,7 +75,7 @@ func dated(key, text string) control.Record {
 	return control.Record{Kind: control.DiskState, Key: key, Region: "us-east", At: time.Now(), Text: text}
 }
 
-// writing has a Writer write m until the test ends.
+// startWriter runs a Writer on m until the test ends.
 func writing(t *testing.T, m *controlMemory) *controllog.Writer {
 	w := controllog.NewWriter(slog.New(slog.DiscardHandler))
 	go w.Run(t.Context(), m, func(context.Context) bool { return true })
@@ -90,7 +90,7 @@ func wantTexts(t *testing.T, m *controlMemory, want ...string) {
 	}
 }
 
-// TestTwoWritersOfOneLog: each replaces what the other one wrote.
+// Each of two writers supersedes the records of the other.
 func TestTwoWritersOfOneLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &controlMemory{}
@@ -106,8 +106,7 @@ func TestTwoWritersOfOneLog(t *testing.T) {
 	})
 }
 
-// TestABrokerThatIsAway: what was insisted on is written when it is back, unless it is
-// not permitted by then.
+// A required record is written when the broker returns, unless its condition no longer holds.
 func TestABrokerThatIsAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &controlMemory{}
@@ -121,7 +120,7 @@ func TestABrokerThatIsAway(t *testing.T) {
 		time.Sleep(time.Minute)
 		select {
 		case <-written:
-			t.Fatal("it was written nowhere")
+			t.Fatal("reported as written while the broker is down")
 		default:
 		}
 		m.away.Store(false)
@@ -131,7 +130,7 @@ func TestABrokerThatIsAway(t *testing.T) {
 	})
 }
 
-// TestWhatIsStillTrueIsWrittenAgain before retention forgets it.
+// A current record is rewritten before retention removes it.
 func TestWhatIsStillTrueIsWrittenAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &controlMemory{}
@@ -141,12 +140,11 @@ func TestWhatIsStillTrueIsWrittenAgain(t *testing.T) {
 		synctest.Wait()
 		wantTexts(t, m, "true")
 		if first := m.entries[0].Offset; first != 2 {
-			t.Errorf("it stands at %d", first)
+			t.Errorf("got offset %d, want 2", first)
 		}
 	})
 }
 
-// TestALogThatWasMadeAnew is read from its beginning.
 func TestALogThatWasMadeAnew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &controlMemory{}
@@ -157,13 +155,12 @@ func TestALogThatWasMadeAnew(t *testing.T) {
 		<-w.Put(dated("b", "behind"))
 		wantTexts(t, m, "behind")
 		if last, _ := w.Last("a"); last.Key != "" {
-			t.Errorf("it knows %q of another life", last.Text)
+			t.Errorf("record %q of the old log is still known", last.Text)
 		}
 	})
 }
 
-// TestManyRecordsGoToTheDiskTogether as when hundreds of logs open: only what depends on the
-// records before it waits for them.
+// Records are batched, as when hundreds of logs open. Only a record that depends on earlier ones waits for them.
 func TestManyRecordsGoToTheDiskTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &controlMemory{}
@@ -181,7 +178,7 @@ func TestManyRecordsGoToTheDiskTogether(t *testing.T) {
 			t.Errorf("%d of %d records are left after %d writes", len(m.entries), m.last, m.writes)
 		}
 		m.away.Store(true)
-		w.Put(dated("x", "stuck")) // the writer takes up what follows at once
+		w.Put(dated("x", "stuck")) // the writer then picks up the following records together
 		synctest.Wait()
 		m.writes = 0
 		permit := func(text string, offset geo.Offset) func(control.Record, geo.Offset) bool {

@@ -11,7 +11,7 @@ import (
 	"geomq/node/deletions"
 )
 
-// deletionMemory is a Store. One that is broken off deletes no more than left records.
+// memDeletionStore is an in-memory Store that simulates a crash after left deletions.
 type deletionMemory struct {
 	seq     uint64
 	records map[string]broker.Record
@@ -68,7 +68,7 @@ func wantLast(t *testing.T, j *deletions.Journal, want uint64) {
 	}
 }
 
-// TestNumbersHaveNoGap, whatever is recorded, and wherever a crash ends their removal.
+// Deletion numbers stay contiguous, also if a crash interrupts their removal.
 func TestNumbersHaveNoGap(t *testing.T) {
 	m := newDeletionMemory()
 	j := deletions.New(m, false)
@@ -77,7 +77,7 @@ func TestNumbersHaveNoGap(t *testing.T) {
 		t.Errorf("number 5 follows 3: %v", err)
 	}
 	if some, err := j.After(t.Context(), orders, 1); err != nil || len(some) != 2 || some[0].Number != 2 {
-		t.Errorf("behind number 1 there are %v: %v", some, err)
+		t.Errorf("after number 1 there are %v: %v", some, err)
 	}
 	m.left = 1
 	if err := j.Drop(t.Context(), orders); !errors.Is(err, errCrash) {
@@ -87,7 +87,7 @@ func TestNumbersHaveNoGap(t *testing.T) {
 	wantLast(t, j, 2)
 }
 
-// TestAnotherNodeMadeTheLogAnew: what is remembered of its deletions does not count.
+// Cached deletions are discarded after another node has rebuilt the log.
 func TestAnotherNodeMadeTheLogAnew(t *testing.T) {
 	m := newDeletionMemory()
 	one, other := deletions.New(m, true), deletions.New(m, true)
@@ -105,7 +105,7 @@ func TestAnotherNodeMadeTheLogAnew(t *testing.T) {
 	}
 }
 
-// TestDoubtOutlivesACrash, and those who have told do not: they are asked again.
+// The unconfirmed state survives a crash, but the replies do not: all regions are queried again.
 func TestDoubtOutlivesACrash(t *testing.T) {
 	m, regions := newDeletionMemory(), []geo.Region{"us-east", "eu-west", "ap-south"}
 	j := deletions.New(m, false)
@@ -114,7 +114,7 @@ func TestDoubtOutlivesACrash(t *testing.T) {
 	}
 	j.Hears(orders, "eu-west")
 	if silent := j.Silent(orders, regions); !slices.Equal(silent, []geo.Region{"ap-south"}) {
-		t.Errorf("%v have yet to tell", silent)
+		t.Errorf("%v have not replied", silent)
 	}
 	j = deletions.New(m, false)
 	if doubted, err := j.Doubted(t.Context(), orders); !doubted || err != nil || len(j.Silent(orders, regions)) != 2 {
@@ -124,7 +124,7 @@ func TestDoubtOutlivesACrash(t *testing.T) {
 		t.Fatal(err)
 	}
 	if doubted, err := j.Doubted(t.Context(), orders); doubted || err != nil {
-		t.Errorf("it is sure: %v, %v", doubted, err)
+		t.Errorf("after confirmation: %v, %v", doubted, err)
 	}
 	wantLast(t, j, 0)
 }

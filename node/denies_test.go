@@ -14,8 +14,8 @@ import (
 	"geomq/geotest"
 )
 
-// TestARegionThatForgotItIsNotToHaveALogGetsNothing from the log's regions, nor from one that
-// stands in for a dead origin, and says so.
+// A region that is excluded from a log, but misconfigured to hold it, is denied by the origin and by other holders, and
+// reports it.
 func TestARegionThatForgotItIsNotToHaveALogGetsNothing(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, func(c *configs.Config) {
@@ -30,35 +30,35 @@ func TestARegionThatForgotItIsNotToHaveALogGetsNothing(t *testing.T) {
 	w.holds("eu-west", "ORDERS@us-east", 1)
 	w.denied("us-east")
 
-	// What an earlier version has let through can be removed.
+	// A replica that an earlier version allowed can be removed.
 	log := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
 	if _, err := w.nodes["ap-south"].Broker().OpenReplica(t.Context(), broker.ReplicaConfig{ID: log}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := w.removes("ap-south", admin.RemoveLogOrder{Log: "ORDERS@us-east"}); err != nil {
-		t.Errorf("what it is not to have can't be removed: %v", err)
+		t.Errorf("remove the excluded replica: %v", err)
 	}
 
 	w.stops["us-east"]()
 	w.denied("eu-west")
 	if _, err := w.client("ap-south").Stream(t.Context(), "ORDERS@us-east"); err == nil {
-		t.Error("a region that is not to have a log holds a replica of it")
+		t.Error("an excluded region holds a replica")
 	}
 	for _, trouble := range admin.Judge(w.nodes["ap-south"].Orders().Local()).Troubles {
-		if trouble.Kind == admin.TroubleLink && trouble.Log == "ORDERS@us-east" && strings.Contains(trouble.Text, "take ap-south out of the log's regions") {
+		if trouble.Kind == admin.TroubleLink && trouble.Log == "ORDERS@us-east" && strings.Contains(trouble.Text, "remove ap-south from the log's regions") {
 			return
 		}
 	}
-	t.Error("the region does not say what it is refused")
+	t.Error("the region does not report the denial")
 }
 
-// denied waits until a region refuses ap-south the log of us-east.
+// denied waits until a region denies ap-south the log of us-east.
 func (w *world) denied(by geo.Region) {
 	w.t.Helper()
 	geotest.Await(w.t, startPatience, func(context.Context) error {
 		for _, l := range w.nodes["ap-south"].Links() {
 			if l.Origin == "us-east" && l.Log == "ORDERS" {
-				if l.State == admin.LinkHalted && l.Cause == "denied" && strings.HasPrefix(l.Reason, string(by)+" does not give") {
+				if l.State == admin.LinkHalted && l.Cause == "denied" && strings.HasPrefix(l.Reason, string(by)+" does not replicate") {
 					return nil
 				}
 				return fmt.Errorf("the link is %s: %s, %s", l.State, l.Cause, l.Reason)
@@ -68,8 +68,7 @@ func (w *world) denied(by geo.Region) {
 	})
 }
 
-// TestALogOfOneFileKeepsNoRegionFromComingHome: nobody else has the log, so nothing of it can be
-// on its way.
+// A log that only the returning region has configured has nothing to replicate, so it must not block the failback.
 func TestALogOfOneFileKeepsNoRegionFromComingHome(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, quickFailover, "us-east", "eu-west", "ap-south")

@@ -23,7 +23,7 @@ import (
 	"geomq/geotest"
 )
 
-// serving are the functions that answer people and monitoring, and those that count for them.
+// serving matches the functions that serve the dashboard and metrics, or collect data for them.
 const serving = `^geomq/admin|^net/http\.\(\*conn\)\.serve|prometheus|^geomq/mirror\.\(\*(meter|starving)\)|^geomq/node/status|\(\*Keeper\)\.WatchLag`
 
 // BenchmarkDashboardCost measures the CPU that an open dashboard and a metrics scrape every 15 s use
@@ -95,7 +95,7 @@ func BenchmarkDashboardCost(b *testing.B) {
 	}
 }
 
-// look fetches a page again and again.
+// pollURL fetches a URL repeatedly.
 func look(ctx context.Context, url string, pause time.Duration) {
 	for ctx.Err() == nil {
 		if request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil); err == nil {
@@ -111,8 +111,7 @@ func look(ctx context.Context, url string, pause time.Duration) {
 	}
 }
 
-// spent is the processor time of a profile in which functions ran that match, or what they called, and
-// that of all.
+// cpuTime returns the CPU time in the matching functions of a profile and their callees, and the total.
 func spent(t testing.TB, profile, functions string) (matching, all time.Duration) {
 	t.Helper()
 	text, err := exec.CommandContext(t.Context(), "go", "tool", "pprof", "-top", "-nodecount=100000", "-nodefraction=0", "-focus="+functions, "-ignore=node_test", profile).CombinedOutput()

@@ -21,7 +21,7 @@ import (
 
 var orders = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
 
-// free says how much of a region's disk is free.
+// setFree sets the free space of a region's disk.
 func (w *world) free(region geo.Region, percent uint64) { node.SetFree(w.cfgs[region].Data, percent) }
 
 // publish sends n messages one after the other and returns the last offset.
@@ -29,7 +29,7 @@ func (w *world) publish(js jetstream.JetStream, n int) (last uint64) {
 	w.t.Helper()
 	for i := range n {
 		ack, err := js.Publish(w.t.Context(), fmt.Sprintf("orders.created.%d", i%7), fmt.Appendf(nil, "message %d", i),
-			jetstream.WithRetryAttempts(40)) // nobody may lead for a moment
+			jetstream.WithRetryAttempts(40)) // there may briefly be no leader
 		if err != nil {
 			w.t.Fatal(err)
 		}
@@ -38,7 +38,7 @@ func (w *world) publish(js jetstream.JetStream, n int) (last uint64) {
 	return last
 }
 
-// sent publishes a message under an id until that is acknowledged, and returns where the log has it.
+// publishID retries a message with the given ID until it is acknowledged, and returns its offset.
 func (w *world) sent(js jetstream.JetStream, id string) (offset uint64) {
 	w.t.Helper()
 	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
@@ -51,8 +51,7 @@ func (w *world) sent(js jetstream.JetStream, id string) (offset uint64) {
 	return offset
 }
 
-// refused waits until producers are told at once that nobody takes what they send,
-// and returns the last offset that one got before.
+// awaitRejected waits until publishes fail with no responders, and returns the last offset acknowledged before.
 func (w *world) refused(js jetstream.JetStream) (last uint64) {
 	w.t.Helper()
 	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
@@ -63,18 +62,18 @@ func (w *world) refused(js jetstream.JetStream) (last uint64) {
 			last = ack.Sequence
 		}
 		if !errors.Is(err, jetstream.ErrNoStreamResponse) && !errors.Is(err, nats.ErrNoResponders) {
-			return fmt.Errorf("a producer is told %v", err)
+			return fmt.Errorf("publish returned %v", err)
 		}
 		return nil
 	})
 	return last
 }
 
-// taken waits until producers are let in, and returns the offset that the first got.
+// awaitAccepted waits until a publish succeeds, and returns its offset.
 func (w *world) taken(js jetstream.JetStream) (offset uint64) {
 	w.t.Helper()
 	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond) // an engine that fails gives no answer
+		ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond) // a failing engine does not reply
 		defer cancel()
 		ack, err := js.Publish(ctx, "orders.x", []byte("again"), jetstream.WithRetryAttempts(0))
 		if err == nil {
@@ -85,7 +84,7 @@ func (w *world) taken(js jetstream.JetStream) (offset uint64) {
 	return offset
 }
 
-// link waits until the link into a region's replica of us-east's log is as wanted.
+// awaitLink waits until the link for us-east's log in a region satisfies wanted.
 func (w *world) link(region geo.Region, wanted func(admin.Link) bool) {
 	w.t.Helper()
 	geotest.Await(w.t, startPatience, func(context.Context) error {
@@ -101,7 +100,7 @@ func (w *world) link(region geo.Region, wanted func(admin.Link) bool) {
 	})
 }
 
-// log is what a region says of us-east's log.
+// log returns a region's status of us-east's log.
 func (w *world) log(region geo.Region) admin.Log {
 	for _, l := range w.nodes[region].Orders().Local().Logs {
 		if l.Stream == orders.Stream() {
@@ -113,8 +112,8 @@ func (w *world) log(region geo.Region) admin.Log {
 
 func streaming(l admin.Link) bool { return l.State == admin.LinkStreaming }
 
-// TestAReplicaWhoseDiskFillsUpWaits: the link says why it stands still, what is
-// there stays, control logs go on, and the link goes on when there is room.
+// When a replica's disk fills up, its link pauses with a reason and resumes once space is freed. Stored entries stay,
+// and control logs keep replicating.
 func TestAReplicaWhoseDiskFillsUpWaits(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
@@ -127,14 +126,14 @@ func TestAReplicaWhoseDiskFillsUpWaits(t *testing.T) {
 	})
 	last = w.publish(js, 100)
 	if l := w.log("eu-west"); l.Last != 100 {
-		t.Errorf("the replica went on to %d without room", l.Last)
+		t.Errorf("the replica advanced to %d without free space", l.Last)
 	}
 	if _, err := w.client("eu-west").Publish(t.Context(), "orders.x", nil); err != nil {
 		t.Errorf("a disk that is full for replicas refuses producers: %v", err)
 	}
 	for _, l := range w.nodes["eu-west"].Links() {
 		if l.Control() && l.State != admin.LinkStreaming {
-			t.Errorf("the control log does not go on: %+v", l)
+			t.Errorf("the control log is not streaming: %+v", l)
 		}
 	}
 	w.free("eu-west", 50)
@@ -142,8 +141,8 @@ func TestAReplicaWhoseDiskFillsUpWaits(t *testing.T) {
 	w.holds("eu-west", "ORDERS@us-east", last)
 }
 
-// TestAnOriginWhoseDiskIsFull: producers hear at once that nobody takes their
-// message, what was acknowledged stays, a restart lets nobody in, and room does.
+// An origin with a full disk rejects publishes immediately, also after a restart, until space is freed. Acknowledged
+// messages stay.
 func TestAnOriginWhoseDiskIsFull(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
@@ -152,7 +151,7 @@ func TestAnOriginWhoseDiskIsFull(t *testing.T) {
 	w.free("us-east", 3)
 	last = max(last, w.refused(js))
 	geotest.Await(t, startPatience, func(context.Context) error {
-		if l := w.log("us-east"); l.State != admin.LogFenced || !strings.Contains(l.Fenced, "make room") || l.Last != geo.Offset(last) {
+		if l := w.log("us-east"); l.State != admin.LogFenced || !strings.Contains(l.Fenced, "free some space") || l.Last != geo.Offset(last) {
 			return fmt.Errorf("the log is %s (%s) and ends at %d, not %d", l.State, l.Fenced, l.Last, last)
 		}
 		return nil
@@ -169,13 +168,12 @@ func TestAnOriginWhoseDiskIsFull(t *testing.T) {
 	}
 	w.free("us-east", 20)
 	if next := w.taken(js); next != last+1 {
-		t.Errorf("the log goes on at %d behind %d", next, last)
+		t.Errorf("the log continues at %d after %d", next, last)
 	}
 	w.holds("eu-west", "ORDERS@us-east", last+1)
 }
 
-// TestNobodyGetsInBeforeTheDiskWasLookedAt: a node that starts on a full disk must
-// not take entries until it has found that out.
+// A node that starts on a full disk must not accept messages before its first disk check.
 func TestNobodyGetsInBeforeTheDiskWasLookedAt(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, func(c *configs.Config) { node.SetFree(c.Data, 2) }, "us-east")
@@ -185,8 +183,7 @@ func TestNobodyGetsInBeforeTheDiskWasLookedAt(t *testing.T) {
 	w.refused(w.client("us-east"))
 }
 
-// TestAnOrderFindsALinkThatWaitsForRoom: a repair is what may make room, so a link
-// that waits for it must rest at once when it is asked to.
+// A repair may free space, so it must be able to pause a link that is waiting for space.
 func TestAnOrderFindsALinkThatWaitsForRoom(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
@@ -196,7 +193,7 @@ func TestAnOrderFindsALinkThatWaitsForRoom(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	err := w.nodes["eu-west"].Rest(ctx, orders, func() error {
-		w.link("eu-west", func(l admin.Link) bool { return strings.Contains(l.Reason, "order") })
+		w.link("eu-west", func(l admin.Link) bool { return strings.Contains(l.Reason, "operation") })
 		return nil
 	})
 	if err != nil {
@@ -205,7 +202,7 @@ func TestAnOrderFindsALinkThatWaitsForRoom(t *testing.T) {
 	w.link("eu-west", func(l admin.Link) bool { return strings.Contains(l.Reason, "disk") })
 }
 
-// waits has openings wait for others for a minute, and be watched meanwhile.
+// longOpenWait makes recovery wait a minute for other regions, with a known admin port to observe it.
 func waits(t *testing.T) func(*configs.Config) {
 	return func(c *configs.Config) {
 		c.Broker.OpenWait = time.Minute
@@ -213,7 +210,7 @@ func waits(t *testing.T) func(*configs.Config) {
 	}
 }
 
-// opening waits until a region's opening waits for another. Of several brokers one does it.
+// awaitRecovering waits until the recovery of us-east's log is waiting for another region, on one of the brokers.
 func (w *world) opening(brokers ...geo.Region) {
 	w.t.Helper()
 	geotest.Await(w.t, startPatience, func(ctx context.Context) error {

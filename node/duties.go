@@ -11,23 +11,21 @@ import (
 	"geomq/node/status"
 )
 
-// duties lists what the node does for each CommitLog. Queues that a log gets while the
-// node runs are added; of those that the node has, buckets' logs alone are taken out.
+// workerSet holds the worker of each CommitLog. New queues are added at runtime. Only the logs of buckets are ever
+// removed.
 type duties struct {
-	mu    sync.Mutex // guards what follows
-	list  []*duty    // is replaced, never changed
+	mu    sync.Mutex // guards the fields below
+	list  []*duty    // copy on write
 	byID  map[geo.CommitLog]*duty
-	begin func(d *duty) // begins a duty; nil while none is done
+	begin func(d *duty) // starts a worker; nil while the set is stopped
 }
 
-// all are the duties so far.
 func (r *duties) all() []*duty {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.list
 }
 
-// logs are the handles of all.
 func (r *duties) logs() (handles []*logs.Log) {
 	for _, d := range r.all() {
 		handles = append(handles, d.Log)
@@ -35,7 +33,6 @@ func (r *duties) logs() (handles []*logs.Log) {
 	return handles
 }
 
-// shown are all, as a status shows them.
 func (r *duties) shown() (all []*status.Log) {
 	for _, d := range r.all() {
 		all = append(all, d.shown)
@@ -43,7 +40,6 @@ func (r *duties) shown() (all []*status.Log) {
 	return all
 }
 
-// queues are all, as queues of their logs.
 func (r *duties) queues() (all []*queues.Queue) {
 	for _, d := range r.all() {
 		all = append(all, d.queue)
@@ -51,7 +47,6 @@ func (r *duties) queues() (all []*queues.Queue) {
 	return all
 }
 
-// origins are all, as logs that this region may write.
 func (r *duties) origins() (all []*opening.Origin) {
 	for _, d := range r.all() {
 		all = append(all, d.origin)
@@ -59,7 +54,7 @@ func (r *duties) origins() (all []*opening.Origin) {
 	return all
 }
 
-// logOf is the handle of a CommitLog, nil where there is no duty for it.
+// logOf returns the log of a CommitLog's worker, or nil.
 func (r *duties) logOf(id geo.CommitLog) *logs.Log {
 	if d := r.of(id); d != nil {
 		return d.Log
@@ -67,15 +62,14 @@ func (r *duties) logOf(id geo.CommitLog) *logs.Log {
 	return nil
 }
 
-// of is the duty for a CommitLog, nil where there is none.
+// of returns the worker of a CommitLog, or nil.
 func (r *duties) of(id geo.CommitLog) *duty {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.byID[id]
 }
 
-// add takes in duties unless there are ones for the same CommitLogs, and begins them
-// where the others are being done.
+// add adds the workers whose CommitLogs have none yet, and starts them if the set is running.
 func (r *duties) add(more ...*duty) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -94,7 +88,7 @@ func (r *duties) add(more ...*duty) {
 	}
 }
 
-// drop has the node work no more on a log, and returns when it doesn't.
+// drop removes the worker of a log and waits for it to stop.
 func (r *duties) drop(id geo.CommitLog) {
 	r.mu.Lock()
 	d := r.byID[id]
@@ -107,7 +101,7 @@ func (r *duties) drop(id geo.CommitLog) {
 	}
 }
 
-// start begins all duties, and those that are added until stop.
+// start starts all workers, including those added later, until stop is called.
 func (r *duties) start(begin func(d *duty)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

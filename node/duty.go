@@ -19,9 +19,8 @@ import (
 	"geomq/node/unreplicated"
 )
 
-// duty is what a node does for one CommitLog: at its origin it opens the log and
-// seals it, elsewhere it pulls it. In a cluster only the node that leads the
-// log's stream does so.
+// worker handles one CommitLog. At the origin it recovers and seals the log, and elsewhere it replicates it. In a
+// cluster, it is active only on the leader of the log's stream.
 type duty struct {
 	*logs.Log
 	node   *Node
@@ -32,12 +31,12 @@ type duty struct {
 	unreplicated *unreplicated.Log
 	shown        *status.Log
 
-	over    context.Context // ends when the node is to work on the log no more
+	over    context.Context // cancelled when the worker is dropped
 	end     func()
 	running sync.WaitGroup
 }
 
-// problem says why the log could not be opened or does not go on, or nothing.
+// problem returns why the log is not open or is stalled, or "".
 func (d *duty) problem() string {
 	if why := d.node.gate.For(gate.Rival); why != "" && d.IsOwn() {
 		return why
@@ -45,7 +44,7 @@ func (d *duty) problem() string {
 	now := d.Now()
 	switch {
 	case now.Away != "":
-		return fmt.Sprintf("broker %s, which alone keeps it, is away: start it again", now.Away)
+		return fmt.Sprintf("its only copy is on broker %s, which is down: restart that broker", now.Away)
 	case now.Err != nil:
 		return now.Err.Error()
 	case d.copy.Mending() != "":
@@ -63,7 +62,7 @@ func (d *duty) problem() string {
 	return d.origin.Problem()
 }
 
-// run does what there is to do for the log until ctx ends.
+// run runs the worker until ctx is cancelled or the worker is dropped.
 func (d *duty) run(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -75,8 +74,7 @@ func (d *duty) run(ctx context.Context) {
 	d.fulfil(ctx)
 }
 
-// fulfil does the duty as an origin's or a replica's. A log that was open before, under a
-// broker that has been started again since, is opened again.
+// serve runs the log as an origin or a replica. It reopens the log after a broker restart.
 func (d *duty) fulfil(ctx context.Context) {
 	if d.IsOrigin() && !d.origin.Open(ctx) {
 		return
@@ -97,12 +95,12 @@ func (d *duty) fulfil(ctx context.Context) {
 	}
 }
 
-// originConfig is what the log's stream is to be.
+// originConfig returns the desired configuration of the log's stream.
 func (d *duty) originConfig() broker.LogConfig {
-	// Other brokers take a log without a fence for one that has been opened.
+	// Other brokers assume that an unfenced log has been recovered.
 	guarded := d.queue.Generation() > 0 || d.node.cfg.Broker.Clustered() && !d.ID.Control()
 	limits := d.Config
-	if now, named := d.node.logs.Named(d.ID.Log); named { // which may have changed
+	if now, named := d.node.logs.Named(d.ID.Log); named { // a reload may have changed the limits
 		limits = now
 	}
 	if _, delays := d.Config.Awaited(); delays {
@@ -119,8 +117,7 @@ func (d *duty) originConfig() broker.LogConfig {
 	}
 }
 
-// whileLeading waits until this node leads the log, works until it doesn't any
-// more or ctx ends, and returns.
+// whileLeading waits until this node leads the log, and then works until it loses leadership or ctx is cancelled.
 func (d *duty) whileLeading(ctx context.Context) {
 	for !d.writes(ctx) {
 		if !sleep.For(ctx, time.Second) {
@@ -146,7 +143,7 @@ func (d *duty) whileLeading(ctx context.Context) {
 	<-done
 }
 
-// work is what the node that leads the log does until ctx ends.
+// work runs the tasks of the log's leader until ctx is cancelled.
 func (d *duty) work(ctx context.Context) {
 	var beside sync.WaitGroup
 	defer beside.Wait()
@@ -168,18 +165,18 @@ func (d *duty) work(ctx context.Context) {
 	if err := d.queue.TakeOver(ctx); err != nil {
 		d.Logger.Error("could not take over a queue that was moved here", "error", err)
 	}
-	if d.node.cfg.Broker.Clustered() { // another broker may have written entries back since this one started
+	if d.node.cfg.Broker.Clustered() { // another broker may have restored entries since this one started
 		if err := d.Stored().RecallIDs(ctx); err != nil && ctx.Err() == nil {
-			d.Logger.Warn("producers' retries of what was written back into the log may be stored twice", "err", err)
+			d.Logger.Warn("could not load the IDs of restored messages; producer retries may create duplicates", "err", err)
 		}
 	}
 	d.origin.Seal(ctx)
 }
 
-// writes tells whether this node may do the log's work now.
+// writes reports whether this node may write the log now.
 func (d *duty) writes(ctx context.Context) bool { return d.node.lead.Writes(ctx, d.Log) }
 
-// interrupt takes note that the log's broker is being started again.
+// interrupt marks the log as closed while its broker restarts.
 func (d *duty) interrupt(why error) {
 	if d.IsOrigin() {
 		d.origin.Close()

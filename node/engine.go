@@ -12,18 +12,18 @@ import (
 )
 
 const (
-	// enginePause is how often the broker's engine is looked at.
+	// engineCheckInterval is how often the broker's storage engine is checked.
 	enginePause = time.Second
-	// restartPause parts two starts of a broker that does not come up.
+	// restartDelay is the delay between attempts to start the broker.
 	restartPause = 5 * time.Second
-	// roomPatience is how long a broker that failed waits for room on its disk.
+	// freeSpaceTimeout is how long a failed broker waits for free disk space.
 	roomPatience = time.Minute
 )
 
-// fulfil does the node's duties until ctx ends. When the broker's engine fails,
-// they end, the broker is started again, and they begin anew.
+// runWorkers runs the workers and storage-dependent components until ctx is cancelled. If the storage engine fails, it
+// stops them, restarts the broker and starts them again.
 func (n *Node) fulfil(ctx context.Context) {
-	n.disk.Tell(n.gate) // before producers are let in anywhere
+	n.disk.Tell(n.gate) // before any log accepts publishes
 	for n.rivals.AwaitAlone(ctx) {
 		working, stop := context.WithCancel(ctx)
 		var group sync.WaitGroup
@@ -35,7 +35,7 @@ func (n *Node) fulfil(ctx context.Context) {
 			})
 		})
 		group.Go(func() { n.lead.Run(working) })
-		for _, region := range append(n.cfg.Parties(), n.places.Gone()...) { // what those decided still counts
+		for _, region := range append(n.cfg.Parties(), n.places.Gone()...) { // decisions of removed regions still apply
 			group.Go(func() { n.newFollower(region).Run(working) })
 		}
 		group.Go(func() { n.views.Run(working) })
@@ -59,8 +59,8 @@ func (n *Node) fulfil(ctx context.Context) {
 	}
 }
 
-// awaitFailure returns why the broker's engine refuses writes, or why another process of
-// this node is to have the logs; nil when ctx has ended.
+// awaitFailure blocks until the broker must restart and returns the reason, for example that its engine rejects writes
+// or a duplicate node has taken over. It returns nil when ctx is cancelled.
 func (n *Node) awaitFailure(ctx context.Context) error {
 	for {
 		if err := n.rivals.AwaitOutdone(ctx, enginePause); err != nil || ctx.Err() != nil {
@@ -76,10 +76,10 @@ func (n *Node) awaitFailure(ctx context.Context) error {
 	}
 }
 
-// restartBroker starts the broker again until its engine takes writes. Producers
-// are kept out until the logs have been opened anew.
+// restartBroker restarts the broker until its engine accepts writes. Publishes stay blocked until the logs are
+// reopened.
 func (n *Node) restartBroker(ctx context.Context, why error) {
-	n.log.Error("the broker has to be started again", "error", why)
+	n.log.Error("restarting the broker", "error", why)
 	if n.gate.For(gate.Rival) == "" {
 		n.events.Record(control.Record{Kind: control.EngineFailing, Key: string(control.EngineFailing) + "/" + n.cfg.Node, Text: why.Error()})
 	}
@@ -97,16 +97,15 @@ func (n *Node) restartBroker(ctx context.Context, why error) {
 		if err == nil || ctx.Err() != nil {
 			return
 		}
-		n.log.Error("the broker does not start, trying again", "error", err)
+		n.log.Error("could not start the broker, retrying", "error", err)
 		if !sleep.For(ctx, restartPause) {
 			return
 		}
 	}
 }
 
-// awaitRoom waits while the disk is full, as a new engine would fail like the old
-// one; not for ever, since an engine that has shut itself down can't be read
-// either. It is false when ctx has ended.
+// awaitFreeSpace waits while the disk is full, because a new engine would fail too. The wait is bounded, because a
+// failed engine cannot serve reads either. It returns false if ctx is cancelled.
 func (n *Node) awaitRoom(ctx context.Context) bool {
 	for began := time.Now(); ; {
 		if n.disk.Tell(n.gate); n.disk.Refusal() == "" || time.Since(began) > roomPatience {

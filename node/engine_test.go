@@ -14,8 +14,8 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// smallFiles lets no file of this process grow beyond size bytes: to the servers,
-// a disk that fails a write. The result takes that back.
+// limitFileSize makes this process's writes fail beyond size bytes per file, like a failing disk. The returned function
+// lifts the limit.
 func smallFiles(t *testing.T, size uint64) (free func()) {
 	t.Helper()
 	signal.Ignore(syscall.SIGXFSZ)
@@ -36,9 +36,8 @@ func smallFiles(t *testing.T, size uint64) (free func()) {
 	return free
 }
 
-// TestAnEngineThatRefusesWritesIsStartedAgain: its duties end and begin anew,
-// producers get in again, offsets go on behind what was acknowledged, and the
-// links of both sides go on.
+// A broker whose engine rejects writes is restarted. Its workers restart, publishes resume after the last acknowledged
+// offset, and links resume in both directions.
 func TestAnEngineThatRefusesWritesIsStartedAgain(t *testing.T) {
 	if sidebyside.Apart(t) {
 		return
@@ -65,7 +64,7 @@ func TestAnEngineThatRefusesWritesIsStartedAgain(t *testing.T) {
 	}
 	free()
 	if acked == 0 || acked == 100 {
-		t.Fatalf("the disk failed behind %d messages", acked)
+		t.Fatalf("the disk failed after %d messages", acked)
 	}
 	next := w.taken(js)
 	if next <= acked || w.nodes["us-east"].Broker().ServerID() == server {
@@ -81,9 +80,8 @@ func TestAnEngineThatRefusesWritesIsStartedAgain(t *testing.T) {
 	}
 }
 
-// TestAnInterruptedFirstOpeningIsNoLostTail: a log that was never open has nothing
-// to lose. Its first opening, broken off while it waited for a region that was
-// down, must not look like a log whose tail is lost.
+// A log that was never open has no tail to lose, even if its first recovery was interrupted while it waited for another
+// region.
 func TestAnInterruptedFirstOpeningIsNoLostTail(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, waits(t), "us-east", "eu-west")
@@ -95,7 +93,7 @@ func TestAnInterruptedFirstOpeningIsNoLostTail(t *testing.T) {
 	w.start("us-east") // waits for eu-west
 	first := w.nodes["us-east"]
 	w.opening("us-east")
-	<-time.After(600 * time.Millisecond) // two looks at the logs' ends
+	<-time.After(600 * time.Millisecond) // two checkpoint intervals
 	w.stops["us-east"]()
 	select {
 	case <-first.Ready():

@@ -9,7 +9,7 @@ import (
 	"geomq/node/logs"
 )
 
-// entryNode is a node as who carries out orders about entries wants to know it.
+// entryNode adapts a Node for package entries.
 type entryNode struct{ node *Node }
 
 func (e entryNode) Logs() []*logs.Log            { return e.node.duties.logs() }

@@ -22,8 +22,7 @@ func texts(found []events.Event) (all []string) {
 	return all
 }
 
-// TestACursorGoesOnAtAnotherNode: two nodes learn of the same events in another
-// order; who changes from one to the other misses none and gets none twice.
+// Two nodes receive the same events in different orders. A client that switches between them sees every event once.
 func TestACursorGoesOnAtAnotherNode(t *testing.T) {
 	one, two := events.NewRecent(100), events.NewRecent(100)
 	for o := geo.Offset(1); o <= 3; o++ {
@@ -45,12 +44,12 @@ func TestACursorGoesOnAtAnotherNode(t *testing.T) {
 	}
 	got, _, more = two.After(again, 5)
 	if fmt.Sprint(texts(got)) != "[eu-west 2 eu-west 3 eu-west 4 us-east 3 us-east 4]" || more {
-		t.Errorf("the other node goes on with %v, more: %v", texts(got), more)
+		t.Errorf("the other node continues with %v, more: %v", texts(got), more)
 	}
 }
 
-// TestEventsComeByTime though a node reads one region's control log after the other's when it
-// begins. A clock that was set back changes nothing within a region.
+// Events are sorted by time, although a starting node reads the control logs one after another. Within a region, log
+// order overrides a clock that moved back.
 func TestEventsComeByTime(t *testing.T) {
 	b := events.NewRecent(100)
 	for region, at := range map[geo.Region][]int64{"us-east": {1, 4, 2, 6}, "eu-west": {3, 5}} {

@@ -24,7 +24,7 @@ import (
 	"geomq/node/logs"
 )
 
-// disks are what tests say of data folders.
+// disks holds the simulated disk usage by data directory.
 var disks sync.Map
 
 func init() {
@@ -37,25 +37,24 @@ func init() {
 	}
 }
 
-// SetFree has the node's disk be free to so many percent, from the next look on.
+// SetFree sets the free percentage that the next disk check reports.
 func SetFree(folder string, percent uint64) {
 	disks.Store(folder, disk.Usage{Free: percent << 30, Total: 100 << 30})
 }
 
-// Broker is the node's, for what only a broken one would do.
+// Broker returns the node's broker, so that tests can simulate damage.
 func (n *Node) Broker() *broker.Broker { return n.broker }
 
-// Orders gives orders as the admin API does.
+// Backend returns the implementation of the node's admin API.
 func (n *Node) Orders() Backend { return n.backend() }
 
-// Backend is what a node's admin API asks.
+// Backend implements the admin API.
 type Backend = backend
 
-// Decide has the node know of a decision about a region.
+// Decide injects a decision about a region.
 func (n *Node) Decide(s states.Standing) { n.decisions.Take(s) }
 
-// RecordQueues has a log of the region spread in another way, and dies before anything
-// comes of it.
+// RecordQueues records a new queue layout without applying it, as if the node had crashed.
 func (n *Node) RecordQueues(ctx context.Context, log geo.LogName, s geo.Spread) error {
 	now, _ := n.queues.Known(log, n.cfg.Region)
 	next := now.Next(s)
@@ -63,7 +62,7 @@ func (n *Node) RecordQueues(ctx context.Context, log geo.LogName, s geo.Spread) 
 	return err
 }
 
-// Rest runs work while the log's link rests.
+// WithLinkPaused runs work while the log's link is paused.
 func (n *Node) Rest(ctx context.Context, id geo.CommitLog, work func() error) error {
 	for _, d := range n.duties.all() {
 		if d.ID == id {
@@ -76,7 +75,7 @@ func (n *Node) Rest(ctx context.Context, id geo.CommitLog, work func() error) er
 // Event writes a record into the region's control log.
 func (n *Node) Event(r control.Record) { n.events.Record(r) }
 
-// Learn reads a control log as its writer does, and returns how many keys it has.
+// CountControlKeys reads a control log as its writer does, and returns the number of keys.
 func (n *Node) Learn(ctx context.Context, region geo.Region) (int, error) {
 	held, err := n.store.Lookup(ctx, geo.ControlLog(region))
 	if err != nil {
@@ -110,7 +109,7 @@ func (n *Node) Keep(ctx context.Context, log geo.CommitLog, e entry.Entry) error
 	return n.records.Ledger.Put(ctx, ledger.Record{Log: log, Entry: e, Found: n.cfg.Region, Reason: "a test keeps it", At: time.Now()})
 }
 
-// PublishAgain publishes an entry of the ledger and does not take note of it.
+// PublishAgain republishes a ledger entry without marking it as republished.
 func (n *Node) PublishAgain(ctx context.Context, id string) (admin.Republished, error) {
 	record, err := n.records.Ledger.Show(ctx, id)
 	if err != nil {
@@ -123,7 +122,7 @@ func (n *Node) PublishAgain(ctx context.Context, id string) (admin.Republished, 
 	return n.ledger.PublishAgain(ctx, log, &record)
 }
 
-// Held are the entries of a log, without when this node stored them.
+// Held returns the entries of a log without their local storage times.
 func (n *Node) Held(ctx context.Context, id geo.CommitLog) (all []entry.Entry, err error) {
 	held, err := n.store.Lookup(ctx, id)
 	if err != nil {
@@ -144,8 +143,8 @@ func (n *Node) Held(ctx context.Context, id geo.CommitLog) (all []entry.Entry, e
 	return all, nil
 }
 
-// Promised is the first offset at which a new epoch of an own log could begin if
-// its tail was lost now; 0 while it has no note.
+// NextEpochStart returns the first offset at which a new epoch of an own log could start if its tail were lost now, or
+// 0 without a checkpoint.
 func (n *Node) Promised(id geo.CommitLog) geo.Offset {
 	note, ok := n.folder.Notes.Note(id.Stream())
 	if !ok {
@@ -154,19 +153,19 @@ func (n *Node) Promised(id geo.CommitLog) geo.Offset {
 	return note.Ceiling + ends.Margin + 1
 }
 
-// Replica is what a link writes to.
+// Replica returns the replica that a link writes to.
 func (n *Node) Replica(ctx context.Context, id geo.CommitLog) (mirror.Replica, error) {
 	return n.store.Open(ctx, id)
 }
 
-// Whole tells whether it is written down that no entry in the middle of a replica is
-// missing, and else why one may be.
+// TailSafe reports whether a replica is recorded as having no holes, and otherwise why it may have one.
 func (n *Node) Whole(id geo.CommitLog) (bool, string) { return n.folder.Mark.TailSafe(id.Stream()) }
 
-// Forget drops what is kept beside a replica, as the first step of making it anew.
+// Forget drops a replica's metadata, which is the first step of a rebuild.
 func (n *Node) Forget(ctx context.Context, id geo.CommitLog) error { return n.records.Forget(ctx, id) }
 
-// HalfPause begins to pause a group's consumer: its members wait, and the broker has heard of nothing.
+// HalfPause interrupts the pausing of a group's consumer, so that its members are blocked but the broker was not
+// notified.
 func (n *Node) HalfPause(id geo.CommitLog, group string) error {
 	log, err := n.broker.Lookup(context.Background(), id)
 	if err != nil {
@@ -175,18 +174,18 @@ func (n *Node) HalfPause(id geo.CommitLog, group string) error {
 	over, cancel := context.WithCancel(context.Background())
 	cancel()
 	if err := log.PauseConsumer(over, group); !errors.Is(err, context.Canceled) {
-		return fmt.Errorf("the broker has heard of it: %w", err)
+		return fmt.Errorf("the broker was notified: %w", err)
 	}
 	return nil
 }
 
-// Master is who is master of the region, as far as this node knows.
+// Master returns the region's master as known to this node.
 func (n *Node) Master() geo.Region { return geo.Region(n.master.Master()) }
 
-// LinkPassword is that of the deployment's links.
+// LinkPassword returns the password of the deployment's links.
 func (n *Node) LinkPassword() string { return broker.LinkPassword(n.secret()) }
 
-// LinkPasswordOf is what a link shows whose node has a gossip key.
+// LinkPasswordOf returns the link password that is derived from a gossip key.
 func LinkPasswordOf(key configs.GossipKey) string {
 	all, err := secrets(&configs.Config{Gossip: configs.Gossip{Key: key}})
 	if err != nil {

@@ -22,13 +22,13 @@ import (
 	"geomq/geotest"
 )
 
-// buyer is a plain client who fetches for a group.
+// fetcher is a plain client that fetches for a group.
 type buyer struct {
 	t    testing.TB
 	conn *nats.Conn
 }
 
-// buys returns when the region's node brings entries.
+// newFetcher waits until the region's node serves fetches.
 func (w *world) buys(region geo.Region) buyer {
 	w.t.Helper()
 	b := buyer{w.t, w.client(region).Conn()}
@@ -51,7 +51,7 @@ func (b buyer) asks(name, request string) *nats.Subscription {
 	return inbox
 }
 
-// takes returns the entries that come, and the last answer.
+// receive returns the delivered messages and the final reply.
 func (b buyer) takes(inbox *nats.Subscription) (entries []*nats.Msg, told group.Fetched) {
 	b.t.Helper()
 	for {
@@ -69,7 +69,7 @@ func (b buyer) takes(inbox *nats.Subscription) (entries []*nats.Msg, told group.
 	}
 }
 
-// gets acknowledges them, too.
+// receiveAndAck is like receive, but also acknowledges the messages.
 func (b buyer) gets(inbox *nats.Subscription) (got []string, told group.Fetched) {
 	b.t.Helper()
 	entries, told := b.takes(inbox)
@@ -92,7 +92,7 @@ func (b buyer) publishes(totals ...int) {
 	}
 }
 
-// TestEntriesAreFetchedByACondition by a client who knows nothing of geomq. What doesn't meet it is done.
+// A plain client fetches with a filter. Messages that do not match count as acknowledged.
 func TestEntriesAreFetchedByACondition(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east")
@@ -103,14 +103,14 @@ func TestEntriesAreFetchedByACondition(t *testing.T) {
 	b.publishes(1, 9, 2, 8, 3)
 	got, told := b.gets(b.asks("BILLING", `{"batch":10,"filter":"total > 5"}`))
 	if want := []string{"orders.created.9 x", "orders.created.8 x"}; !slices.Equal(got, want) || told != (group.Fetched{Entries: 2, Passed: 3}) {
-		t.Errorf("of five came %q, %+v", got, told)
+		t.Errorf("of five messages got %q, %+v", got, told)
 	}
 	w.knowsOf("us-east", "ORDERS@us-east", func(p admin.GroupPart) bool { return p.Floor == 5 })
 
 	waits := b.asks("BILLING", `{"batch":10,"filter":"total > 5","expires":"20s"}`)
 	b.publishes(4, 7)
 	if got, told = b.gets(waits); !slices.Equal(got, []string{"orders.created.7 x"}) {
-		t.Errorf("who waits gets %q, %+v", got, told)
+		t.Errorf("a waiting request got %q, %+v", got, told)
 	}
 
 	gone := b.asks("BILLING", `{"expires":"20s"}`)
@@ -119,14 +119,14 @@ func TestEntriesAreFetchedByACondition(t *testing.T) {
 	}
 	b.publishes(6)
 	if got, told = b.gets(b.asks("BILLING", `{"expires":"20s"}`)); !slices.Equal(got, []string{"orders.created.6 x"}) {
-		t.Errorf("after somebody who has gone comes %q, %+v", got, told)
+		t.Errorf("after an abandoned request got %q, %+v", got, told)
 	}
 	if got, told = b.gets(b.asks("BILLING", `{"expires":"0s"}`)); len(got) > 0 || told != (group.Fetched{}) {
-		t.Errorf("where there is nothing comes %q, %+v", got, told)
+		t.Errorf("with an empty backlog got %q, %+v", got, told)
 	}
 
 	for _, c := range [][3]string{
-		{"BILLING", `{"filter":"total >"}`, "the filter is wrong at character 8"}, {"BILLING", `{"btch":1}`, "unknown field"},
+		{"BILLING", `{"filter":"total >"}`, "invalid filter at character 8"}, {"BILLING", `{"btch":1}`, "unknown field"},
 		{"NOBODY", "{}", "there is no group NOBODY"},
 	} {
 		if got, told = b.gets(b.asks(c[0], c[1])); len(got) > 0 || !strings.Contains(told.Error, c[2]) {
@@ -135,7 +135,7 @@ func TestEntriesAreFetchedByACondition(t *testing.T) {
 	}
 }
 
-// TestAConditionGoesThroughEverything that is there, until the request expires.
+// A filtered fetch scans the whole backlog until the request expires.
 func TestAConditionGoesThroughEverything(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east")
@@ -159,12 +159,11 @@ func TestAConditionGoesThroughEverything(t *testing.T) {
 		t.Errorf("no request passed more than %d entries", most)
 	}
 	if !slices.Equal(got, []string{"orders.created.9 x"}) {
-		t.Errorf("behind it comes %q, %+v", got, told)
+		t.Errorf("after the backlog got %q, %+v", got, told)
 	}
 }
 
-// TestAMemberWithAConditionDies over an entry: somebody else gets it. One who asks for more than may be under
-// way gets that.
+// Messages of a crashed member are redelivered. A batch is capped at the group's in-flight limit.
 func TestAMemberWithAConditionDies(t *testing.T) {
 	t.Parallel()
 	const ackWait = time.Second
@@ -188,13 +187,13 @@ func TestAMemberWithAConditionDies(t *testing.T) {
 		const asks = `{"batch":1000,"filter":"total >= 10"}`
 		began := time.Now()
 		died, _ := b.takes(b.asks(c.group, asks))
-		// The ten that were passed over count as under way until the broker has read their acknowledgements.
+		// The ten skipped messages are in flight until the broker has processed their acknowledgements.
 		if len(died) < max(c.most-10, 1) || died[0].Subject != "orders.created.10" {
 			t.Fatalf("%s: %d came", c.group, len(died))
 		}
 		more, told := b.takes(b.asks(c.group, `{"batch":1000,"filter":"total >= 10","expires":"1ms"}`))
 		if n := len(died) + len(more); n > c.most && time.Since(began) < ackWait {
-			t.Errorf("%s: %d are under way, %+v", c.group, n, told)
+			t.Errorf("%s: %d are in flight, %+v", c.group, n, told)
 		}
 		geotest.Await(t, startPatience, func(context.Context) error {
 			got, told := b.gets(b.asks(c.group, asks))
@@ -206,12 +205,12 @@ func TestAMemberWithAConditionDies(t *testing.T) {
 	}
 	for i := 11; i < 120; i++ {
 		if got, told := b.gets(b.asks("LEDGER", `{"batch":10,"filter":"total >= 10"}`)); !slices.Equal(got, []string{fmt.Sprintf("orders.created.%d x", i)}) {
-			t.Fatalf("in strict order comes %q behind %d, %+v", got, i-1, told)
+			t.Fatalf("the ordered group got %q after %d, %+v", got, i-1, told)
 		}
 	}
 }
 
-// TestAConditionHoldsInAnotherRegion, which has headers in another form.
+// Filters also work on a replica, which stores headers differently.
 func TestAConditionHoldsInAnotherRegion(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, threeRegions...)
@@ -249,7 +248,7 @@ func TestAConditionHoldsInAnotherRegion(t *testing.T) {
 	}
 }
 
-// TestEntriesAreFetchedFromThreeBrokers through each of them, also when the one is gone that leads the log.
+// Fetches work through each of three brokers, also after the leader stops.
 func TestEntriesAreFetchedFromThreeBrokers(t *testing.T) {
 	t.Parallel()
 	w, brokers := newCluster(t)
@@ -285,7 +284,7 @@ func TestEntriesAreFetchedFromThreeBrokers(t *testing.T) {
 	}
 }
 
-// TestATeamFetchesWhatItMayRead, and no more of a group than that.
+// A team fetches only from the logs that it may read.
 func TestATeamFetchesWhatItMayRead(t *testing.T) {
 	t.Parallel()
 	hash, err := bcrypt.GenerateFromPassword([]byte("secret"), bcrypt.MinCost)

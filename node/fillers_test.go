@@ -9,9 +9,9 @@ import (
 	"geomq/mirror"
 )
 
-// TestASessionBreaksOffWhileItMakesHoles: what it had sent lands when the next one
-// has begun, which must not take it for entries that a power cut brought back. It
-// would wait for entries that nobody shows, and break off in its turn.
+// A session is cancelled while it creates holes, and its last writes land after the next session has started. That
+// session must not mistake them for entries restored by a power cut, or it would wait for unreadable entries and fail
+// too.
 func TestASessionBreaksOffWhileItMakesHoles(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
@@ -20,7 +20,7 @@ func TestASessionBreaksOffWhileItMakesHoles(t *testing.T) {
 	n := w.nodes["eu-west"]
 	err := n.Rest(t.Context(), orders, func() error {
 		for range 3 {
-			next, err := n.Replica(t.Context(), orders) // it begins before the holes come
+			next, err := n.Replica(t.Context(), orders) // opened before the holes land
 			if err == nil {
 				last, err = breakOff(t.Context(), n)
 			}
@@ -45,8 +45,7 @@ type replicas interface {
 	Replica(context.Context, geo.CommitLog) (mirror.Replica, error)
 }
 
-// breakOff makes holes behind the end, is stopped in the middle of it, and returns
-// where the replica ends then.
+// interruptSkip starts creating holes after the end, cancels midway, and returns the replica's last offset.
 func breakOff(ctx context.Context, n replicas) (geo.Offset, error) {
 	replica, err := n.Replica(ctx, orders)
 	if err != nil {
@@ -67,7 +66,7 @@ func breakOff(ctx context.Context, n replicas) (geo.Offset, error) {
 	skipped := make(chan struct{})
 	go func() {
 		defer close(skipped)
-		_ = appender.Skip(working, before.Last+1_000_000) // broken off
+		_ = appender.Skip(working, before.Last+1_000_000) // cancelled
 	}()
 	now := before
 	for err == nil && now.Last <= before.Last+100 {

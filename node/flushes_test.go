@@ -8,8 +8,8 @@ import (
 	"geomq/node/logs"
 )
 
-// TestEachLogSaysForItselfWhetherItIsFlushed: what notes and other regions are told decides
-// what is taken for lost after a power cut. Several brokers flush all or nothing.
+// The flush policy in checkpoints and heartbeats determines what counts as lost after a power cut. It is per log,
+// except that a cluster flushes all logs or none.
 func TestEachLogSaysForItselfWhetherItIsFlushed(t *testing.T) {
 	orders, clicks := configs.Log{Name: "ORDERS", Flush: configs.FlushSync}, configs.Log{Name: "CLICKS", Flush: configs.FlushAsync}
 	for _, c := range []struct {

@@ -16,7 +16,7 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// image stops a region, keeps an image of its disk, and starts it again.
+// image stops a region, copies its data directory and restarts it.
 func (w *world) image(region geo.Region) (image string) {
 	w.t.Helper()
 	w.stops[region]()
@@ -43,7 +43,7 @@ func (w *world) knows(region geo.Region, deletions uint64) {
 	})
 }
 
-// streams waits until a region's link streams; a new epoch's holes take their time.
+// awaitStreaming waits until a region's link is streaming. Creating the holes of a new epoch takes a while.
 func (w *world) streams(region geo.Region) {
 	w.t.Helper()
 	geotest.Await(w.t, time.Minute, func(context.Context) error {
@@ -58,9 +58,8 @@ func (w *world) streams(region geo.Region) {
 
 func one(o geo.Offset) geo.Range { return geo.Range{First: o, Last: o} }
 
-// TestAnOriginThatForgotADeletion: an image from before a deletion, with the end that
-// the log still has, is put back. What was deleted does not come back, and the next
-// deletion is another one than that which was forgotten.
+// An origin is restored from an image that predates a deletion but has the same last offset. The deleted entries stay
+// deleted, and the next deletion gets a new number.
 func TestAnOriginThatForgotADeletion(t *testing.T) {
 	sidebyside.Long(t)
 	w := newWorld(t, waits(t), "us-east", "eu-west", "ap-south")
@@ -80,9 +79,9 @@ func TestAnOriginThatForgotADeletion(t *testing.T) {
 	ordered(t, 2)(w.delete(one(7), one(100)))
 	ordered(t, 1)(w.delete(one(50)))
 	w.knows("eu-west", 3)
-	w.stops["ap-south"]() // it may know of more
+	w.stops["ap-south"]() // it may know of more deletions
 	w.stops["us-east"]()
-	// The marks beside it know nothing of that, as with an image of a whole device.
+	// The shutdown marker does not reveal the restore, as with an image of the whole device.
 	if err := errors.Join(os.RemoveAll(stored), os.Rename(stored+"-old", stored)); err != nil {
 		t.Fatal(err)
 	}
@@ -91,7 +90,7 @@ func TestAnOriginThatForgotADeletion(t *testing.T) {
 	w.await("us-east")
 	w.wants(w.same("us-east", "eu-west"), upTo(99, 3, 7, 50))
 	if l := w.log("us-east"); len(l.Epochs) != 2 {
-		t.Errorf("an older disk goes on in epochs %s", l.Epochs)
+		t.Errorf("an older disk continues in epochs %s", l.Epochs)
 	}
 	w.streams("eu-west")
 	if _, err := w.delete(one(60)); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "ap-south") {
@@ -111,8 +110,7 @@ func TestAnOriginThatForgotADeletion(t *testing.T) {
 	}
 }
 
-// TestARegionThatWasSilentKnowsOfADeletion: the origin has opened without it, and
-// learns of the deletion from it when it is back. Nothing of it halts.
+// The origin opens without an unreachable region, and learns of a deletion from it when it returns. No link halts.
 func TestARegionThatWasSilentKnowsOfADeletion(t *testing.T) {
 	sidebyside.Long(t)
 	w := newWorld(t, waits(t), "us-east", "eu-west")
@@ -130,7 +128,7 @@ func TestARegionThatWasSilentKnowsOfADeletion(t *testing.T) {
 	if _, err := w.delete(one(9)); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "eu-west") {
 		t.Errorf("eu-west may know of other deletions: %v", err)
 	}
-	// The doubt outlives a restart, which is an orderly one.
+	// The unconfirmed state survives a clean restart.
 	w.stops["us-east"]()
 	w.start("us-east")
 	w.await("us-east")
@@ -147,16 +145,15 @@ func TestARegionThatWasSilentKnowsOfADeletion(t *testing.T) {
 	w.knows("eu-west", 2)
 	w.streams("eu-west")
 	w.wants(w.same("us-east", "eu-west"), upTo(20, 7, 9))
-	// The control log had records that only eu-west knew: they are no entries.
+	// Control records that only eu-west had do not go to the ledger.
 	w.holds("eu-west", "GEOMQ@us-east", w.ends("us-east", "GEOMQ@us-east"))
 	if found := w.ledger("eu-west"); len(found) > 0 {
 		t.Errorf("the ledger has %v", found)
 	}
 }
 
-// TestDeletionsThatContradictEachOther: what a region has recorded removed another
-// entry than stands in the log. That is told, the link halts, neither side's records or
-// entries are touched until somebody decides, and a repair ends it.
+// A region's deletion record does not match the origin's entry. The conflict is reported and the link halts. Neither
+// side is modified until an operator repairs the replica.
 func TestDeletionsThatContradictEachOther(t *testing.T) {
 	sidebyside.Long(t)
 	w := newWorld(t, waits(t), "us-east", "eu-west")

@@ -22,7 +22,7 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// through is a client with default reconnects at a gateway, which may have yet to start.
+// dialGateway connects a reconnecting client to a gateway, which may still be starting.
 func through(t *testing.T, gateway string) (*nats.Conn, jetstream.JetStream) {
 	t.Helper()
 	nc, err := nats.Connect("nats://"+gateway, nats.MaxReconnects(-1), nats.RetryOnFailedConnect(true))
@@ -37,7 +37,7 @@ func through(t *testing.T, gateway string) (*nats.Conn, jetstream.JetStream) {
 	return nc, js
 }
 
-// acknowledged tries until a publish is acknowledged, for patience at most.
+// awaitAck retries a publish until it is acknowledged or timeout has passed.
 func acknowledged(t *testing.T, js jetstream.JetStream, patience time.Duration) (took time.Duration) {
 	t.Helper()
 	began := time.Now()
@@ -83,7 +83,7 @@ func TestANodesGatewayTakesClientsToItsBrokerAndIsInItsMetrics(t *testing.T) {
 	})
 }
 
-// brokerProcesses are a region of three brokers as processes, a gateway in each.
+// brokerProcesses starts a region of three broker processes, each with a gateway.
 func brokerProcesses(t *testing.T, adjust ...func(*configs.Config)) (processes map[string]*geotest.Process, cfgs map[string]*configs.Config) {
 	t.Helper()
 	sidebyside.Deploy(t, 3)
@@ -122,8 +122,8 @@ func brokerProcesses(t *testing.T, adjust ...func(*configs.Config)) (processes m
 	return processes, cfgs
 }
 
-// Three brokers, a gateway in each and one alone: a client goes on when all brokers are killed at
-// once and start again, and when the one it is at is killed.
+// With three brokers, embedded gateways and a standalone one, a client survives the simultaneous kill of all brokers
+// and the kill of its own.
 func TestClientsOfGatewaysOutliveTheirBrokers(t *testing.T) {
 	t.Parallel()
 	sidebyside.SkipInShort(t)
@@ -136,7 +136,7 @@ func TestClientsOfGatewaysOutliveTheirBrokers(t *testing.T) {
 	nc, js := through(t, alone)
 	acknowledged(t, js, startPatience)
 	dieTogether(t, processes, cfgs, js)
-	for _, cfg := range cfgs { // of three brokers one may die, not of two
+	for _, cfg := range cfgs { // all three must be ready before one may fail
 		client, err := admin.NewClient(cfg.Listen.Admin)
 		if err != nil {
 			t.Fatal(err)
@@ -159,8 +159,8 @@ func TestClientsOfGatewaysOutliveTheirBrokers(t *testing.T) {
 	acknowledged(t, beside, 40*time.Second)
 }
 
-// dieTogether kills all brokers of a region while they take messages, and starts them again. What
-// was acknowledged is there then, at its offset.
+// killAndRestartAll kills all brokers under load and restarts them. Every acknowledged message must be at its offset
+// afterwards.
 func dieTogether(t *testing.T, processes map[string]*geotest.Process, cfgs map[string]*configs.Config, js jetstream.JetStream) {
 	t.Helper()
 	var sent []jetstream.PubAckFuture
@@ -188,16 +188,16 @@ func dieTogether(t *testing.T, processes map[string]*geotest.Process, cfgs map[s
 	for name, cfg := range cfgs {
 		processes[name] = geotest.Start(t, "server", "-c", cfg.Data+"/geomq.yaml")
 	}
-	t.Logf("all brokers were killed behind %d acks; the next one came after %s", len(ids), acknowledged(t, js, startPatience))
+	t.Logf("all brokers were killed after %d acks; the next one came after %s", len(ids), acknowledged(t, js, startPatience))
 	var s jetstream.Stream
-	geotest.Await(t, startPatience, func(ctx context.Context) (err error) { // what is asked during an election stays unanswered
+	geotest.Await(t, startPatience, func(ctx context.Context) (err error) { // requests during an election get no reply
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 		defer cancel()
 		s, err = js.Stream(ctx, "ORDERS@us-east")
 		return err
 	})
 	for offset, id := range ids {
-		geotest.Await(t, startPatience, func(ctx context.Context) error { // whoever is asked may have yet to catch up
+		geotest.Await(t, startPatience, func(ctx context.Context) error { // the responding broker may still be catching up
 			ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 			defer cancel()
 			m, err := s.GetMsg(ctx, offset)

@@ -21,11 +21,9 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// TestTheNumberOfQueuesChanges takes a log from one queue to three, to two by a header,
-// and back to one while it is written. In both regions a reader of all queues gets each key's
-// entries in the order of publishing, and nothing is lost. An order whose node dies is
-// carried out by the next start; a configuration that says another number undoes nothing,
-// and is told of.
+// A log goes from one queue to three, to two keyed by a header, and back to one, under load. In both regions, readers
+// get every message in order per key. An operation that a crash interrupts completes at the next start. A configuration
+// with a different count is reported but not applied.
 func TestTheNumberOfQueuesChanges(t *testing.T) {
 	sidebyside.RunInShort(t)
 	t.Parallel()
@@ -58,12 +56,12 @@ func TestTheNumberOfQueuesChanges(t *testing.T) {
 	w.stops["us-east"]()
 	w.start("us-east")
 	w.await("us-east")
-	if said := fmt.Sprintf("%+v", w.nodes["us-east"].Orders().Local().Logs); strings.Count(said, "write queues: 4 and key: {token: 3} there") != 1 {
-		t.Errorf("a configuration that says one queue is told of with %s", said)
+	if said := fmt.Sprintf("%+v", w.nodes["us-east"].Orders().Local().Logs); strings.Count(said, "set queues: 4 and key: {token: 3} there") != 1 {
+		t.Errorf("the configuration mismatch is reported as %s", said)
 	}
 	writer = w.write("orders", "us-east")
 	writer.more(100)
-	w.holds("eu-west", "ORDERS-3@us-east", 2) // which it heard of from the node that is back
+	w.holds("eu-west", "ORDERS-3@us-east", 2) // announced by the restarted node
 	change(1, "")
 	published = append(published, writer.stop()...)
 	for _, r := range append(readers, w.follow("us-east", "ORDERS"), w.follow("eu-west", "ORDERS")) {
@@ -80,7 +78,7 @@ func TestTheNumberOfQueuesChanges(t *testing.T) {
 		}
 	}
 	w.standing("us-east", geostates.Up, "us-east")
-	drain := admin.DrainRegionOrder{Region: "us-east"} // which doesn't wait for queues that are closed for good
+	drain := admin.DrainRegionOrder{Region: "us-east"} // must not wait for permanently closed queues
 	ctx, cancel := context.WithTimeout(t.Context(), startPatience)
 	defer cancel()
 	if _, err := w.nodes["us-east"].Orders().DrainRegion(ctx, drain, silent); err != nil {
@@ -88,20 +86,19 @@ func TestTheNumberOfQueuesChanges(t *testing.T) {
 	}
 }
 
-// writer publishes ascending numbers under ten keys, each when the one before was
-// acknowledged or refused, and leaves the machine time for what is tried meanwhile.
+// writer publishes ascending numbers under ten keys, one at a time and paced to leave CPU for the test.
 type writer struct {
 	t     testing.TB
 	ended chan struct{}
 	done  chan struct{}
 
-	mu    sync.Mutex // guards what follows
+	mu    sync.Mutex // guards the fields below
 	acked []int
 	last  time.Time     // of the last acknowledgement
-	wait  time.Duration // the longest between two
+	wait  time.Duration // longest gap between acknowledgements
 }
 
-// writers have their numbers from the time, so that those of a later one are higher.
+// write starts a writer. Numbers start at the current time, so a later writer's are higher.
 func (w *world) write(topic string, regions ...geo.Region) *writer {
 	one := &writer{t: w.t, ended: make(chan struct{}), done: make(chan struct{})}
 	var clients []jetstream.JetStream
@@ -153,7 +150,7 @@ func (w *writer) count() int {
 	return len(w.acked)
 }
 
-// more returns when n more are acknowledged.
+// more waits for n more acknowledgements.
 func (w *writer) more(n int) {
 	w.t.Helper()
 	enough := w.count() + n
@@ -165,22 +162,22 @@ func (w *writer) more(n int) {
 	})
 }
 
-// stop returns what was acknowledged.
+// stop stops the writer and returns the acknowledged numbers.
 func (w *writer) stop() []int {
 	close(w.ended)
 	<-w.done
 	return w.acked
 }
 
-// reader follows what us-east writes of a log.
+// reader follows us-east's part of a log.
 type reader struct {
 	t  testing.TB
 	at geo.Region
 
-	mu   sync.Mutex     // guards what follows
-	seen map[int]int    // at which place
-	keys map[int]string // and under which subject
-	from map[int]string // out of what
+	mu   sync.Mutex     // guards the fields below
+	seen map[int]int    // arrival position by number
+	keys map[int]string // subject by number
+	from map[int]string // stream and offset by number
 }
 
 func (w *world) follow(at geo.Region, log geo.LogName) *reader {
@@ -194,7 +191,7 @@ func (w *world) follow(at geo.Region, log geo.LogName) *reader {
 	go func() {
 		defer close(done)
 		err := client.ErrNoLog
-		for errors.Is(err, client.ErrNoLog) && ctx.Err() == nil { // a replica may yet have to come
+		for errors.Is(err, client.ErrNoLog) && ctx.Err() == nil { // the replica may not exist yet
 			err = client.Follow(ctx, cfg, func(one client.Received) error {
 				r.mu.Lock()
 				defer r.mu.Unlock()
@@ -220,8 +217,7 @@ func (r *reader) began(context.Context) error {
 	return nil
 }
 
-// await returns when the reader has got all of these, which were acknowledged one after the
-// other: those of a key in that order.
+// await waits until the reader has all the numbers, and checks their order per key.
 func (r *reader) await(numbers []int) {
 	r.t.Helper()
 	geotest.Await(r.t, startPatience, func(context.Context) error {

@@ -18,7 +18,7 @@ type groupOperations interface {
 	admin.GroupAdopter
 }
 
-// groupRegions are regions as consumer groups want to know them.
+// groupRegions provides the state of regions to consumer groups.
 type groupRegions struct{ node *Node }
 
 func (r groupRegions) Standings() (states.Table, <-chan struct{}) { return r.node.regions.Standings() }
@@ -60,7 +60,7 @@ func (n groupCatalog) isGroup(stream, name string) bool {
 	return g.Consumes(log.Topics) || n.dead.Retries(&log, g) != nil
 }
 
-// groupWriter are the orders that consumer groups need.
+// groupWriter provides the log operations that consumer groups need.
 type groupWriter struct{ node *Node }
 
 func (o groupWriter) Open(log *logs.Log) error {

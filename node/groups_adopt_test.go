@@ -54,7 +54,7 @@ func ackExcept(t testing.TB, c jetstream.Consumer, n int, rejected ...uint64) {
 	}
 }
 
-// adopt executes the order, and retries until the regions know each other.
+// adopt runs the operation, retrying until the regions have discovered each other.
 func (w *world) adopt(at geo.Region, order admin.AdoptGroupOrder) (outcome admin.Outcome, err error) {
 	w.t.Helper()
 	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
@@ -165,7 +165,7 @@ func TestAdoptGroup(t *testing.T) {
 			t.Errorf("status still suggests %q", hints)
 		}
 	})
-	t.Run("replaced, by an order to another region", func(t *testing.T) {
+	t.Run("replaced, by an operation in another region", func(t *testing.T) {
 		t.Parallel()
 		w := w.in(t)
 		if _, err := w.adopt("eu-west", admin.AdoptGroupOrder{Name: "audit"}); err != nil {
@@ -194,7 +194,7 @@ func TestAdoptGroup(t *testing.T) {
 	})
 }
 
-// in returns the world for use in a subtest that neither starts nor stops nodes.
+// in returns the deployment for use in a subtest that neither starts nor stops nodes.
 func (w *world) in(t *testing.T) *world {
 	sub := *w
 	sub.t = t

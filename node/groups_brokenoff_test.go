@@ -14,8 +14,8 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// TestDeploymentsMakeNoDeadLetters: a member is told to end while it works, more often than
-// an entry is delivered at most. The entry isn't given up, and one that fails still is.
+// A member is shut down while processing a message, more often than MaxDeliver. The message is not dead-lettered, but
+// one that fails still is.
 func TestDeploymentsMakeNoDeadLetters(t *testing.T) {
 	sidebyside.Long(t)
 	w := newWorld(t, nil, "us-east", "eu-west")
@@ -33,7 +33,7 @@ func TestDeploymentsMakeNoDeadLetters(t *testing.T) {
 			return do(ctx, deploy)
 		})
 		if !begun {
-			t.Fatal("nobody gets the entry any more")
+			t.Fatal("the message is no longer delivered")
 		}
 	}
 	for range 4 {

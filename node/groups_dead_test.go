@@ -18,8 +18,8 @@ import (
 	"geomq/geotest"
 )
 
-// TestLargeDeadLetters: a group gives up an entry that is as large as one may be, one whose
-// subject and body leave no room for the headers of a dead letter, and a small one behind them.
+// A group dead-letters a message of the maximum size, one that leaves no space for the dead-letter headers, and a small
+// one after them.
 func TestLargeDeadLetters(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
@@ -38,7 +38,7 @@ func TestLargeDeadLetters(t *testing.T) {
 		}
 	}
 	if _, err := js.Publish(t.Context(), "orders.larger", bytes.Repeat([]byte("x"), largest+1)); err == nil {
-		t.Error("a larger one is taken")
+		t.Error("an oversized message was accepted")
 	}
 	c, err := js.Consumer(t.Context(), "ORDERS@us-east", "BILLING")
 	if err != nil {
@@ -82,7 +82,7 @@ func TestLargeDeadLetters(t *testing.T) {
 	}
 }
 
-// TestTheNewestDeadLettersAreListed, whichever region gave them up.
+// The listing has the newest dead letters of all regions.
 func TestTheNewestDeadLettersAreListed(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
@@ -90,7 +90,7 @@ func TestTheNewestDeadLettersAreListed(t *testing.T) {
 		t.Fatal(err)
 	}
 	newest := func(ctx context.Context, limit int) (from []string) {
-		letters, _ := w.nodes["us-east"].Orders().DeadLetters(ctx, "BILLING", limit) // then none
+		letters, _ := w.nodes["us-east"].Orders().DeadLetters(ctx, "BILLING", limit) // an error yields an empty list
 		for _, l := range letters {
 			from = append(from, l.From)
 		}
@@ -110,7 +110,7 @@ func TestTheNewestDeadLettersAreListed(t *testing.T) {
 			if m, err := c.Next(jetstream.FetchMaxWait(200 * time.Millisecond)); err == nil {
 				_ = m.Nak()
 			}
-			return fmt.Errorf("%s has not given its entry up", region)
+			return fmt.Errorf("%s has not dead-lettered its message", region)
 		})
 	}
 	if got, want := newest(t.Context(), 2), []string{"ORDERS@us-east/1", "ORDERS@eu-west/2"}; !slices.Equal(got, want) {

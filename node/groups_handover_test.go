@@ -13,8 +13,7 @@ import (
 	"geomq/geotest"
 )
 
-// TestADrainedRegionMayBeStoppedAtOnce: its stand-in has the turns of consumer groups by then, and
-// knows what members finished a moment before.
+// After a drain, the failover region already has the group assignments and the latest acknowledgements.
 func TestADrainedRegionMayBeStoppedAtOnce(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")

@@ -15,8 +15,7 @@ import (
 	"geomq/geotest"
 )
 
-// TestAGroupGoesOnWhereAnotherRegionIs: where each region works on every entry, one takes
-// over the position of another. The third keeps its own.
+// In a group of scope everywhere, one region takes over the position of another. The third keeps its own.
 func TestAGroupGoesOnWhereAnotherRegionIs(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, threeRegions...)
@@ -28,7 +27,7 @@ func TestAGroupGoesOnWhereAnotherRegionIs(t *testing.T) {
 	leave := w.join("eu-west", "CACHES", did)
 	geotest.Await(t, 20*time.Second, func(context.Context) error {
 		if n := did.count(); n != 60 {
-			return fmt.Errorf("eu-west has worked on %d", n)
+			return fmt.Errorf("eu-west has processed %d", n)
 		}
 		return nil
 	})
@@ -37,9 +36,9 @@ func TestAGroupGoesOnWhereAnotherRegionIs(t *testing.T) {
 		order := admin.ResetGroupOrder{Name: "CACHES", Log: "ORDERS@us-east", Region: "us-east", Like: "eu-west", DryRun: dry}
 		return w.nodes["ap-south"].Orders().ResetGroup(t.Context(), order, func(admin.Step) {})
 	}
-	geotest.Await(t, 20*time.Second, func(context.Context) error { // until ap-south knows how far eu-west is
+	geotest.Await(t, 20*time.Second, func(context.Context) error { // until ap-south knows the position of eu-west
 		plan, err := reset(true)
-		if want := "group CACHES: ORDERS@us-east/us-east goes from offset 1 to 61"; err != nil || plan.Text != want {
+		if want := "group CACHES: ORDERS@us-east/us-east moves from offset 1 to 61"; err != nil || plan.Text != want {
 			return fmt.Errorf("a dry run says %q, %v", plan.Text, err)
 		}
 		return nil
@@ -61,14 +60,14 @@ func TestAGroupGoesOnWhereAnotherRegionIs(t *testing.T) {
 			}
 			got := slices.Sorted(slices.Values(did.done[fmt.Sprintf("ORDERS@us-east/%d", o)]))
 			if !slices.Equal(got, want) {
-				return fmt.Errorf("%d was worked on in %v, not in %v", o, got, want)
+				return fmt.Errorf("%d was processed in %v, not in %v", o, got, want)
 			}
 		}
 		return nil
 	})
 }
 
-// awaitFloor waits until a region knows that one is done with a log up to an offset.
+// awaitCommitted waits until region at sees the given committed offset for a region and log.
 func (w *world) awaitFloor(at geo.Region, log string, region geo.Region, floor geo.Offset) {
 	w.t.Helper()
 	geotest.Await(w.t, 20*time.Second, func(ctx context.Context) error {
@@ -85,7 +84,7 @@ func (w *world) awaitFloor(at geo.Region, log string, region geo.Region, floor g
 	})
 }
 
-// TestAnEntryComesAgainAfterItsBackOff: later each time, and others meanwhile.
+// Redeliveries follow the backoff schedule, and other messages are delivered meanwhile.
 func TestAnEntryComesAgainAfterItsBackOff(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east")
@@ -102,14 +101,14 @@ func TestAnEntryComesAgainAfterItsBackOff(t *testing.T) {
 	for len(given) <= len(backoff) {
 		m, err := c.Next(jetstream.FetchMaxWait(20 * time.Second))
 		if err != nil {
-			t.Fatalf("behind delivery %d: %v", len(given), err)
+			t.Fatalf("after delivery %d: %v", len(given), err)
 		}
 		meta, err := m.Metadata()
 		if err != nil {
 			t.Fatal(err)
 		}
 		if meta.Sequence.Stream == 1 {
-			given = append(given, time.Now()) // a member that never says that it is done
+			given = append(given, time.Now()) // never acknowledged
 			continue
 		}
 		if others++; m.DoubleAck(t.Context()) != nil {
@@ -121,7 +120,7 @@ func TestAnEntryComesAgainAfterItsBackOff(t *testing.T) {
 	}
 	for n, want := range backoff {
 		if waited := given[n+1].Sub(given[n]); waited < want*9/10 || waited > want+10*time.Second {
-			t.Errorf("delivery %d came %s behind the one before, not %s", n+2, waited, want)
+			t.Errorf("delivery %d came %s after the previous one, want %s", n+2, waited, want)
 		}
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"geomq/geotest"
 )
 
-// TestSlowAnEntryOfNobodyKeepsNoGroup: the only member in us-east dies over an entry. The
-// members in eu-west get it, and all that follow.
+// The only member in us-east crashes with a message in flight. The members in eu-west get that message and all later
+// ones.
 func TestSlowAnEntryOfNobodyKeepsNoGroup(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
@@ -36,8 +36,8 @@ func TestSlowAnEntryOfNobodyKeepsNoGroup(t *testing.T) {
 	did.check(t, []geo.Region{"us-east"}, 10, 1)
 }
 
-// TestSlowAMemberWorksLongOnAnOldEntry: the only member in us-east takes an entry that has waited for
-// longer than the ack wait, and is silent for most of it. The members in eu-west get nothing meanwhile.
+// The only member in us-east fetches a message that is older than the ack wait, and holds it for most of the ack wait.
+// The members in eu-west get nothing meanwhile.
 func TestSlowAMemberWorksLongOnAnOldEntry(t *testing.T) {
 	t.Parallel()
 	const ackWait = 40 * time.Second
@@ -52,6 +52,6 @@ func TestSlowAMemberWorksLongOnAnOldEntry(t *testing.T) {
 	w.join("eu-west", "BILLING", did)
 	time.Sleep(ackWait - 5*time.Second)
 	if did.count() != 1 {
-		t.Errorf("the work has left a member that is at it: %v", did.done)
+		t.Errorf("the log was reassigned while a member was processing: %v", did.done)
 	}
 }

@@ -21,15 +21,15 @@ import (
 	"geomq/geotest"
 )
 
-// clerk works on numbered messages, and writes down in which order.
+// orderRecorder processes numbered messages and records their order.
 type clerk struct {
 	mu     sync.Mutex
 	worked []int
-	rests  int // the message that is not done before it goes on
+	rests  int // this message blocks until resume is closed
 	goesOn chan struct{}
 }
 
-// employs has a member in a region work on a log until the test ends.
+// startMember runs a member on a log in a region until the test ends.
 func (c *clerk) employs(w *world, region geo.Region, stream string) {
 	w.t.Helper()
 	var consumer jetstream.Consumer
@@ -42,7 +42,7 @@ func (c *clerk) employs(w *world, region geo.Region, stream string) {
 	w.t.Cleanup(func() { cancel(); working.Wait() })
 	working.Go(func() {
 		worksOn(ctx, consumer, func(m jetstream.Msg) {
-			n, _ := strconv.Atoi(string(m.Data())) // the test's own
+			n, _ := strconv.Atoi(string(m.Data())) // the test publishes only numbers
 			if n == c.rests {
 				select {
 				case <-c.goesOn:
@@ -58,7 +58,7 @@ func (c *clerk) employs(w *world, region geo.Region, stream string) {
 	})
 }
 
-// through waits until so many messages are done, in their order.
+// awaitInOrder waits until last messages are processed, and checks their order.
 func (c *clerk) through(t *testing.T, last int) {
 	t.Helper()
 	geotest.Await(t, startPatience, func(context.Context) error {
@@ -72,7 +72,7 @@ func (c *clerk) through(t *testing.T, last int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.worked) != last || !slices.IsSorted(c.worked) {
-		t.Fatalf("%d were to be worked on in their order, and were so in this: %v", last, c.worked)
+		t.Fatalf("want %d messages in order, got %v", last, c.worked)
 	}
 }
 
@@ -83,8 +83,7 @@ func numbers(first, last int) (all []string) {
 	return all
 }
 
-// TestStrictOrderThroughALossAndBack: a producer goes on in eu-west when us-east is lost, and at home when it is
-// back. Each time there is something left of before.
+// A producer fails over to eu-west and back to us-east, each time leaving a backlog. An ordered group keeps the order.
 func TestStrictOrderThroughALossAndBack(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
@@ -116,7 +115,7 @@ func TestStrictOrderThroughALossAndBack(t *testing.T) {
 	c.through(t, 80)
 }
 
-// TestStrictOrderNeedsAKey: entries of one customer would be in several queues.
+// Without a key, related messages would be spread over several queues.
 func TestStrictOrderNeedsAKey(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, func(c *configs.Config) { c.Logs[0].Queues = 2 }, "us-east")
@@ -126,7 +125,7 @@ func TestStrictOrderNeedsAKey(t *testing.T) {
 	}
 }
 
-// Who changes a group and forgets that it is ordered reads so in the plan.
+// The plan warns if an update would turn off a group's ordering.
 func TestThePlanSaysThatStrictOrderEnds(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east")
@@ -137,7 +136,7 @@ func TestThePlanSaysThatStrictOrderEnds(t *testing.T) {
 	for _, order.Ordered = range []bool{true, false} {
 		order.DryRun = true
 		outcome, err := w.nodes["us-east"].Orders().CreateGroup(t.Context(), order, silent)
-		if err != nil || strings.Contains(outcome.Text, "strict order ends") == order.Ordered {
+		if err != nil || strings.Contains(outcome.Text, "no longer ordered") == order.Ordered {
 			t.Errorf("ordered: %t: %s, %v", order.Ordered, outcome.Text, err)
 		}
 	}

@@ -18,7 +18,7 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// chores are what members worked on: where each message stood, by its body.
+// processedBodies records the positions of the processed messages, by body.
 type chores struct {
 	mu   sync.Mutex
 	done map[string][]string
@@ -30,20 +30,20 @@ func (m *chores) note(body, place string) {
 	m.done[body] = append(m.done[body], place)
 }
 
-// await waits until n messages are worked on.
+// await waits until n messages are processed.
 func (m *chores) await(t *testing.T, n int) {
 	t.Helper()
 	geotest.Await(t, time.Minute, func(context.Context) error {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		if len(m.done) < n {
-			return fmt.Errorf("%d of %d messages are worked on", len(m.done), n)
+			return fmt.Errorf("%d of %d messages are processed", len(m.done), n)
 		}
 		return nil
 	})
 }
 
-// each names messages by their ids, which are their bodies, too.
+// makeIDs returns a series of message IDs, which also serve as bodies.
 func each(prefix string, from, to, step int) (ids []string) {
 	for i := from; i <= to; i += step {
 		ids = append(ids, fmt.Sprintf("%s%d", prefix, i))
@@ -62,8 +62,7 @@ func (w *world) send(region geo.Region, ids []string) {
 	}
 }
 
-// employ has a member in a region work on one log until the test ends, but for what it
-// leaves lying.
+// startMember runs a member on one log until the test ends. It does not acknowledge the message whose body is skip.
 func (w *world) employ(region geo.Region, stream string, did *chores, leaves string) {
 	w.t.Helper()
 	js := w.client(region)
@@ -85,8 +84,9 @@ func (w *world) employ(region geo.Region, stream string, did *chores, leaves str
 	})
 }
 
-// worksOn gives a member all that comes until ctx ends, by one subscription. What came too late for a fetch would be
-// under way for all of AckWait; so would what an iterator drops, which asks twice after a late heartbeat.
+// consumeUntilDone passes messages to work over one subscription until ctx is cancelled. A message that missed a fetch
+// would stay in flight for the whole AckWait, and so would one dropped by an iterator, which pulls twice after a late
+// heartbeat.
 func worksOn(ctx context.Context, c jetstream.Consumer, work func(jetstream.Msg)) {
 	for ctx.Err() == nil {
 		all, err := c.Consume(work, jetstream.PullMaxMessages(20), jetstream.PullExpiry(2*time.Second))
@@ -101,10 +101,9 @@ func worksOn(ctx context.Context, c jetstream.Consumer, work func(jetstream.Msg)
 	}
 }
 
-// TestAGroupWorksOncePerKey: producers sent again in eu-west what us-east had taken before
-// it was lost: some of it eu-west has, some comes with us-east's return. What eu-west has
-// finished is left out in both cases, what is only under way there is not, nor is another
-// message under the same id.
+// Producers retry in eu-west the messages that us-east stored before it failed. eu-west has some of the originals, and
+// gets the rest when us-east returns. In both cases the group skips the duplicates of acknowledged messages. It does
+// not skip those still in flight, or a different message with the same ID.
 func TestAGroupWorksOncePerKey(t *testing.T) {
 	sidebyside.Long(t)
 	w := newWorld(t, nil, "us-east", "eu-west")
@@ -114,7 +113,7 @@ func TestAGroupWorksOncePerKey(t *testing.T) {
 	}
 	w.send("us-east", each("known", 1, 90, 1))
 	w.holds("eu-west", "ORDERS@us-east", 90)
-	w.free("eu-west", 8) // it takes no more of other regions
+	w.free("eu-west", 8) // pauses replication
 	w.link("eu-west", func(l admin.Link) bool { return l.State == admin.LinkWaiting })
 	w.send("us-east", each("late", 1, 60, 1))
 	w.stops["us-east"]()
@@ -128,7 +127,7 @@ func TestAGroupWorksOncePerKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.employ("eu-west", "ORDERS@eu-west", did, "known4")
-	did.await(t, len(again)) // all but the one that is left lying, and another
+	did.await(t, len(again)) // all except the unacknowledged one, plus the one with the reused ID
 	w.knowsOf("eu-west", "ORDERS@eu-west", func(p admin.GroupPart) bool { return uint64(p.Floor)+p.Above == uint64(len(again)) })
 
 	w.nodes["eu-west"].Decide(decided.Standing{Region: "us-east", State: decided.Down, Term: 1, StandIn: "eu-west"})
@@ -145,16 +144,16 @@ func TestAGroupWorksOncePerKey(t *testing.T) {
 	w.knowsOf("us-east", "ORDERS@us-east", func(p admin.GroupPart) bool { return p.Repeats == 59 && p.Floor == 150 && p.Region == "us-east" })
 	w.send("us-east", each("new", 1, 10, 1))
 	did.await(t, 90+60+1+10)
-	w.awaitEvent("us-east", "eu-west", "leaves out 30 entries of ORDERS@us-east")
+	w.awaitEvent("us-east", "eu-west", "skips 30 entries of ORDERS@us-east")
 	did.mu.Lock()
 	for id, places := range did.done {
 		if len(places) != 1 {
-			t.Errorf("%s was worked on at %v", id, places)
+			t.Errorf("%s was processed at %v", id, places)
 		}
 	}
 	clear(did.done)
 	did.mu.Unlock()
-	// An order has the group work on everything again, on what it left out, too.
+	// A reset redelivers everything, including the skipped duplicates.
 	order := admin.ResetGroupOrder{Name: "BILLING", Log: "ORDERS@us-east", Beginning: true}
 	if _, err := w.nodes["us-east"].Orders().ResetGroup(t.Context(), order, func(admin.Step) {}); err != nil {
 		t.Fatal(err)
@@ -162,7 +161,7 @@ func TestAGroupWorksOncePerKey(t *testing.T) {
 	did.await(t, 90+60+10)
 }
 
-// knowsOf waits until a region knows the group's work on a log as it should be.
+// awaitPart waits until a region's view of the group on a log satisfies wanted.
 func (w *world) knowsOf(region geo.Region, log string, wanted func(admin.GroupPart) bool) {
 	w.t.Helper()
 	geotest.Await(w.t, time.Minute, func(ctx context.Context) error {

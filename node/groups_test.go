@@ -24,7 +24,7 @@ import (
 
 var threeRegions = []geo.Region{"us-east", "eu-west", "ap-south"}
 
-// work is what members did: where each entry was worked on.
+// work records the regions in which each message was processed.
 type work struct {
 	mu   sync.Mutex
 	done map[string][]geo.Region // by "stream/offset"
@@ -36,8 +36,7 @@ func (w *work) count() int {
 	return len(w.done)
 }
 
-// check says of each entry up to last of each log by how many regions it must have been
-// worked on.
+// check checks that every offset up to last in each log was processed the given number of times.
 func (w *work) check(t *testing.T, logs []geo.Region, last, times int) {
 	t.Helper()
 	w.mu.Lock()
@@ -48,7 +47,7 @@ func (w *work) check(t *testing.T, logs []geo.Region, last, times int) {
 			key := fmt.Sprintf("ORDERS@%s/%d", origin, o)
 			if got := w.done[key]; len(got) != times {
 				if wrong++; wrong < 10 {
-					t.Errorf("%s was worked on in %v", key, got)
+					t.Errorf("%s was processed in %v", key, got)
 				}
 			}
 		}
@@ -58,8 +57,7 @@ func (w *work) check(t *testing.T, logs []geo.Region, last, times int) {
 	}
 }
 
-// join has a region take part in a group until the result is called: one member per log,
-// as any client of NATS does it.
+// join runs one plain NATS member per log in a region until leave is called.
 func (w *world) join(region geo.Region, name string, did *work) (leave func()) {
 	w.t.Helper()
 	js := w.client(region)
@@ -99,15 +97,14 @@ func (w *world) join(region geo.Region, name string, did *work) (leave func()) {
 	return leave
 }
 
-// soon gives up a question that gets no answer, so that it is asked again: what a cluster is asked
-// while it elects a leader stays unanswered.
+// withShortTimeout limits a request so that it can be retried. A cluster does not reply during an election.
 func soon(ctx context.Context, ask func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	return ask(ctx)
 }
 
-// acked asks again when no answer came: the broker that owed it may have died behind the ack.
+// acked acknowledges a message with retries, because the broker may die before it confirms.
 func acked(ctx context.Context, m jetstream.Msg) bool {
 	for range 3 {
 		if m.DoubleAck(ctx) == nil {
@@ -117,8 +114,7 @@ func acked(ctx context.Context, m jetstream.Msg) bool {
 	return false
 }
 
-// halfDone has a member of a region take n entries of its log, do every second one, and
-// die over the others.
+// ackHalf fetches n messages of a region's log, acknowledges every second one and abandons the rest.
 func (w *world) halfDone(region geo.Region, name string, did *work, n int) {
 	w.t.Helper()
 	stream := "ORDERS@" + string(region)
@@ -147,8 +143,7 @@ func (w *world) halfDone(region geo.Region, name string, did *work, n int) {
 	}
 }
 
-// sell publishes n messages, each until it is acknowledged: a region may have no master for
-// a moment.
+// publishOrders publishes n messages, retrying each because the region may briefly have no master.
 func (w *world) sell(region geo.Region, n int) {
 	w.t.Helper()
 	js := w.client(region)
@@ -186,7 +181,7 @@ func (w *world) create(region geo.Region, order admin.CreateGroupOrder) (err err
 	}
 	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
 		if _, err = w.nodes[region].Orders().CreateGroup(ctx, order, func(admin.Step) {}); errors.Is(err, admin.ErrNotReady) {
-			return err // the group is recorded, and gets its consumers when the machine has time
+			return err // the group is recorded, but its consumers do not exist yet
 		}
 		return nil
 	})
@@ -219,7 +214,7 @@ func TestAGroupWorksOnceOrEverywhere(t *testing.T) {
 		}
 		everywhere.mu.Unlock()
 		if once.count() < 3*n || each < 9*n {
-			return fmt.Errorf("%d are worked on once, %d everywhere", once.count(), each)
+			return fmt.Errorf("%d are processed once, %d everywhere", once.count(), each)
 		}
 		return nil
 	})
@@ -227,10 +222,10 @@ func TestAGroupWorksOnceOrEverywhere(t *testing.T) {
 	everywhere.check(t, threeRegions, n, 3)
 	for key, regions := range once.done {
 		if origin := geo.Region(key[len("ORDERS@") : len(key)-len(key[slices.Index([]byte(key), '/'):])]); regions[0] != origin {
-			t.Errorf("%s was worked on in %v", key, regions)
+			t.Errorf("%s was processed in %v", key, regions)
 		}
 	}
-	// Every region knows how far all are.
+	// Every region knows all positions.
 	geotest.Await(t, 10*time.Second, func(ctx context.Context) error {
 		for _, region := range threeRegions {
 			all, err := w.nodes[region].Orders().Groups(ctx)
@@ -262,8 +257,7 @@ func TestAGroupWorksOnceOrEverywhere(t *testing.T) {
 	}
 }
 
-// TestAnotherRegionTakesOver: us-east is lost under way; its stand-in goes on where it
-// was, and gives the work back.
+// us-east fails with messages in flight. The failover region resumes at its position, and later hands the log back.
 func TestAnotherRegionTakesOver(t *testing.T) {
 	sidebyside.RunInShort(t)
 	t.Parallel()
@@ -306,7 +300,7 @@ func TestAnotherRegionTakesOver(t *testing.T) {
 		}
 		return nil
 	})
-	t.Logf("the stand-in was through after %s", time.Since(lost))
+	t.Logf("the failover region finished after %s", time.Since(lost))
 	did.check(t, []geo.Region{"us-east"}, 1000, 1)
 
 	w.start("us-east")
@@ -334,12 +328,12 @@ func TestAnotherRegionTakesOver(t *testing.T) {
 	did.check(t, []geo.Region{"us-east"}, 1300, 1)
 	for o := 1001; o <= 1300; o++ {
 		if at := did.done[fmt.Sprintf("ORDERS@us-east/%d", o)]; at[0] != "us-east" {
-			t.Fatalf("%d was worked on in %v after us-east came home", o, at)
+			t.Fatalf("%d was processed in %v after the failback", o, at)
 		}
 	}
 }
 
-// TestAGroupIsReset: by offset, by the origin's time, in replicas too.
+// A group can be reset by offset or by origin time, also through a replica.
 func TestAGroupIsReset(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
@@ -361,7 +355,7 @@ func TestAGroupIsReset(t *testing.T) {
 		t.Helper()
 		geotest.Await(t, 15*time.Second, func(context.Context) error {
 			if got := times(o); got != n {
-				return fmt.Errorf("%d was worked on %d times, not %d", o, got, n)
+				return fmt.Errorf("%d was processed %d times, not %d", o, got, n)
 			}
 			return nil
 		})
@@ -377,15 +371,15 @@ func TestAGroupIsReset(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	geotest.Await(t, 10*time.Second, func(context.Context) error { // until eu-west knows of the group, and how far us-east is
+	geotest.Await(t, 10*time.Second, func(context.Context) error { // until eu-west knows the group and the position of us-east
 		if plan, err := try(admin.ResetGroupOrder{Time: &between, DryRun: true}); err != nil || plan.Entries != 100 {
-			return fmt.Errorf("a dry run tells of %d entries, %v", plan.Entries, err)
+			return fmt.Errorf("a dry run reports %d messages, %v", plan.Entries, err)
 		}
 		return nil
 	})
-	for _, region := range []geo.Region{"begining", "us-east"} { // a slip, and what a group of scope once can't have
+	for _, region := range []geo.Region{"begining", "us-east"} { // a typo, and a region, which scope once does not allow
 		if _, err := try(admin.ResetGroupOrder{Like: region}); !errors.Is(err, admin.ErrBadRequest) {
-			t.Errorf("to go on as %s: %v", region, err)
+			t.Errorf("reset to the position of %s: %v", region, err)
 		}
 	}
 	reset(admin.ResetGroupOrder{Time: &between})
@@ -394,7 +388,7 @@ func TestAGroupIsReset(t *testing.T) {
 	reset(admin.ResetGroupOrder{Log: "ORDERS@us-east", Offset: 291})
 	await(291, 3)
 	await(300, 3)
-	// A consumer that somebody deletes comes back, and goes on where it was known to be.
+	// A deleted consumer is recreated at its last known position.
 	geotest.Await(t, 10*time.Second, func(ctx context.Context) error {
 		all, err := w.nodes["eu-west"].Orders().Groups(ctx)
 		for _, part := range all[0].Parts {
@@ -411,24 +405,23 @@ func TestAGroupIsReset(t *testing.T) {
 	await(310, 1)
 	for o, want := range map[int]int{1: 1, 200: 1, 201: 2, 290: 2, 291: 3, 300: 3, 301: 1} {
 		if got := times(o); got != want {
-			t.Errorf("%d was worked on %d times, not %d", o, got, want)
+			t.Errorf("%d was processed %d times, not %d", o, got, want)
 		}
 	}
-	// What is no entry is not counted.
+	// Holes are not counted.
 	if _, err := w.delete(geo.Range{First: 303, Last: 306}); err != nil {
 		t.Fatal(err)
 	}
 	geotest.Await(t, time.Minute, func(context.Context) error {
 		plan, err := try(admin.ResetGroupOrder{Log: "ORDERS@us-east", Offset: 301, DryRun: true})
 		if err != nil || plan.Entries != 6 {
-			return fmt.Errorf("a dry run tells of %d entries, not 6, %v", plan.Entries, err)
+			return fmt.Errorf("a dry run reports %d messages, want 6, %v", plan.Entries, err)
 		}
 		return nil
 	})
 }
 
-// TestDeadLetters: what members can't do is kept with its cause, known everywhere, and
-// comes back when it is told to.
+// A message that members fail on is dead-lettered with its cause, is visible in all regions, and can be republished.
 func TestDeadLetters(t *testing.T) {
 	sidebyside.RunInShort(t)
 	t.Parallel()
@@ -437,7 +430,7 @@ func TestDeadLetters(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := w.create("us-east", admin.CreateGroupOrder{Name: "MOURNERS", Topic: "dead-letters.>", Scope: group.Once, MaxDeliver: 2}); !errors.Is(err, admin.ErrRefused) {
-		t.Errorf("dead letters may be given up: %v", err)
+		t.Errorf("a group on dead letters may dead-letter: %v", err)
 	}
 	w.sell("us-east", 10)
 	c, err := w.client("us-east").Consumer(t.Context(), "ORDERS@us-east", "BILLING")
@@ -502,7 +495,7 @@ func TestDeadLetters(t *testing.T) {
 	mu.Lock()
 	sick = false
 	mu.Unlock()
-	// Letters stay where no group gives up any more.
+	// Dead letters remain after the group's delivery limit is removed.
 	if err := w.create("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: time.Second}); err != nil {
 		t.Fatal(err)
 	}
@@ -530,8 +523,8 @@ func TestDeadLetters(t *testing.T) {
 	}
 }
 
-// takeDeadLetters has a group made: the log for them is made while us-east's brokers run, and is
-// kept as the log is from which they come.
+// createDeadLetterLog creates a group, which adds a dead-letter log at runtime with the same placement as its source
+// log.
 func (w *world) takeDeadLetters(brokers []geo.Region, queue string) {
 	w.t.Helper()
 	if err := w.create("eu-west", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 5, AckWait: 5 * time.Second}); err != nil {
@@ -547,7 +540,7 @@ func (w *world) takeDeadLetters(brokers []geo.Region, queue string) {
 	}
 }
 
-// TestAGroupInARegionOfThreeBrokers: the broker that leads the log dies under way.
+// The log's leader stops while the group is consuming.
 func TestAGroupInARegionOfThreeBrokers(t *testing.T) {
 	t.Parallel()
 	w, brokers := newCluster(t)
@@ -571,7 +564,7 @@ func TestAGroupInARegionOfThreeBrokers(t *testing.T) {
 	}
 	awaitWork(300)
 	w.stops[leader]()
-	geotest.Await(t, time.Minute, func(ctx context.Context) error { // until another one leads
+	geotest.Await(t, time.Minute, func(ctx context.Context) error { // until a new leader is elected
 		return soon(ctx, func(ctx context.Context) error {
 			_, err := w.client(other).Publish(ctx, "orders.created.1", nil)
 			return err
@@ -590,7 +583,7 @@ func TestAGroupInARegionOfThreeBrokers(t *testing.T) {
 	})
 }
 
-// TestManyGroupsBeginAtOnce: each new one had to wait a quarter of a second for all before it.
+// The startup delays of many new groups must not add up.
 func TestManyGroupsBeginAtOnce(t *testing.T) {
 	t.Parallel()
 	const groups = 60
@@ -624,11 +617,11 @@ func TestManyGroupsBeginAtOnce(t *testing.T) {
 		})
 		return time.Since(made)
 	}
-	one := begin(0, 1, startPatience) // says how busy this machine is
+	one := begin(0, 1, startPatience) // the baseline for this machine
 	begin(1, groups, max(groups*time.Second/8, 20*one))
 }
 
-// TestAGroupOnSeveralQueues: each queue has the group's consumer, and a position.
+// Each queue has its own consumer and position.
 func TestAGroupOnSeveralQueues(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, func(c *configs.Config) { c.Logs[0].Queues = 2 }, "us-east", "eu-west")
@@ -675,8 +668,7 @@ func TestAGroupOnSeveralQueues(t *testing.T) {
 	})
 }
 
-// TestAGroupIsMadeWhileARegionIsLost: its log for dead letters opens later, and the order
-// says so and does not wait for it.
+// The dead-letter log cannot open while a region is down. The operation reports that instead of waiting.
 func TestAGroupIsMadeWhileARegionIsLost(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, quickFailover, "us-east", "eu-west", "ap-south")
@@ -690,18 +682,17 @@ func TestAGroupIsMadeWhileARegionIsLost(t *testing.T) {
 	began := time.Now()
 	order := admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 2, AckWait: time.Minute, MaxAckPending: 100}
 	_, err := w.nodes["us-east"].Orders().CreateGroup(t.Context(), order, func(s admin.Step) {
-		if strings.HasPrefix(s.Name, "have a log") {
+		if strings.HasPrefix(s.Name, "create the dead-letter log") {
 			last = s
 		}
 	})
-	if err != nil || last.Done != 0 || !strings.Contains(last.Note, "ORDERS-DLQ in us-east waits for ap-south, until ") {
+	if err != nil || last.Done != 0 || !strings.Contains(last.Note, "ORDERS-DLQ in us-east is waiting for ap-south, until ") {
 		t.Errorf("%v, after %v: %+v", err, time.Since(began), last)
 	}
 	t.Log(time.Since(began), last.Note)
 }
 
-// TestMembersWaitNoLongerThanTheirConsumer: a busy broker takes so long over pausing a consumer, or letting it go
-// on, that this is broken off half way.
+// Members are unblocked if pausing or resuming their consumer times out halfway.
 func TestMembersWaitNoLongerThanTheirConsumer(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east")
@@ -730,8 +721,7 @@ func TestMembersWaitNoLongerThanTheirConsumer(t *testing.T) {
 	did.check(t, []geo.Region{"us-east"}, 10, 1)
 }
 
-// TestAGroupStandsStillUntilItsMembersRegionIsBack: clients went home to us-east before its work
-// did. Whoever asks is told.
+// The clients fail back to us-east before the assignment does. The status reports the stalled group.
 func TestAGroupStandsStillUntilItsMembersRegionIsBack(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, threeRegions...)
@@ -748,7 +738,7 @@ func TestAGroupStandsStillUntilItsMembersRegionIsBack(t *testing.T) {
 		}
 		found := w.nodes["eu-west"].Orders().Local().Findings
 		for _, f := range found {
-			if f.Log == "ORDERS@us-east" && strings.Contains(f.Text, "BILLING stands still") {
+			if f.Log == "ORDERS@us-east" && strings.Contains(f.Text, "BILLING is stalled") {
 				return nil
 			}
 		}

@@ -60,7 +60,7 @@ func TestSlowOperatorFailsOverRegionWithoutMaster(t *testing.T) {
 	if _, err := w.nodes["eu-west-1"].Orders().Failover(t.Context(), admin.FailoverOrder{From: "us-east", To: "eu-west"}, func(admin.Step) {}); err != nil {
 		t.Fatal(err)
 	}
-	w.awaitReason(slave, geostates.Down, "by order")
+	w.awaitReason(slave, geostates.Down, "an operator declared it down")
 	if w.nodes[slave].States().Of("us-east").Stopped {
 		t.Error("I11: us-east counts as stopped without --stopped, so drops would not wait for it")
 	}

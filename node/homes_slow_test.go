@@ -24,9 +24,9 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// TestSlowMultiMaster has three brokers share the queues of a log and kills one. Its
-// queues wait for it, the others go on and take what has no key; when it is back,
-// everything acknowledged is there, once and in order.
+// TestSlowMultiMaster kills one of three brokers that share a log's queues. Its queues are unavailable, while the
+// others continue and take all unkeyed messages. After its restart, every acknowledged message is stored once and in
+// order.
 func TestSlowMultiMaster(t *testing.T) {
 	sidebyside.Long(t)
 	sidebyside.SkipInShort(t)
@@ -54,7 +54,7 @@ func TestSlowMultiMaster(t *testing.T) {
 			return "", err
 		}
 		if ack.Sequence <= last[ack.Stream] {
-			t.Fatalf("%s was acknowledged at offset %d of %s behind %d", subject, ack.Sequence, ack.Stream, last[ack.Stream])
+			t.Fatalf("%s was acknowledged at offset %d of %s after %d", subject, ack.Sequence, ack.Stream, last[ack.Stream])
 		}
 		last[ack.Stream] = ack.Sequence
 		return ack.Stream, nil
@@ -111,13 +111,13 @@ func TestSlowMultiMaster(t *testing.T) {
 		})
 	}
 
-	geotest.Await(t, startPatience, func(context.Context) error { // records may have to elect a leader first
+	geotest.Await(t, startPatience, func(context.Context) error { // the metadata streams may need an election first
 		out, code := geotest.Run(t, queuesOrder(cfgs[alive[0]], 5)...)
 		if code == 0 {
-			t.Fatalf("with %s away an order for other queues is carried out: %s", dead, out)
+			t.Fatalf("the queue count changed while %s is down: %s", dead, out)
 		}
-		if !strings.Contains(out, "broker "+dead+" is away") {
-			return fmt.Errorf("the order ends with %d: %s", code, out)
+		if !strings.Contains(out, "broker "+dead+", which has the only copy of") {
+			return fmt.Errorf("the operation exits with %d: %s", code, out)
 		}
 		return nil
 	})
@@ -141,10 +141,11 @@ func TestSlowMultiMaster(t *testing.T) {
 	changesThroughAKill(t, processes, cfgs, dead)
 }
 
-// listsEnd, though the broker of the last stream stands still: readers and members begin with a list.
+// checkListCompletes checks that listing streams completes although the last stream's broker is paused. Readers and
+// members start with a listing.
 func listsEnd(t *testing.T, js jetstream.JetStream) {
 	t.Helper()
-	for try := 1; ; try++ { // nobody answers during an election
+	for try := 1; ; try++ { // there is no reply during an election
 		ctx, cancel := context.WithTimeout(t.Context(), 6*time.Second)
 		list, listed := js.ListStreams(ctx), 0
 		for range list.Info() {
@@ -154,15 +155,15 @@ func listsEnd(t *testing.T, js jetstream.JetStream) {
 			return
 		}
 		if listed > 0 || try == 10 {
-			t.Fatalf("behind %d streams: %v", listed, list.Err())
+			t.Fatalf("after %d streams: %v", listed, list.Err())
 		}
 		sleep.For(t.Context(), time.Second)
 	}
 }
 
-// changesThroughAKill has the log get two queues instead of six, and stops a broker that keeps
-// none of the two before it has closed its own. The others wait for it and say so, also when it
-// is dead; then nothing acknowledged is lost or out of order.
+// changeQueuesThroughKill goes from six queues to two, and pauses a broker that has neither of the two before it closes
+// its queues. The others wait for it and report that, also once it is killed. No acknowledged message is lost or
+// reordered.
 func changesThroughAKill(t *testing.T, processes map[string]*geotest.Process, cfgs map[string]*configs.Config, dead string) {
 	t.Helper()
 	w, names := emptyWorld(t), []geo.Region{}
@@ -174,35 +175,35 @@ func changesThroughAKill(t *testing.T, processes map[string]*geotest.Process, cf
 	writer, reader := w.write("orders", names...), w.follow(names[0], "ORDERS")
 	writer.more(50)
 	geotest.Await(t, startPatience, reader.began)
-	processes[dead].Pause() // so that it can't do its part before it is killed
+	processes[dead].Pause() // keeps it from closing its queues before the kill
 	ordered := geotest.Start(t, queuesOrder(w.cfgs[names[0]], 2)...)
 	listsEnd(t, toNode(t, w.cfgs[names[1]]))
 	said := func(text string) {
 		t.Helper()
 		geotest.Await(t, startPatience, func(context.Context) error {
 			if out := ordered.Output(); !strings.Contains(out, text) {
-				if ordered.Ended() { // refused: who is paused was asked, before the others knew that it is silent
+				if ordered.Ended() { // refused, because the paused broker was queried before it was seen as unreachable
 					ordered = geotest.Start(t, queuesOrder(w.cfgs[names[0]], 2)...)
 				}
-				return fmt.Errorf("the order does not say %q, but %s", text, out)
+				return fmt.Errorf("the output does not contain %q: %s", text, out)
 			}
 			return nil
 		})
 	}
-	said("2 of 6") // those of the others that the log has no more; its two wait
+	said("2 of 6") // the other brokers' removed queues are closed; the paused broker's two are not
 	processes[dead].Kill()
-	said("broker " + dead + " is away")
+	said("broker " + dead + ", which has the only copy of")
 	processes[dead] = geotest.Start(t, "server", "-c", cfgs[dead].Data+"/geomq.yaml")
 	ordered.Wait(t, startPatience)
 	if code := ordered.ExitCode(); code != 0 {
-		t.Errorf("the order ends with %d: %s", code, ordered.Output())
+		t.Errorf("the operation exits with %d: %s", code, ordered.Output())
 	}
 	writer.more(50)
 	reader.await(writer.stop())
 	erasesEverywhere(t, w.cfgs[names[0]])
 }
 
-// erasesEverywhere removes what producers wrote from queues that several brokers lead.
+// checkPurgeAllQueues purges queues that are led by different brokers.
 func erasesEverywhere(t *testing.T, at *configs.Config) {
 	t.Helper()
 	js := toNode(t, at)
@@ -224,16 +225,15 @@ func queuesOrder(at *configs.Config, queues int) []string {
 	return []string{"log", "queues", "ORDERS", fmt.Sprint(queues), "--region", "us-east", "--yes", "--admin", "http://" + at.Listen.Admin}
 }
 
-// toNode connects to one node and to no other.
+// dialNode connects to exactly one node.
 func toNode(t *testing.T, cfg *configs.Config) jetstream.JetStream {
 	t.Helper()
 	return dial(t, "nats://"+cfg.Listen.NATS, nats.IgnoreDiscoveredServers(), nats.RetryOnFailedConnect(true),
 		nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond))
 }
 
-// TestSlowQueuesAreEvenedOut moves all queues to one broker and has them spread again
-// while they are written: links go on, and nothing acknowledged is lost. Then the log
-// gets one for dead letters.
+// All queues are moved to one broker and rebalanced under load. Replication continues and no acknowledged message is
+// lost. Then a dead-letter log is added.
 func TestSlowQueuesAreEvenedOut(t *testing.T) {
 	sidebyside.Long(t)
 	w, brokers := newCluster(t, func(c *configs.Config) {
@@ -250,7 +250,7 @@ func TestSlowQueuesAreEvenedOut(t *testing.T) {
 				}
 				leader, err := held.Leader(ctx)
 				if err == nil && leader == "" {
-					err = errors.New("nobody keeps it")
+					err = errors.New("no leader")
 				}
 				if err == nil {
 					at[leader]++

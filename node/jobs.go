@@ -45,8 +45,8 @@ import (
 	"geomq/node/view"
 )
 
-// What each job is given. Where it asks for more than a few functions, a file that is called like
-// it has a type for that.
+// This file constructs the components. A component that needs more than a few functions has an adapter type in the file
+// with its name.
 
 func (n *Node) backend() backend {
 	return backend{
@@ -57,7 +57,7 @@ func (n *Node) backend() backend {
 	}
 }
 
-// reacher tries the ports of other nodes for the admin API, once the node's own are known.
+// reacher probes the ports of other nodes for the admin API. It requires the node's own ports to be bound.
 type reacher struct{ *Node }
 
 // Reach implements admin.Reacher.
@@ -119,7 +119,7 @@ func (n *Node) newRivals() *rivals.Keeper {
 	})
 }
 
-// newOpening opens the region's own logs. Gossip begins later.
+// newRecovery creates the component that recovers the region's own logs. Gossip is not running yet.
 func (n *Node) newOpening() *opening.Keeper {
 	return opening.New(opening.Deps{
 		Config: n.cfg, Now: n.now, Started: n.started, Broker: n.broker, Folder: n.folder, Lead: n.lead, Gate: n.gate, Unloaded: n.unloaded, Log: n.log,
@@ -139,11 +139,11 @@ func (n *Node) newQueues() *queues.Keeper {
 	}
 	deps.Decisions = n.master
 	keeper := queues.New(deps)
-	n.master.Queues = keeper // each asks the other
+	n.master.Queues = keeper // they depend on each other
 	return keeper
 }
 
-// newRegions is the node's part in decisions about regions. Gossip begins later.
+// newRegions creates the component for failover decisions. Gossip is not running yet.
 func (n *Node) newRegions() *regions.Keeper {
 	return regions.New(regions.Deps{
 		Config: n.cfg, Now: n.now, Started: n.started, Decisions: &n.decisions, Places: n.places, Gate: n.gate, Disk: n.disk, Mark: n.folder.Mark, Lead: n.lead,
@@ -184,7 +184,7 @@ func (n *Node) newLedger() entries.Ledger {
 	})}
 }
 
-// retiredRule says which logs this node's region is not to have.
+// retiredRule returns the rule that identifies the region's retired logs.
 func (n *Node) retiredRule() retired.Rule {
 	return retired.Rule{Region: n.cfg.Region, Named: n.logs.Named}
 }
@@ -224,7 +224,7 @@ func (n *Node) newLimits() unreplicated.Limits {
 	})
 }
 
-// newMaster is nil where the region is one cluster.
+// newMaster returns nil unless the region uses master/slave replication.
 func (n *Node) newMaster() (*master.Part, error) {
 	if !n.cfg.Broker.Elects() {
 		return nil, nil
@@ -255,7 +255,7 @@ func (n *Node) newLater() *later.Keeper {
 	})
 }
 
-// newLead is this node's part among those of its region.
+// newLead returns the node's role within its region.
 func (n *Node) newLead() lead.Part {
 	switch {
 	case n.master != nil:
@@ -282,7 +282,6 @@ func (n *Node) newAlerts() *alerts.Watcher {
 	}
 }
 
-// newStore is what the region keeps of its logs.
 func (n *Node) newStore() *logs.Store {
 	return &logs.Store{
 		Broker: n.broker, Records: n.records, Tail: n.tailOf,
@@ -291,8 +290,7 @@ func (n *Node) newStore() *logs.Store {
 	}
 }
 
-// newGateway opens the region's gateway in this node, nil where the configuration
-// has none. Nobody is served until it runs.
+// newGateway creates the embedded gateway, or returns nil if none is configured. It serves no clients until it runs.
 func (n *Node) newGateway() (*gateway.Gateway, error) {
 	if n.cfg.Listen.Gateway == "" {
 		return nil, nil
@@ -309,7 +307,7 @@ func (n *Node) newGateway() (*gateway.Gateway, error) {
 	return g, nil
 }
 
-// newDirectory is where the gateway learns of brokers.
+// newDirectory creates the gateway's source of broker addresses.
 func (n *Node) newDirectory() *directory.Directory {
 	host := ""
 	if n.identity.Identity != nil {
@@ -325,10 +323,10 @@ func gatewayTerms(cfg *configs.Config) gateway.Terms {
 	return gateway.Terms{Region: cfg.Region, Prefer: way.Prefer, Stay: way.Failback == configs.FailbackManual, HomeAfter: way.HomeAfter}
 }
 
-// measureDisk is how much room the data folder has; tests have it say otherwise.
+// measureDisk measures the free space of the data directory. Tests replace it.
 var measureDisk = disk.Statfs
 
-// newSpace is the room on the node's disk and in its broker's store.
+// newSpace creates the monitor of disk and broker store usage.
 func (n *Node) newSpace() *space.Space {
 	return space.New(space.Config{
 		Region: n.cfg.Region, Node: n.cfg.Node, Folder: n.cfg.Data, Limits: n.cfg.Disk, Measure: measureDisk,
@@ -339,12 +337,12 @@ func (n *Node) newSpace() *space.Space {
 	})
 }
 
-// heirs tells whether other brokers are about to take this node's work.
+// hasSuccessor reports whether other brokers can take over this node's logs.
 func (n *Node) heirs(ctx context.Context) bool {
 	return n.handover.Possible(ctx) || n.master != nil && n.master.HasHeir(ctx)
 }
 
-// newFollower reads a region's control log for the jobs that go by it.
+// newFollower creates a reader that dispatches a region's control log to the components.
 func (n *Node) newFollower(region geo.Region) *events.Follower {
 	return &events.Follower{
 		Region: region, Store: n.store, Recent: n.recent, Log: n.log.With("log", geo.ControlLog(region).Stream()), Find: n.duties.logOf,
@@ -383,24 +381,24 @@ func (n *Node) newFollower(region geo.Region) *events.Follower {
 	}
 }
 
-// loadGroups reads what the last run knew and returns the groups that take turns: their
-// members are kept waiting from the broker's start on.
+// loadGroups loads the saved group state. It returns the groups that are assigned to one region at a time, whose
+// members must wait from the moment the broker starts.
 func (n *Node) loadGroups() (taking []string) {
 	if err := n.positions.Load(filepath.Join(n.cfg.Data, groups.File)); err != nil {
-		n.log.Warn("positions of consumer groups come from other regions only", "error", err)
+		n.log.Warn("could not load consumer group positions; using those of other regions", "error", err)
 	}
 	known, _ := n.positions.Definitions()
 	n.dead.Provide(known)
 	return groups.TakeTurns(known)
 }
 
-// beginDead takes up a log for dead letters. Before the logs are planned there is nothing to do.
+// startDeadLetterLog starts the workers of a dead-letter log. It does nothing before plan has run.
 func (n *Node) beginDead(dead configs.Log) {
 	if len(n.duties.all()) == 0 || !slices.Contains(dead.Regions, n.cfg.Region) {
 		return
 	}
-	if err := n.broker.Shut(dead.Topics); err != nil { // its stream may be there, and may have lost something
-		n.log.Error("could not keep producers out of a log until it is open", "log", dead.Name, "error", err)
+	if err := n.broker.Shut(dead.Topics); err != nil { // its stream may exist and need recovery
+		n.log.Error("could not block publishes to a log until it is open", "log", dead.Name, "error", err)
 	}
 	for _, origin := range dead.Regions {
 		n.queues.Begin(origin, logs.Generation{Log: dead.Name, Spread: dead.Spread()})

@@ -9,8 +9,7 @@ import (
 	"geomq/geo"
 )
 
-// TestSlowTheGossipKeyIsChangedInACluster of three brokers, each of which is restarted once between the rounds, and
-// once behind them.
+// The gossip key of a three-broker cluster is rotated in three rounds, with one broker restarted after each.
 func TestSlowTheGossipKeyIsChangedInACluster(t *testing.T) {
 	old, next := newKey(), newKey()
 	w, brokers := newCluster(t, func(c *configs.Config) { c.Gossip.Key = old })

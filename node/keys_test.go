@@ -23,7 +23,7 @@ func newKey() configs.GossipKey {
 	return configs.GossipKey(base64.StdEncoding.EncodeToString(key))
 }
 
-// standstill measures the longest time in which a number stayed the same, until the result is called.
+// measureStall measures the longest time without progress until the returned function is called.
 func standstill(progress func() int) (longest func() time.Duration) {
 	ended, most := make(chan struct{}), time.Duration(0)
 	var watching sync.WaitGroup
@@ -45,8 +45,8 @@ func standstill(progress func() int) (longest func() time.Duration) {
 	return func() time.Duration { close(ended); watching.Wait(); return most }
 }
 
-// TestTheGossipKeyIsChanged while everything works: in three rounds of reloads, one region after the other. Links and
-// a group go on through all of them, and who has the old key gets nowhere.
+// The gossip key is rotated in three rounds of reloads, one region at a time. Links and a group keep working, and the
+// old key is rejected afterwards.
 func TestTheGossipKeyIsChanged(t *testing.T) {
 	t.Parallel()
 	old, next := newKey(), newKey()
@@ -70,7 +70,7 @@ func TestTheGossipKeyIsChanged(t *testing.T) {
 		}
 	}
 	producer.more(100)
-	t.Logf("a link stood still for %s at most, a group for %s, a producer for %s", linked(), grouped(), producer.waited())
+	t.Logf("longest stalls: link %s, group %s, producer %s", linked(), grouped(), producer.waited())
 	replica.await(producer.stop())
 
 	for key, passes := range map[configs.GossipKey]bool{old: false, next: true} {

@@ -7,8 +7,7 @@ import (
 	"geomq/admin"
 )
 
-// TestAReplicaWithoutRoomTellsHowFarItIsBehind, also after a restart, when nobody remembers since
-// when.
+// A replica that is paused for disk space reports its lag, also after a restart has lost the time of the pause.
 func TestAReplicaWithoutRoomTellsHowFarItIsBehind(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
@@ -21,8 +20,8 @@ func TestAReplicaWithoutRoomTellsHowFarItIsBehind(t *testing.T) {
 	began := time.Now()
 	behind := func(l admin.Link) bool {
 		truth := time.Since(began).Seconds()
-		if l.LagSeconds != nil && *l.LagSeconds < truth-0.1 { // the look began earlier
-			t.Errorf("an entry is lacking for %.1f s, the link says %.1f", truth, *l.LagSeconds)
+		if l.LagSeconds != nil && *l.LagSeconds < truth-0.1 { // the sample was taken slightly earlier
+			t.Errorf("the lag is %.1f s, but the link reports %.1f", truth, *l.LagSeconds)
 		}
 		return l.LagSeconds != nil && *l.LagSeconds < truth+1.5 && truth > 2
 	}

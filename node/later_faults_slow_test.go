@@ -21,7 +21,7 @@ import (
 	"geomq/geotest"
 )
 
-// newDelayingWorld starts three regions that delay messages and fail over quickly.
+// newDelayingDeployment starts three regions that delay messages and fail over quickly.
 func newDelayingWorld(t *testing.T) *world {
 	w := newWorld(t, func(c *configs.Config) { postpones(c); quickFailover(c) }, "us-east", "eu-west", "ap-south")
 	for region := range w.nodes {

@@ -13,13 +13,13 @@ import (
 	"geomq/configs"
 )
 
-// TestSlowMessagesComeOnceThroughARestart, also where nobody else knows what was sent, and the log has forgotten its ids.
+// Delayed messages are not redelivered after a restart, even without other regions and after the deduplication window.
 func TestSlowMessagesComeOnceThroughARestart(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, func(c *configs.Config) { postpones(c); c.Logs[0].DedupeWindow = 100 * time.Millisecond }, "us-east")
 	js := w.client("us-east")
 	w.postpone(js, "first", "Deliver-After", "0s")
-	for range 20_000 { // which take a while to read
+	for range 20_000 { // enough to make the recovery slow
 		m := nats.NewMsg("later.orders.paid.42")
 		m.Header.Set("Deliver-After", "0s")
 		if _, err := js.PublishMsgAsync(m, jetstream.WithStallWait(startPatience)); err != nil {

@@ -31,7 +31,7 @@ import (
 
 func postpones(c *configs.Config) { c.Logs[0].Later = time.Hour }
 
-// postpone publishes a message that waits, as any client of NATS does it.
+// schedule publishes a delayed message as a plain NATS client.
 func (w *world) postpone(js jetstream.JetStream, body string, headers ...string) (place string) {
 	w.t.Helper()
 	m := nats.NewMsg("later.orders.paid.42")
@@ -47,7 +47,7 @@ func (w *world) postpone(js jetstream.JetStream, body string, headers ...string)
 	return fmt.Sprintf("%s/%d", ack.Stream, ack.Sequence)
 }
 
-// say commits or drops a message, and returns the answer.
+// decide commits or drops a message, and returns the reply.
 func (w *world) say(region geo.Region, word, place string) (answer later.Answer) {
 	w.t.Helper()
 	nc := w.client(region).Conn()
@@ -64,7 +64,7 @@ func (w *world) say(region geo.Region, word, place string) (answer later.Answer)
 	return answer
 }
 
-// came are the bodies of what a region's log has, by where it waited.
+// deliveries returns the bodies in a region's log, by their position in the delay log.
 func (w *world) came(region geo.Region) map[string][]string {
 	w.t.Helper()
 	entries, err := w.nodes[region].Held(w.t.Context(), geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: region})
@@ -92,7 +92,7 @@ func (w *world) comes(region geo.Region, from string, body string) {
 	})
 }
 
-// TestMessagesWait for their time or a commit, and are recalled from any region.
+// Messages are delivered when they are due or committed, and can be dropped from any region.
 func TestMessagesWait(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, postpones, "us-east", "eu-west")
@@ -105,7 +105,7 @@ func TestMessagesWait(t *testing.T) {
 	half := w.postpone(us, "committed", "Deliver-On", "commit", "Producer", "SHOP")
 	for word, place := range map[string]string{"Drop": recalled, "Commit": half} {
 		want := map[string]later.Word{"Drop": later.Dropped, "Commit": later.Sent}[word]
-		for _, region := range []geo.Region{"eu-west", "us-east"} { // who says it again hears the same
+		for _, region := range []geo.Region{"eu-west", "us-east"} { // a repeated request gets the same reply
 			if got := w.say(region, word, place); got.Outcome != want || got.Message != place {
 				t.Errorf("%s of %s in %s: %+v", word, place, region, got)
 			}
@@ -116,8 +116,8 @@ func TestMessagesWait(t *testing.T) {
 		t.Errorf("%v came", came)
 	}
 	sent := admin.DropLaterOrder{Log: "ORDERS-LATER@us-east", Offset: 1}
-	if _, err := w.nodes["us-east"].Orders().DropLater(t.Context(), sent, silent); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "ORDERS-LATER@us-east/1 was sent before") {
-		t.Errorf("a message that has come is dropped: %v", err)
+	if _, err := w.nodes["us-east"].Orders().DropLater(t.Context(), sent, silent); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "ORDERS-LATER@us-east/1 was already delivered") {
+		t.Errorf("dropping a delivered message: %v", err)
 	}
 	sent.Log = "ORDERS@us-east"
 	if _, err := w.nodes["us-east"].Orders().DropLater(t.Context(), sent, silent); !errors.Is(err, admin.ErrBadRequest) {
@@ -125,11 +125,11 @@ func TestMessagesWait(t *testing.T) {
 	}
 	for name, known := range map[string]bool{"": true, "ORDERS": true, "ORDERS-LATER@eu-west": true, "ORDERS-LATER@mars": false, "NOPE": false} {
 		if _, err := w.nodes["us-east"].Orders().Later(t.Context(), name, 9); (err == nil) != known || err != nil && !errors.Is(err, admin.ErrNotFound) {
-			t.Errorf("what waits for %q: %v", name, err)
+			t.Errorf("list pending messages of %q: %v", name, err)
 		}
 	}
 	for header, text := range map[[2]string]string{
-		{"Deliver-After", "2h"}: "it would wait for 2h0m0s, and the log allows 1h0m0s", {"Deliver-At", "tomorrow"}: "no moment like 2026-", {"Deliver-Att", "x"}: "give it one of the headers",
+		{"Deliver-After", "2h"}: "the delay is 2h0m0s, but the log allows at most 1h0m0s", {"Deliver-At", "tomorrow"}: "not a time like 2026-", {"Deliver-Att", "x"}: "set exactly one of the headers",
 	} {
 		m := nats.NewMsg("later.orders.paid.42")
 		m.Header.Set(header[0], header[1])
@@ -139,7 +139,7 @@ func TestMessagesWait(t *testing.T) {
 	}
 }
 
-// TestCommitAndDropFromTwoRegions at once: one of them wins, and both learn which.
+// A commit and a drop race from two regions. One wins, and both get the same outcome.
 func TestCommitAndDropFromTwoRegions(t *testing.T) {
 	sidebyside.RunInShort(t)
 	t.Parallel()
@@ -159,18 +159,18 @@ func TestCommitAndDropFromTwoRegions(t *testing.T) {
 		}
 		saying.Wait()
 		if answers[0].Outcome == "" || answers[0] != answers[1] {
-			t.Errorf("of %s us-east hears %+v, eu-west %+v", place, answers[0], answers[1])
+			t.Errorf("for %s us-east got %+v, eu-west %+v", place, answers[0], answers[1])
 		}
 		outcomes[answers[0].Outcome]++
 		came := len(w.came("us-east")[strings.TrimPrefix(place, "ORDERS-LATER@")])
 		if sent := answers[0].Outcome == later.Sent; sent != (came == 1) || came > 1 {
-			t.Errorf("%s was %s, and stands in the log %d times", place, answers[0].Outcome, came)
+			t.Errorf("%s was %s, but is in the log %d times", place, answers[0].Outcome, came)
 		}
 	}
 	t.Logf("outcomes: %v", outcomes)
 }
 
-// TestCommitAndDropInOneRequest are refused: neither is said first.
+// A request with both Commit and Drop is rejected.
 func TestCommitAndDropInOneRequest(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, postpones, "us-east")
@@ -186,7 +186,7 @@ func TestCommitAndDropInOneRequest(t *testing.T) {
 	}
 }
 
-// A region that lacks a message of another one doesn't say that it is too late for it: it may wait there.
+// A region that has not replicated a message reports an unknown outcome, because it may still be pending at its origin.
 func TestAWordAboutAMessageThatHasNotArrived(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, postpones, "us-east", "eu-west")
@@ -201,7 +201,8 @@ func TestAWordAboutAMessageThatHasNotArrived(t *testing.T) {
 	}
 }
 
-// TestProducersAreAsked where they are connected; a message of whose producer nothing is heard becomes a dead letter.
+// Producers are queried in whichever region they are connected. A transaction whose producer never replies is
+// dead-lettered.
 func TestProducersAreAsked(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, postpones, "us-east", "eu-west")
@@ -235,7 +236,7 @@ func TestProducersAreAsked(t *testing.T) {
 	}
 	lapsed, _ := later.ParsePlace(orphan, "ORDERS-LATER")
 	drop := admin.DropLaterOrder{Log: "ORDERS-LATER@us-east", Offset: lapsed.Offset}
-	if out, err := w.nodes["us-east"].Orders().DropLater(t.Context(), drop, silent); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "dead letter") {
+	if out, err := w.nodes["us-east"].Orders().DropLater(t.Context(), drop, silent); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "dead-lettered") {
 		t.Errorf("a dead letter is dropped: %q, %v", out.Text, err)
 	}
 	if came := w.came("us-east"); len(came) != 1 {
@@ -243,7 +244,7 @@ func TestProducersAreAsked(t *testing.T) {
 	}
 }
 
-// TestTeamsHaveMessagesWait that they may publish, and drop no others.
+// A team can delay and drop only messages on subjects that it may publish to.
 func TestTeamsHaveMessagesWait(t *testing.T) {
 	t.Parallel()
 	hash, err := bcrypt.GenerateFromPassword([]byte("x"), bcrypt.MinCost)
@@ -276,7 +277,7 @@ func TestTeamsHaveMessagesWait(t *testing.T) {
 	short, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
 	if _, err := bob.Produce(short, client.Message{Subject: "orders.paid.42", Terms: client.Terms{After: time.Hour}}); err == nil {
-		t.Error("who may not publish to a topic has a message wait for it")
+		t.Error("a team scheduled a message without the right to publish")
 	}
 	foreign := ack
 	foreign.Subject = "later.orders.sent.1"
@@ -294,7 +295,7 @@ func TestTeamsHaveMessagesWait(t *testing.T) {
 	w.comes("us-east", fmt.Sprintf("us-east/%d", ack.Offset), "asked")
 }
 
-// TestPurgesTakeWhatWaits, and what stays of a message that has come.
+// A purge also removes pending messages, and the stored copies of delivered ones.
 func TestPurgesTakeWhatWaits(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, postpones, "us-east", "eu-west")
@@ -319,7 +320,7 @@ func TestPurgesTakeWhatWaits(t *testing.T) {
 	}
 }
 
-// TestWhatWasPurgedIsNotListed, and hides nothing that still waits.
+// Purged messages are not listed, and do not hide pending ones.
 func TestWhatWasPurgedIsNotListed(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, postpones, "us-east")
@@ -336,7 +337,7 @@ func TestWhatWasPurgedIsNotListed(t *testing.T) {
 	})
 }
 
-// TestMessagesWaitOnlyInTheRegionsOfTheirLog: another one has nothing of them, and tells whom to ask.
+// A region without the log has none of its delayed messages, and names a region to query.
 func TestMessagesWaitOnlyInTheRegionsOfTheirLog(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, func(c *configs.Config) {
@@ -353,19 +354,19 @@ func TestMessagesWaitOnlyInTheRegionsOfTheirLog(t *testing.T) {
 		t.Errorf("a message waits in eu-west: %v", err)
 	}
 	if _, err := eu.Stream(t.Context(), "SHOP-LATER@us-east"); !errors.Is(err, jetstream.ErrStreamNotFound) {
-		t.Errorf("eu-west has what waits: %v", err)
+		t.Errorf("eu-west has the delay log: %v", err)
 	}
 	for _, name := range []string{"SHOP", "SHOP@us-east", "SHOP-LATER@us-east"} {
 		if _, err := w.nodes["us-east"].Orders().Later(t.Context(), name, 9); err != nil {
-			t.Errorf("what waits for %s: %v", name, err)
+			t.Errorf("list pending messages of %s: %v", name, err)
 		}
 		if _, err := w.nodes["eu-west"].Orders().Later(t.Context(), name, 9); !errors.Is(err, admin.ErrNotFound) || !strings.Contains(err.Error(), "ask a node of us-east") {
-			t.Errorf("what waits for %s, as eu-west knows: %v", name, err)
+			t.Errorf("list pending messages of %s in eu-west: %v", name, err)
 		}
 	}
 }
 
-// TestMessagesWaitWhileTheirRegionIsDrained, and while it is brought home: each comes once, into the log of either region.
+// During a drain and failback, each delayed message is delivered once, into either region's log.
 func TestMessagesWaitWhileTheirRegionIsDrained(t *testing.T) {
 	sidebyside.Long(t)
 	w := newWorld(t, func(c *configs.Config) { postpones(c); quickFailover(c) }, "us-east", "eu-west")
@@ -399,26 +400,26 @@ func TestMessagesWaitWhileTheirRegionIsDrained(t *testing.T) {
 	if _, err := orders.DrainRegion(t.Context(), admin.DrainRegionOrder{Region: "us-east"}, silent); err != nil {
 		t.Fatal(err)
 	}
-	comes(min(len(w.came("us-east"))+n/10, n)) // a slow drain leaves none
+	comes(min(len(w.came("us-east"))+n/10, n)) // a slow drain leaves none pending
 	geotest.Await(t, startPatience, func(context.Context) error {
 		_, err := orders.Failback(t.Context(), admin.FailbackOrder{Region: "us-east"}, silent)
 		return err
 	})
 	if count := comes(n); count != n {
-		t.Errorf("%d messages stand in the logs %d times", n, count)
+		t.Errorf("%d messages were delivered %d times", n, count)
 	}
 	t.Logf("%d messages came in us-east, %d in eu-west", len(w.came("us-east")), len(w.came("eu-west")))
 }
 
-// stopped has messages wait at all of a region's nodes, stops the one that leads them, and waits until each has come
-// once.
+// checkDeliveryAfterStop schedules messages at all nodes of a region, stops the leader, and waits until each is
+// delivered once.
 func (w *world) stopped(leader geo.Region, nodes ...geo.Region) {
 	w.t.Helper()
 	const n = 30
 	for i := range n {
 		at := nodes[i%len(nodes)]
 		if w.cfgs[at].Broker.Elects() {
-			at = leader // a slave takes nothing
+			at = leader // a slave accepts no publishes
 		}
 		w.postpone(w.client(at), fmt.Sprint(i), "Deliver-After", fmt.Sprintf("%dms", 100*i), "Nats-Msg-Id", fmt.Sprint(i))
 	}
@@ -447,7 +448,7 @@ func TestMessagesWaitInARegionOfThreeBrokers(t *testing.T) {
 		}
 		name, err := log.Leader(ctx)
 		if leader = geo.Region(name); err == nil && name == "" {
-			err = errors.New("nobody leads")
+			err = errors.New("no leader")
 		}
 		return err
 	})
@@ -462,7 +463,7 @@ func TestMessagesWaitThroughAChangeOfMasters(t *testing.T) {
 	w.stopped(master, master, slave)
 }
 
-// TestProducersAreRefusedWhenTooMuchWaits, and told why.
+// Publishes are rejected with a reason when too many messages are pending.
 func TestProducersAreRefusedWhenTooMuchWaits(t *testing.T) {
 	most := waiting.Most
 	waiting.Most = 2
@@ -474,14 +475,14 @@ func TestProducersAreRefusedWhenTooMuchWaits(t *testing.T) {
 	w.postpone(js, "b", "Deliver-After", "1h")
 	m := nats.NewMsg("later.orders.paid.42")
 	m.Header.Set("Deliver-After", "1h")
-	geotest.Await(t, startPatience, func(ctx context.Context) error { // they count once they are read from their log
+	geotest.Await(t, startPatience, func(ctx context.Context) error { // messages count once they are read from the delay log
 		list, err := w.nodes["us-east"].Orders().Later(ctx, "", 1)
 		if err == nil && list.Waiting != 2 {
 			err = fmt.Errorf("the list is %+v", list)
 		}
 		return err
 	})
-	if _, err := js.PublishMsg(t.Context(), m); err == nil || !strings.Contains(err.Error(), "2 messages wait for their time already") {
+	if _, err := js.PublishMsg(t.Context(), m); err == nil || !strings.Contains(err.Error(), "the limit of 2 pending messages is reached") {
 		t.Fatalf("a third message is answered with %v", err)
 	}
 	w.say("us-east", "Drop", place)

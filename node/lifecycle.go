@@ -20,7 +20,8 @@ import (
 	"geomq/node/view"
 )
 
-// registerFeatures lists everything that operations must consult. TestEveryFeatureIsRegistered fails if a job is missing.
+// registerFeatures lists everything that operations must consult. TestEveryFeatureIsRegistered fails if a component is
+// missing.
 func registerFeatures(n *Node) {
 	n.features = lifecycle.Registry{Events: n.events, Features: []lifecycle.Feature{
 		groups.Lifecycle{Keeper: n.groups},

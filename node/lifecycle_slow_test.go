@@ -119,14 +119,14 @@ func TestSlowDefinitionsSurviveTheRegionThatIssuedThem(t *testing.T) {
 			w := newRemovalWorld(t, "us-east", "eu-west", "ap-south")
 			w.createBilling("ap-south")
 			w.bucket("conf", "ap-south")
-			w.awaitEvent("us-east", "ap-south", "group BILLING works on")
+			w.awaitEvent("us-east", "ap-south", "group BILLING consumes")
 			w.mustExecute("us-east", admin.DeleteGroupOrder{Name: "BILLING"})
 			w.mustExecute("us-east", admin.DeleteBucketOrder{Bucket: "conf"})
 			if err := w.create("us-east", admin.CreateGroupOrder{Name: "SHIPPING", Topic: "orders.>", Scope: group.Once}); err != nil {
 				t.Fatal(err)
 			}
 			if lost {
-				w.awaitEvent("ap-south", "us-east", "group SHIPPING works on")
+				w.awaitEvent("ap-south", "us-east", "group SHIPPING consumes")
 				w.stops["us-east"]()
 				geotest.Await(t, startPatience, func(context.Context) error {
 					_, err := w.execute("eu-west", admin.RemoveRegionOrder{Region: "us-east", By: "eu-west", Lost: true})

@@ -13,7 +13,7 @@ import (
 	"geomq/geo/group"
 )
 
-// execute sends an order to a node's admin API.
+// execute sends an operation to a node's admin API.
 func (w *world) execute(at geo.Region, order admin.Order) (admin.Outcome, error) {
 	api, err := admin.NewClient(w.nodes[at].Admin())
 	if err != nil {
@@ -32,7 +32,7 @@ func (w *world) mustExecute(at geo.Region, order admin.Order) admin.Outcome {
 	return out
 }
 
-// needsAcceptance checks that an order is refused for the losses of exactly these features.
+// needsAcceptance checks that an operation is refused for the losses of exactly these features.
 func (w *world) needsAcceptance(at geo.Region, order admin.Order, features string) {
 	w.t.Helper()
 	if _, err := w.execute(at, order); !errors.Is(err, admin.ErrRefused) || !strings.HasSuffix(err.Error(), "--accept-loss "+features) {

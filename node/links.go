@@ -22,24 +22,23 @@ import (
 	"geomq/node/requests"
 )
 
-// newSlaveLink is the link by which a slave copies one of its own region's logs: from
-// whoever is master, else from another region that has it.
+// newSlaveLink creates the link over which a slave replicates one of its region's logs, from the master or else from
+// another region.
 func (n *Node) newSlaveLink(d *duty) *mirror.Link {
 	holders := []geo.Region{d.ID.Origin}
 	return n.master.Link(d.Log, n.linkConfig(d.ID, append(holders, d.OtherRegions()...)))
 }
 
-// hearAsVoter answers what is said to this node by itself: by its region's master, how far
-// consumer groups are, else by a party of the election.
+// handleNodeMessage handles a message addressed to this node: group positions from its master, or an election message.
 func (n *Node) hearAsVoter(text []byte) []byte {
 	if news := n.hearOfGroups(text); news != nil {
-		answer, _ := json.Marshal(n.groupMessage(news)) // as it was written: can't fail
+		answer, _ := json.Marshal(n.groupMessage(news)) // cannot fail: the payload is valid JSON
 		return answer
 	}
 	return n.master.Vote(text)
 }
 
-// tellOfGroups brings news to all nodes of a region and returns what one of them says.
+// sendGroupUpdate sends an update to all nodes of a region and returns one reply.
 func (n *Node) tellOfGroups(ctx context.Context, region geo.Region, news []byte) ([]byte, error) {
 	text, err := json.Marshal(n.groupMessage(news))
 	if err != nil {
@@ -60,7 +59,7 @@ func (n *Node) groupMessage(news []byte) regions.Message {
 	return m
 }
 
-// hearOfGroups takes the news in a message and answers them; most have none.
+// handleGroupUpdate applies the group update in a message and returns the reply, or nil if the message has no update.
 func (n *Node) hearOfGroups(text []byte) json.RawMessage {
 	var m regions.Message
 	if json.Unmarshal(text, &m) != nil || len(m.Groups) == 0 {
@@ -70,8 +69,7 @@ func (n *Node) hearOfGroups(text []byte) json.RawMessage {
 	return n.positions.Hear(m.Groups)
 }
 
-// newLink is the link into the replica of d's log: from its origin, or from any other
-// region that holds it.
+// newLink creates the link that replicates d's log from its origin or another holder.
 func (n *Node) newLink(d *duty) *mirror.Link {
 	holders := []geo.Region{d.ID.Origin}
 	for _, region := range d.Config.Regions {
@@ -84,7 +82,7 @@ func (n *Node) newLink(d *duty) *mirror.Link {
 	return mirror.NewLink(cfg)
 }
 
-// linkConfig has everything that is the same for all links of the node.
+// linkConfig returns the link settings that all of the node's links share.
 func (n *Node) linkConfig(id geo.CommitLog, holders []geo.Region) mirror.LinkConfig {
 	link := n.now().Link
 	codec, _ := mirror.ParseCodec(string(link.Compression)) // validated
@@ -93,20 +91,20 @@ func (n *Node) linkConfig(id geo.CommitLog, holders []geo.Region) mirror.LinkCon
 		MaxEntry: n.maxEntry(), Credit: uint64(link.Credit), Frame: int(link.Frame), Codec: codec,
 		Heartbeat: link.Heartbeat, Logger: n.log,
 	}
-	if !id.Control() { // those are few, and say what is to become of the others
+	if !id.Control() { // control logs are small, and the other logs depend on them
 		cfg.Admission = &n.admission
 	}
 	return cfg
 }
 
-// maxEntry is the largest entry that producers of this region may write and that
-// its replicas take: what is kept free of max_payload is for what replicas add.
+// maxEntry returns the largest entry that producers may write and replicas accept. The rest of max_payload is reserved
+// for replication headers.
 func (n *Node) maxEntry() int64 { return int64(n.cfg.Broker.MaxPayload) - broker.Reserve }
 
-// listener answers the sinks of other regions, and those of slaves.
+// listener serves the sinks of other regions and of slaves.
 func (n *Node) listener() *natslink.Listener { return n.listenerAs(n.cfg.Region) }
 
-// ownListener answers those that mean this node, and not whoever serves in its region.
+// ownListener serves requests addressed to this node rather than to its region.
 func (n *Node) ownListener() *natslink.Listener {
 	l := n.listenerAs(geo.Region(n.cfg.Node))
 	l.Node, l.Hear, l.Put = n.cfg.Node, n.witness.Answer, nil
@@ -134,14 +132,13 @@ func (n *Node) relay(ctx context.Context, m *nats.Msg) []byte {
 	return n.buckets.Store(ctx, m)
 }
 
-// sources are this region's.
 func (n *Node) sources() *mirror.Sources {
 	return &mirror.Sources{
 		Region: n.cfg.Region, Holder: n.store, MaxEntry: n.maxEntry(), Ready: n.serves, Denies: n.regions.Denies, Strange: n.strange, Heard: n.heard, Ended: n.replicas.Ended, Flushed: n.logs.Flushes, Log: n.log,
 	}
 }
 
-// strange says why the sink of a session has no right to speak for a region: its certificate is for another.
+// checkPeerRegion returns a reason to reject a session if the sink's certificate is for another region.
 func (n *Node) strange(conn mirror.Conn, to geo.Region) string {
 	link, ok := conn.(interface{ Peer() string })
 	if !ok || n.identity.Identity == nil {
@@ -151,7 +148,7 @@ func (n *Node) strange(conn mirror.Conn, to geo.Region) string {
 	if shown == nil {
 		return ""
 	}
-	region := (&natslink.Addresses{Config: n.cfg, Members: n.gossip}).RegionOf(to) // slaves go by their own names
+	region := (&natslink.Addresses{Config: n.cfg, Members: n.gossip}).RegionOf(to) // slaves use their node names
 	if region == "" {
 		return ""
 	}
@@ -163,8 +160,7 @@ func (n *Node) strange(conn mirror.Conn, to geo.Region) string {
 	return err.Error()
 }
 
-// serves tells whether links of other regions may have a log: one of this region
-// only once it is open.
+// serves reports whether other regions may replicate a log. A log of this region is served only once it is open.
 func (n *Node) serves(id geo.CommitLog) bool {
 	d := n.duties.of(id)
 	switch {
@@ -176,7 +172,7 @@ func (n *Node) serves(id geo.CommitLog) bool {
 	return !d.copy.Paused()
 }
 
-// heard is the last word that this node had of the origin of another region's log.
+// lastHeartbeat returns the last heartbeat received from the origin of another region's log.
 func (n *Node) heard(id geo.CommitLog) *geo.LastWord {
 	if d := n.duties.of(id); d != nil && !d.IsOwn() {
 		s := d.Link.Status()
@@ -185,7 +181,7 @@ func (n *Node) heard(id geo.CommitLog) *geo.LastWord {
 	return nil
 }
 
-// newDialer opens links into other regions, and to nodes by their names.
+// newDialer creates the dialer for other regions and for individual nodes.
 func (n *Node) newDialer() *natslink.Dialer {
 	addresses := &natslink.Addresses{Config: n.cfg, Via: func() map[geo.Region]string { return n.now().Link.Via }, Members: n.gossip}
 	return &natslink.Dialer{
@@ -195,7 +191,7 @@ func (n *Node) newDialer() *natslink.Dialer {
 	}
 }
 
-// confirm answers clients who ask which other regions have an entry, until ctx ends.
+// confirm serves client requests for the regions that hold a message, until ctx is cancelled.
 func (n *Node) confirm(ctx context.Context) error {
 	return confirms.Run(ctx, confirms.Config{
 		Region: n.cfg.Region, Conn: n.broker.Conn(), Subject: broker.ConfirmSubject, Asker: n,
@@ -215,7 +211,7 @@ func (n *Node) confirm(ctx context.Context) error {
 	})
 }
 
-// tellWell answers producers who ask whether they may come home, until ctx ends.
+// serveFailbackChecks tells producers whether they may fail back, until ctx is cancelled.
 func (n *Node) tellWell(ctx context.Context) error {
 	const atOnce = 1000
 	return requests.Serve(ctx, n.broker.Conn(), states.WellSubject, atOnce, func(m *nats.Msg) {
@@ -223,13 +219,13 @@ func (n *Node) tellWell(ctx context.Context) error {
 		if s := n.States().Of(region); s.State != states.Up {
 			answer = "the region is " + string(s.State)
 		} else if region == n.cfg.Region && n.status.Ready() != nil {
-			answer = "the node is not ready" // why is for those who may look
+			answer = "the node is not ready" // the reason is only for admin API users
 		}
-		_ = m.Respond([]byte(answer)) // who hears nothing stays where it is
+		_ = m.Respond([]byte(answer)) // without a reply the producer does not fail back
 	}, func(*nats.Msg) {})
 }
 
-// fetch brings members of groups entries that meet their conditions, until ctx ends.
+// fetch serves the filtered fetches of group members until ctx is cancelled.
 func (n *Node) fetch(ctx context.Context) error {
 	return fetches.Run(ctx, fetches.Config{
 		Conn: n.broker.Conn(), Subject: broker.FetchSubject,
@@ -244,7 +240,7 @@ func (n *Node) fetch(ctx context.Context) error {
 	})
 }
 
-// Ask implements mirror.Asker; what this region has is asked here.
+// Ask implements mirror.Asker. Requests for the local region are handled in process.
 func (n *Node) Ask(ctx context.Context, to geo.Region, request []byte) ([]byte, error) {
 	if to == n.cfg.Region {
 		return n.sources().Answer(ctx, request), nil

@@ -9,9 +9,8 @@ import (
 	"geomq/geo"
 )
 
-// Mapping is the piece of configuration by which a NATS cluster without geomq spreads
-// a log of cfg over its queues as geomq's brokers do. The error says what is wrong with
-// the log.
+// Mapping returns the nats-server configuration with which a plain NATS cluster partitions the named log into queues as
+// geomq does. It returns an error if the log does not exist or has only one queue.
 func Mapping(cfg *configs.Config, name geo.LogName) (string, error) {
 	at := slices.IndexFunc(cfg.Logs, func(l configs.Log) bool { return l.Name == name })
 	if at < 0 {
@@ -19,7 +18,7 @@ func Mapping(cfg *configs.Config, name geo.LogName) (string, error) {
 	}
 	log := cfg.Logs[at]
 	if !log.Spread().Several() {
-		return "", fmt.Errorf("log %s has one queue, and needs no mapping: a stream takes its topics as they are", name)
+		return "", fmt.Errorf("log %s has one queue and needs no mapping: a stream can subscribe to its topics directly", name)
 	}
 	key, err := cfg.Gossip.Key.Derived()
 	if err != nil {

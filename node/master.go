@@ -6,7 +6,7 @@ import (
 	"geomq/node/logs"
 )
 
-// masterWorker does what there is to do for the region's own logs, as master or as slave.
+// masterWorker runs the workers of the region's own logs as master or as slave.
 type masterWorker struct{ node *Node }
 
 func (w masterWorker) Lead(ctx context.Context, log *logs.Log) {

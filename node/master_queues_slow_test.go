@@ -10,8 +10,8 @@ import (
 	"geomq/geo"
 )
 
-// TestSlowAMastersQueuesChange while the log is written, and its slave, which was told by nobody
-// but the voters and its master, goes on with them.
+// A master changes the queue count under load. Its slave learns the layout only from the voters and the master, and
+// continues with it.
 func TestSlowAMastersQueuesChange(t *testing.T) {
 	t.Parallel()
 	w := newPairedWorld(t)

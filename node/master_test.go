@@ -20,8 +20,8 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// newPairedWorld is region us-east of two nodes with brokers of their own, and eu-west with
-// one that is their witness. Nodes go by their names.
+// newPairDeployment starts us-east with a master and a slave, and eu-west with one node as their witness. Its maps are
+// keyed by node name.
 func newPairedWorld(t *testing.T, changes ...func(*configs.Config)) *world {
 	t.Helper()
 	sidebyside.SkipInShort(t)
@@ -55,7 +55,7 @@ func newPairedWorld(t *testing.T, changes ...func(*configs.Config)) *world {
 	return w
 }
 
-// master is who serves us-east, and slave the other one.
+// master waits for us-east to have a master, and returns it and the slave.
 func (w *world) master() (master, slave geo.Region) {
 	w.t.Helper()
 	geotest.Await(w.t, startPatience, func(context.Context) error {
@@ -72,8 +72,8 @@ func (w *world) master() (master, slave geo.Region) {
 	return master, "us-east-1"
 }
 
-// TestASlaveBecomesMasterInPlace: a master is stopped in order. Its slave has all that it
-// had, goes on behind it, and the other region's link goes on by itself.
+// After a clean shutdown of the master, the slave has all its messages and continues the log. The other region's link
+// resumes automatically.
 func TestASlaveBecomesMasterInPlace(t *testing.T) {
 	sidebyside.RunInShort(t)
 	t.Parallel()
@@ -82,13 +82,13 @@ func TestASlaveBecomesMasterInPlace(t *testing.T) {
 	if master != "us-east-1" {
 		t.Errorf("%s is master, though us-east-1 is preferred", master)
 	}
-	at := w.nodes[slave].Orders() // it has orders passed on to the master
+	at := w.nodes[slave].Orders() // redirects operations to the master
 	_, drain := at.DrainRegion(t.Context(), admin.DrainRegionOrder{Region: "us-east", DryRun: true}, silent)
 	_, purge := at.Purge(t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", DryRun: true}, silent)
 	_, create := at.CreateGroup(t.Context(), admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", DryRun: true}, silent)
 	for _, err := range []error{drain, purge, create} {
 		if !errors.Is(err, admin.ErrElsewhere) {
-			t.Errorf("a slave answers an order: %v", err)
+			t.Errorf("a slave handled an operation: %v", err)
 		}
 	}
 	_, js := through(t, w.cfgs[slave].Listen.Gateway)
@@ -101,7 +101,7 @@ func TestASlaveBecomesMasterInPlace(t *testing.T) {
 	go func() { ordered <- w.ordersWhileItOpens(slave) }()
 	w.stops[master]()
 	if err := <-ordered; err != nil {
-		t.Errorf("an order while the next master opens its logs: %v", err)
+		t.Errorf("an operation while the next master opens its logs: %v", err)
 	}
 	t.Logf("the first new ack took %s", acknowledged(t, js, 20*time.Second))
 	if again := w.sent(js, "once"); again != sent {
@@ -117,8 +117,7 @@ func TestASlaveBecomesMasterInPlace(t *testing.T) {
 	w.wants(w.same(slave, "eu-west-1"), w.same(slave, master))
 }
 
-// TestAMasterThatStopsSaysThatItTakesNothing: while it waits for a slave to have all that it
-// has, producers are refused.
+// A stopping master rejects publishes and reports not ready while it waits for its slave to catch up.
 func TestAMasterThatStopsSaysThatItTakesNothing(t *testing.T) {
 	t.Parallel()
 	w := newPairedWorld(t)
@@ -126,7 +125,7 @@ func TestAMasterThatStopsSaysThatItTakesNothing(t *testing.T) {
 	js := w.client(master)
 	acknowledged(t, js, startPatience)
 	w.stops[slave]()
-	w.publish(js, 10) // the slave lacks these
+	w.publish(js, 10) // not replicated to the slave
 	at, stopped := w.nodes[master].Orders(), make(chan struct{})
 	go func() { defer close(stopped); w.stops[master]() }()
 	geotest.Await(t, startPatience, func(ctx context.Context) error {
@@ -138,7 +137,7 @@ func TestAMasterThatStopsSaysThatItTakesNothing(t *testing.T) {
 	ready, log := at.Ready(), w.log(master)
 	select {
 	case <-stopped:
-		t.Fatal("it has waited for nobody")
+		t.Fatal("the master did not wait for its slave")
 	default:
 	}
 	if ready == nil || log.State == admin.LogOpen {
@@ -147,9 +146,8 @@ func TestAMasterThatStopsSaysThatItTakesNothing(t *testing.T) {
 	<-stopped
 }
 
-// TestASlaveGoesOnBehindWhatItMissed: while it was away its master's log has lost what the slave
-// had yet to copy, by a purge as by retention. It copies what there is, says so, and is as good
-// a master as any afterwards.
+// While a slave is down, a purge (like retention) removes entries that it has not replicated. It copies the rest,
+// reports the gap, and can become master.
 func TestASlaveGoesOnBehindWhatItMissed(t *testing.T) {
 	t.Parallel()
 	w := newPairedWorld(t)
@@ -172,7 +170,7 @@ func TestASlaveGoesOnBehindWhatItMissed(t *testing.T) {
 	w.holdsEntries(slave, 20)
 }
 
-// inSync waits until the slave says that its copy is, and it is.
+// inSync waits until the slave reports being in sync, and verifies that.
 func (w *world) inSync(master, slave geo.Region) {
 	w.t.Helper()
 	geotest.Await(w.t, startPatience, func(context.Context) error {
@@ -189,20 +187,20 @@ func (w *world) inSync(master, slave geo.Region) {
 	})
 }
 
-// ordersWhileItOpens gives an order to the next master until it takes it, and returns the first
-// refusal that does not say that waiting is enough.
+// retryOperationDuringFailover sends an operation to the next master until it succeeds. It returns the first refusal
+// that does not advise waiting.
 func (w *world) ordersWhileItOpens(slave geo.Region) error {
 	at := w.nodes[slave].Orders()
 	for late := time.Now().Add(startPatience); time.Now().Before(late); <-time.After(200 * time.Microsecond) {
 		_, err := at.Purge(w.t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", Before: 1, DryRun: true}, silent)
-		if err == nil || !errors.Is(err, admin.ErrElsewhere) && !strings.Contains(err.Error(), "opens by itself") {
+		if err == nil || !errors.Is(err, admin.ErrElsewhere) && !strings.Contains(err.Error(), "opens automatically") {
 			return err
 		}
 	}
-	return errors.New("it takes none")
+	return errors.New("the operation never succeeded")
 }
 
-// TestTheMasterPublishesWhatASlavesLedgerHas, whoever is asked, and the slave takes note of it.
+// The master republishes the entries in a slave's ledger, whichever node gets the request, and the slave records it.
 func TestTheMasterPublishesWhatASlavesLedgerHas(t *testing.T) {
 	t.Parallel()
 	w := newPairedWorld(t)
@@ -227,13 +225,13 @@ func TestTheMasterPublishesWhatASlavesLedgerHas(t *testing.T) {
 			t.Fatalf("asked at %s, the slave's ledger is %+v, %v", asked, page, err)
 		}
 	}
-	lost.Offset = 8 // its producer has sent it again meanwhile
+	lost.Offset = 8 // the producer has retried it meanwhile
 	if err := w.nodes[slave].Keep(t.Context(), orders, lost); err != nil {
 		t.Fatal(err)
 	}
 	master, _ := w.master()
 	order := admin.RepublishOrder{Region: "us-east", Node: string(slave), Log: orders.Stream(), DryRun: true}
-	if plan, err := w.nodes[master].Orders().Republish(t.Context(), order, silent); err != nil || plan.Entries != 0 || !strings.Contains(plan.Text, "1 are in the log already") {
+	if plan, err := w.nodes[master].Orders().Republish(t.Context(), order, silent); err != nil || plan.Entries != 0 || !strings.Contains(plan.Text, "1 are already in the log") {
 		t.Errorf("what is in the log already: %v, %+v", err, plan)
 	}
 	order.DryRun = false
@@ -251,7 +249,7 @@ func TestTheMasterPublishesWhatASlavesLedgerHas(t *testing.T) {
 	}
 }
 
-// holdsEntries waits until a node holds so many entries of us-east's log.
+// awaitEntries waits until a node holds at least want entries of us-east's log.
 func (w *world) holdsEntries(node geo.Region, want uint64) {
 	w.t.Helper()
 	js := w.client(node)
@@ -260,15 +258,15 @@ func (w *world) holdsEntries(node geo.Region, want uint64) {
 		if err != nil {
 			return err
 		}
-		if got := s.CachedInfo().State; got.Msgs < want { // what was not acknowledged may be there, too
+		if got := s.CachedInfo().State; got.Msgs < want { // unacknowledged messages may be stored too
 			return fmt.Errorf("%s holds %d entries, %d were acknowledged; links: %+v", node, got.Msgs, want, w.nodes[node].Links())
 		}
 		return nil
 	})
 }
 
-// TestAGroupGoesOnWithTheNextMaster, where the one before was: with a node that has never
-// worked for it, and with one whose own consumer stands where it was when it was master.
+// A group resumes at its position on the next master, both on a node that never served it and on one with a stale
+// consumer.
 func TestAGroupGoesOnWithTheNextMaster(t *testing.T) {
 	t.Parallel()
 	w := newPairedWorld(t)
@@ -289,7 +287,7 @@ func TestAGroupGoesOnWithTheNextMaster(t *testing.T) {
 			return nil
 		})
 		leave()
-		w.sell(master, open) // a member takes them, and dies over them
+		w.sell(master, open) // fetched by a member that never acknowledges them
 		if c, err := w.client(master).Consumer(t.Context(), "ORDERS@us-east", "BILLING"); err != nil {
 			t.Fatal(err)
 		} else if _, err := c.Fetch(open); err != nil {
@@ -319,13 +317,12 @@ func TestAGroupGoesOnWithTheNextMaster(t *testing.T) {
 	}
 	for key, at := range did.done {
 		if len(at) != 1 {
-			t.Errorf("%s was worked on at %v", key, at)
+			t.Errorf("%s was processed at %v", key, at)
 		}
 	}
 }
 
-// TestTheNextMasterHasTheDeadLetters: their log is made while the region has its second master,
-// whose slave goes on with it.
+// A dead-letter log that is created under the second master survives the next master change.
 func TestTheNextMasterHasTheDeadLetters(t *testing.T) {
 	t.Parallel()
 	w := newPairedWorld(t)
@@ -348,7 +345,7 @@ func TestTheNextMasterHasTheDeadLetters(t *testing.T) {
 	w.diesOver(slave, 2, slave, "eu-west-1")
 }
 
-// succeeds has a slave become master, whose own is stopped.
+// failOverTo stops the master and waits until the slave has replaced it.
 func (w *world) succeeds(slave, master geo.Region) {
 	w.t.Helper()
 	w.stops[master]()
@@ -360,7 +357,7 @@ func (w *world) succeeds(slave, master geo.Region) {
 	})
 }
 
-// diesOver has a member take a new entry and die over it, and waits until nodes know of so many
+// abandonMessage fetches a new message without acknowledging it, and waits until the nodes list the given number of
 // dead letters.
 func (w *world) diesOver(master geo.Region, letters int, nodes ...geo.Region) {
 	w.t.Helper()
@@ -372,7 +369,7 @@ func (w *world) diesOver(master geo.Region, letters int, nodes ...geo.Region) {
 			return err
 		}
 		if i := c.CachedInfo(); i.NumPending == 0 && !i.Paused && i.Delivered.Consumer > 0 {
-			return nil // it came when the member had given up waiting, and comes but once
+			return nil // its only delivery came after the fetch had timed out
 		}
 		_, err = c.Next(jetstream.FetchMaxWait(2 * time.Second))
 		return err
@@ -388,7 +385,7 @@ func (w *world) diesOver(master geo.Region, letters int, nodes ...geo.Region) {
 	}
 }
 
-// floor is how far a node knows the group to be in us-east's log.
+// committed returns the group's committed offset in us-east's log, as known to a node.
 func (w *world) floor(node geo.Region) geo.Offset {
 	all, _ := w.nodes[node].Orders().Groups(w.t.Context())
 	for _, g := range all {
@@ -401,8 +398,7 @@ func (w *world) floor(node geo.Region) geo.Offset {
 	return 0
 }
 
-// TestASlaveIsReadWhereTheLogAllowsIt, and says that it is one. Other logs are read at the
-// master, whoever that is.
+// A slave serves reads of logs with slave_reads and identifies itself. Other logs are read from the current master.
 func TestASlaveIsReadWhereTheLogAllowsIt(t *testing.T) {
 	t.Parallel()
 	w := newPairedWorld(t)

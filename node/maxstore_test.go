@@ -14,7 +14,7 @@ import (
 	"geomq/geotest"
 )
 
-// fill publishes until the log's region keeps about so many bytes.
+// fill publishes until the region stores about the given number of bytes.
 func (w *world) fill(js jetstream.JetStream, bytes uint64) (last uint64) {
 	w.t.Helper()
 	body := make([]byte, 60<<10)
@@ -34,9 +34,8 @@ func (w *world) fill(js jetstream.JetStream, bytes uint64) (last uint64) {
 	}
 }
 
-// TestABrokerThatMayKeepNoMore fills a store up to what broker.max_store allows:
-// replicas stop first, then producers are refused, before JetStream itself gives
-// them errors, and the messages name the setting. With room both go on.
+// As the store approaches broker.max_store, replication pauses first. Then publishes are rejected, before JetStream
+// itself fails them. The messages name the setting, and both resume once space is freed.
 func TestABrokerThatMayKeepNoMore(t *testing.T) {
 	t.Parallel()
 	const limit = 16 << 20
@@ -73,7 +72,7 @@ func TestABrokerThatMayKeepNoMore(t *testing.T) {
 		t.Fatal(err)
 	}
 	if next := w.taken(js); next != last+1 {
-		t.Errorf("the log goes on at %d behind %d", next, last)
+		t.Errorf("the log continues at %d after %d", next, last)
 	}
 	geotest.Await(t, startPatience, func(context.Context) error {
 		for _, l := range w.nodes["us-east"].Links() {

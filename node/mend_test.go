@@ -16,9 +16,8 @@ import (
 	"geomq/node/marks"
 )
 
-// hole takes entries out of a region's replica of us-east's log as a power cut does:
-// nothing tells why they are gone. The region is stopped then, as by a power cut or
-// by the death of its process alone.
+// hole removes entries from a region's replica of us-east's log without a deletion record. It then stops the region,
+// simulating a power cut or a process crash.
 func (w *world) hole(region geo.Region, powerCut bool, offsets ...geo.Range) {
 	w.t.Helper()
 	log, err := w.nodes[region].Broker().Lookup(w.t.Context(), orders)
@@ -38,9 +37,8 @@ func (w *world) hole(region geo.Region, powerCut bool, offsets ...geo.Range) {
 	w.crashed(region, powerCut)
 }
 
-// crashed lets the mark of a region that was stopped say that it was not, and where
-// powerCut says so that its replica of us-east's log is in doubt. Its own logs are
-// not: new epochs take their time.
+// crashed marks a stopped region as having crashed. With powerCut, it also marks its replica of us-east's log as
+// unclean. Its own logs stay clean, because new epochs are slow.
 func (w *world) crashed(region geo.Region, powerCut bool) {
 	w.t.Helper()
 	mark, err := marks.Open(w.cfgs[region].Data)
@@ -55,8 +53,7 @@ func (w *world) crashed(region geo.Region, powerCut bool) {
 	}
 }
 
-// troubled waits until a region's status says something about its replica, or
-// nothing.
+// awaitProblem waits until the problem of a region's replica contains text, or is empty if text is.
 func (w *world) troubled(region geo.Region, text string) {
 	w.t.Helper()
 	geotest.Await(w.t, startPatience, func(context.Context) error {
@@ -67,11 +64,11 @@ func (w *world) troubled(region geo.Region, text string) {
 	})
 }
 
-// repaired tells whether a region has recorded that it made its replica anew.
+// repaired reports whether a region has recorded a rebuild of its replica.
 func (w *world) repaired(region geo.Region) bool {
 	found, _ := w.events(region, region, nil)
 	for _, e := range found {
-		if strings.Contains(e.Text, "made anew") {
+		if strings.Contains(e.Text, "rebuilt") {
 			return true
 		}
 	}
@@ -84,9 +81,9 @@ func (w *world) up(region geo.Region) {
 	w.await(region)
 }
 
-// newFilled is a world of three regions that have 900 entries of us-east's log.
+// newFilled starts three regions that hold 900 entries of us-east's log.
 func newFilled(t *testing.T) *world {
-	var gossip []string // each finds those before it, whoever of them is down
+	var gossip []string // each region joins all earlier ones, so that any may be down
 	w := newWorld(t, func(c *configs.Config) {
 		gossip = append(gossip, c.Listen.Gossip)
 		c.Broker.OpenWait = time.Second
@@ -100,7 +97,7 @@ func newFilled(t *testing.T) *world {
 	return w
 }
 
-// settled waits until it is written down that a region's replica was looked at.
+// awaitChecked waits until a region's replica is recorded as checked.
 func (w *world) settled(region geo.Region) {
 	w.t.Helper()
 	geotest.Await(w.t, startPatience, func(context.Context) error {
@@ -111,9 +108,7 @@ func (w *world) settled(region geo.Region) {
 	})
 }
 
-// TestAReplicaWithAHoleMakesItselfAnew: after a power cut a replica lacks offsets in
-// its middle. It is the same as its origin again without a person, and only where a
-// power cut can be the reason.
+// A replica with a hole is rebuilt automatically, but only if a power cut can explain the hole.
 func TestAReplicaWithAHoleMakesItselfAnew(t *testing.T) {
 	sidebyside.RunInShort(t)
 	t.Parallel()
@@ -123,7 +118,7 @@ func TestAReplicaWithAHoleMakesItselfAnew(t *testing.T) {
 	w.hole("eu-west", true, geo.Range{First: 300, Last: 420}, one(500))
 	w.publish(js, 10)
 	w.up("eu-west")
-	w.awaitEvent("eu-west", "eu-west", "lacked offsets 300…420, 500, and nothing says why (the host was started anew, as after a power cut)")
+	w.awaitEvent("eu-west", "eu-west", "was missing offsets 300…420, 500 for no recorded reason (the host was started anew, as after a power cut)")
 	w.wants(w.same("us-east", "eu-west"), upTo(910))
 	w.settled("eu-west")
 	w.troubled("eu-west", "")
@@ -132,19 +127,18 @@ func TestAReplicaWithAHoleMakesItselfAnew(t *testing.T) {
 	}
 	w.link("eu-west", streaming)
 
-	// The process that was killed has lost nothing: what is missing now is another
-	// matter, and another one's.
+	// A process crash loses no data, so this hole has another cause and is not repaired.
 	w.hole("ap-south", false, geo.Range{First: 300, Last: 420})
 	w.up("ap-south")
 	w.publish(js, 10)
 	w.holds("ap-south", "ORDERS@us-east", 920)
 	if n := len(w.held("ap-south")); n != 920-121 || w.repaired("ap-south") {
-		t.Errorf("without a power cut the replica was made anew, it has %d entries", n)
+		t.Errorf("the replica was rebuilt without a power cut, and has %d entries", n)
 	}
 }
 
-// TestAHoleWhileTheOriginIsDown: another region with all entries stands in for it,
-// but not one that lacks something itself, though it is asked at the same moment.
+// A replica is rebuilt from another complete replica, but not from one that has its own hole and is recovering at the
+// same time.
 func TestAHoleWhileTheOriginIsDown(t *testing.T) {
 	t.Parallel()
 	w := newFilled(t)
@@ -152,7 +146,7 @@ func TestAHoleWhileTheOriginIsDown(t *testing.T) {
 	w.hole("eu-west", true, geo.Range{First: 300, Last: 420})
 	w.up("eu-west")
 	w.wants(w.same("ap-south", "eu-west"), upTo(900))
-	w.awaitEvent("eu-west", "eu-west", "made anew from ap-south")
+	w.awaitEvent("eu-west", "eu-west", "rebuilt from ap-south")
 	w.settled("eu-west")
 
 	w.hole("eu-west", true, geo.Range{First: 300, Last: 420})
@@ -160,8 +154,8 @@ func TestAHoleWhileTheOriginIsDown(t *testing.T) {
 	w.start("eu-west")
 	w.up("ap-south")
 	w.await("eu-west")
-	w.troubled("eu-west", "ap-south has not what is here at offsets 600…620")
-	w.troubled("ap-south", "eu-west has not what is here at offsets 300…420")
+	w.troubled("eu-west", "ap-south does not have the local entries at offsets 600…620")
+	w.troubled("ap-south", "eu-west does not have the local entries at offsets 300…420")
 	if here, there := len(w.held("eu-west")), len(w.held("ap-south")); here != 900-121 || there != 900-21 {
 		t.Fatalf("eu-west holds %d entries and ap-south %d", here, there)
 	}
@@ -173,13 +167,12 @@ func TestAHoleWhileTheOriginIsDown(t *testing.T) {
 	}
 }
 
-// TestAHoleWhileNobodyElseIsUp: nothing is removed, the status says what it waits
-// for, and when a region is back the replica is made anew. A crash in the middle of
-// that, with the records beside the replica gone, changes nothing.
+// Without another region, nothing is removed and the status explains the wait. The replica is rebuilt when a region
+// returns, even after a crash that lost its metadata.
 func TestAHoleWhileNobodyElseIsUp(t *testing.T) {
 	t.Parallel()
 	w := newFilled(t)
-	geotest.Await(t, startPatience, func(context.Context) error { // a new log asks all regions first
+	geotest.Await(t, startPatience, func(context.Context) error { // a new log queries all regions first
 		_, err := w.delete(one(7), one(100))
 		return err
 	})
@@ -189,10 +182,10 @@ func TestAHoleWhileNobodyElseIsUp(t *testing.T) {
 	w.stops["ap-south"]()
 	w.hole("eu-west", true, geo.Range{First: 300, Last: 420})
 	w.up("eu-west")
-	w.troubled("eu-west", "lacks offsets 300…420")
-	w.troubled("eu-west", "it is made anew as soon as another region can be used")
+	w.troubled("eu-west", "is missing offsets 300…420")
+	w.troubled("eu-west", "it will be rebuilt as soon as another region is usable")
 	w.link("eu-west", func(l admin.Link) bool {
-		return l.State == admin.LinkWaiting && strings.Contains(l.Reason, "lacks offsets")
+		return l.State == admin.LinkWaiting && strings.Contains(l.Reason, "is missing offsets")
 	})
 	if n := len(w.held("eu-west")); n != 898-121 {
 		t.Fatalf("of 777 entries %d are left", n)
@@ -201,12 +194,12 @@ func TestAHoleWhileNobodyElseIsUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.stops["eu-west"]()
-	w.crashed("eu-west", false) // the doubt of the start before lasts
+	w.crashed("eu-west", false) // the unclean state of the previous start persists
 	w.up("eu-west")
-	w.troubled("eu-west", "lacks offsets 7, 100, 300…420")
+	w.troubled("eu-west", "is missing offsets 7, 100, 300…420")
 	w.up("ap-south")
 	w.wants(w.same("ap-south", "eu-west"), upTo(900, 7, 100))
-	w.awaitEvent("eu-west", "eu-west", "lacked offsets 300…420, and")
+	w.awaitEvent("eu-west", "eu-west", "was missing offsets 300…420 for")
 	w.settled("eu-west")
 	w.troubled("eu-west", "")
 	w.up("us-east")
@@ -214,12 +207,12 @@ func TestAHoleWhileNobodyElseIsUp(t *testing.T) {
 	w.knows("eu-west", 1)
 }
 
-// TestAHoleWithAReason: a power cut came between a deletion and its record, so the
-// replica can't say why it lacks the entry. Whoever it would be made from can.
+// A power cut between a deletion and its record leaves an unexplained hole. The source's deletion record explains it,
+// so no rebuild is needed.
 func TestAHoleWithAReason(t *testing.T) {
 	t.Parallel()
 	w := newFilled(t)
-	geotest.Await(t, startPatience, func(context.Context) error { // a new log asks all regions first
+	geotest.Await(t, startPatience, func(context.Context) error { // a new log queries all regions first
 		_, err := w.delete(one(7))
 		return err
 	})
@@ -231,12 +224,11 @@ func TestAHoleWithAReason(t *testing.T) {
 	w.settled("eu-west")
 	w.wants(w.same("us-east", "eu-west"), upTo(900, 7, 300, 301))
 	if w.repaired("eu-west") {
-		t.Error("the replica was made anew for a deletion")
+		t.Error("the replica was rebuilt for a deletion")
 	}
 }
 
-// TestAHoleThatAllHave: to make the replica anew would not help. It goes on as it is,
-// and says so.
+// A rebuild cannot fill a hole that all holders have. The replica continues and reports it.
 func TestAHoleThatAllHave(t *testing.T) {
 	t.Parallel()
 	w := newFilled(t)
@@ -251,30 +243,28 @@ func TestAHoleThatAllHave(t *testing.T) {
 	}
 	w.hole("eu-west", true, one(300))
 	w.up("eu-west")
-	w.troubled("eu-west", "us-east: the replica is left as it is, for it lacks them, too")
+	w.troubled("eu-west", "us-east: the replica is left as it is, because that region is missing them too")
 	w.holds("eu-west", "ORDERS@us-east", w.publish(w.client("us-east"), 10))
 	if n := len(w.held("eu-west")); n != 909 || w.repaired("eu-west") {
-		t.Errorf("the replica was made anew in vain, it has %d entries", n)
+		t.Errorf("the replica was rebuilt needlessly, and has %d entries", n)
 	}
 }
 
-// TestAHoleAndAContradiction: the replica has another entry than its origin, too. No
-// machine decides which is right: nothing is removed, and the link says what it is.
+// The replica also has an entry that conflicts with its origin. An operator must decide, so nothing is removed and the
+// conflict is reported.
 func TestAHoleAndAContradiction(t *testing.T) {
 	t.Parallel()
 	w := newFilled(t)
 	w.forged("eu-west")
 	w.hole("eu-west", true, one(300))
 	w.up("eu-west")
-	w.troubled("eu-west", "us-east has not what is here at offsets 700")
+	w.troubled("eu-west", "us-east does not have the local entries at offsets 700")
 	if n := len(w.held("eu-west")); n != 899 || w.repaired("eu-west") {
-		t.Errorf("the replica was made anew, it has %d entries", n)
+		t.Errorf("the replica was rebuilt, and has %d entries", n)
 	}
 }
 
-// TestAHoleInFront: the file of the oldest block came to the disk empty, which looks
-// as if the log's beginning had been trimmed. The origin knows that it was not, or
-// that it was.
+// An empty oldest block looks like a trimmed prefix. The origin knows whether the log was trimmed.
 func TestAHoleInFront(t *testing.T) {
 	t.Parallel()
 	w := newFilled(t)
@@ -305,8 +295,8 @@ func TestAHoleInFront(t *testing.T) {
 		w.settled(region)
 		w.troubled(region, "")
 	}
-	w.awaitEvent("eu-west", "eu-west", "lacked offsets 51…200")
+	w.awaitEvent("eu-west", "eu-west", "was missing offsets 51…200")
 	if w.repaired("ap-south") {
-		t.Error("ap-south was made anew, which lacks nothing")
+		t.Error("ap-south was rebuilt although it is complete")
 	}
 }

@@ -19,7 +19,7 @@ import (
 	"geomq/geotest"
 )
 
-// message is what a producer sends, byte for byte.
+// message is a raw message as a producer sends it.
 type message struct {
 	subject string
 	header  []byte
@@ -30,8 +30,8 @@ func headers(lines ...string) []byte {
 	return []byte("NATS/1.0\r\n" + strings.Join(lines, "\r\n") + "\r\n\r\n")
 }
 
-// messages are of every kind that a producer might send: JetStream refuses some
-// of them at the origin, and must not act on any of the others in a replica.
+// messages returns every kind of message that a producer might send. JetStream rejects some at the origin, and must not
+// act on the headers of the others in a replica.
 func messages(limit int) []message {
 	rng := rand.NewChaCha8([32]byte{1})
 	binary := make([]byte, 100_000)
@@ -68,7 +68,7 @@ func messages(limit int) []message {
 				message{"orders.acted.lower", headers(strings.ToLower(name) + ":" + value), body})
 		}
 	}
-	// The same key again at once, and again when the origin has forgotten it.
+	// The same ID twice in a row. The test repeats it after the deduplication window.
 	return append(all, message{"orders.key", headers("Nats-Msg-Id: twice"), []byte("a")}, message{"orders.key", headers("Nats-Msg-Id: twice"), []byte("b")})
 }
 
@@ -111,7 +111,7 @@ func TestEveryKindOfMessageIsTheSameEntryInTheReplica(t *testing.T) {
 	compare(t, w, "ORDERS@us-east", last)
 }
 
-// compare asks both regions for every entry and wants the same answer.
+// compare checks that both regions return the same entry at every offset.
 func compare(t *testing.T, w *world, stream string, last uint64) {
 	t.Helper()
 	clients := map[geo.Region]*admin.Client{}
@@ -146,8 +146,8 @@ func compare(t *testing.T, w *world, stream string, last uint64) {
 	})
 }
 
-// TestSubjectsThatNoClientLibrarySends publishes under subjects that nats-server
-// takes from a raw connection, and stores.
+// TestUnusualRawSubjects publishes on subjects that client libraries reject, but nats-server stores from a raw
+// connection.
 func TestSubjectsThatNoClientLibrarySends(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")

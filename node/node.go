@@ -64,12 +64,12 @@ import (
 	"geomq/node/view"
 )
 
-// leavePatience bounds how long a closing node tells the others that it goes.
+// leaveTimeout limits how long a closing node announces its departure over gossip.
 const leavePatience = time.Second
 
 // Node is one node of a region.
 type Node struct {
-	cfg      *configs.Config // the file's, and what orders have changed since
+	cfg      *configs.Config // from the file, with later membership changes
 	logs     logs.Configured
 	opts     Options
 	log      *slog.Logger
@@ -80,11 +80,11 @@ type Node struct {
 	broker    *broker.Broker
 	members   *gossip.Members
 	admin     *admin.Server
-	monitor   *admin.Server    // nil: the node shows none of NATS's own
-	gateway   *gateway.Gateway // nil: the node has none
+	monitor   *admin.Server    // serves NATS monitoring; may be nil
+	gateway   *gateway.Gateway // may be nil
 	ready     chan struct{}
-	anew      chan struct{} // closed once the node is to begin anew
-	ending    atomic.Bool   // that is so
+	anew      chan struct{} // closed to request a restart
+	ending    atomic.Bool   // set once restart is closed
 	dialer    *natslink.Dialer
 	admission mirror.Admission
 	records   *logs.Records
@@ -99,9 +99,9 @@ type Node struct {
 	opening   *opening.Keeper
 	retired   *retired.Keeper
 	former    formerDuties
-	pace      *scrub.Pace // nil: nothing is scrubbed
+	pace      *scrub.Pace // nil if scrubbing is disabled
 	lead      lead.Part
-	master    *master.Part // nil: the region's brokers are one cluster
+	master    *master.Part // nil unless the region uses master/slave replication
 	witness   *election.Witness
 	duties    duties
 	queues    *queues.Keeper
@@ -115,7 +115,7 @@ type Node struct {
 	regions   *regions.Keeper
 	places    *places.Register
 	settings  *settings.File
-	users     *settings.Users // nil: there is no users file
+	users     *settings.Users // nil without a users file
 	handover  *handover.Keeper
 	copies    *copies.Keeper
 	gate      *gate.Gate
@@ -137,8 +137,8 @@ type Node struct {
 	definitions *lifecycle.DefinitionCopier
 }
 
-// New prepares a node. The error names everything that is wrong with cfg. Which regions
-// there are says cfg, unless the node knows of orders that have added or removed some.
+// New creates a node without starting it. The error lists all problems in cfg. Recorded operations that added or
+// removed regions take precedence over the regions in cfg.
 func New(cfg *configs.Config, opts Options) (*Node, error) {
 	if problems := cfg.Validate(); len(problems) > 0 {
 		return nil, problems
@@ -149,7 +149,7 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 	}
 	cfg = known.Begin()
 	if problems := cfg.Validate(); len(problems) > 0 {
-		return nil, fmt.Errorf("with the regions that were added or taken out by order: %w", problems)
+		return nil, fmt.Errorf("after applying the recorded region additions and removals: %w", problems)
 	}
 	if opts.Log == nil {
 		opts.Log = slog.New(slog.DiscardHandler)
@@ -180,7 +180,7 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 	n.events = events.Recorder{Region: cfg.Region, Node: cfg.Node, Put: n.control.Put}
 	n.peers = peers.Peers{Region: cfg.Region, Boot: n.boot, Members: n.gossip, TLS: n.identity.Towards, Secret: n.secret}
 	if file := known.File().Regions; !slices.Equal(file, cfg.Regions) {
-		n.log.Warn("the configuration names other regions than there are by order, which counts; geomq region add and remove change it", "named", file, "are", cfg.Regions)
+		n.log.Warn("the configured regions differ from the recorded membership, which takes precedence; change it with geomq region add or geomq region remove", "named", file, "are", cfg.Regions)
 	}
 	n.dead, n.alerts = deadletters.NewLogs(n.now, n.log), n.newAlerts()
 	n.known = buckets.NewDefinitions(cfg, n.log)
@@ -193,28 +193,27 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 	return n, nil
 }
 
-// Name is the node's, unique in its region.
+// Name returns the node's name, which is unique in its region.
 func (n *Node) Name() string { return n.cfg.Node }
 
-// Ready is closed when the node's own logs are open and everything answers.
+// Ready returns a channel that is closed once the node's own logs are open and it serves requests.
 func (n *Node) Ready() <-chan struct{} { return n.ready }
 
-// NATS is the URL for clients. It is known once Ready is closed.
+// NATS returns the client URL. It is valid once Ready is closed.
 func (n *Node) NATS() string { return natsURL(n.cfg, n.broker) }
 
-// Admin is the URL of the admin API. It is known once Ready is closed.
+// Admin returns the URL of the admin API. It is valid once Ready is closed.
 func (n *Node) Admin() string { return adminURL(n.cfg, n.admin.Addr()) }
 
 // Links describes the links that this node runs.
 func (n *Node) Links() []admin.Link { return status.Links(n.duties.shown(), n.cfg.Node) }
 
-// Run serves until ctx ends and returns nil then, after everything has been
-// closed. It is called once. An error says what could not be started, or that an order
-// wants the node to begin anew: see the function Run.
+// Run serves until ctx is cancelled, shuts down and returns nil. It must be called only once. It returns an error if a
+// component fails, or if an operation requires a restart, which the package-level Run handles.
 func (n *Node) Run(ctx context.Context) error {
 	if err := n.open(ctx); err != nil {
 		if ctx.Err() != nil {
-			err = nil // it broke off since it was told to
+			err = nil // startup was cancelled
 		}
 		return errors.Join(err, n.close())
 	}
@@ -226,7 +225,7 @@ func (n *Node) Run(ctx context.Context) error {
 	answers, stopAnswers := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopAnswers()
 	defer stopLinks()
-	failed := make(chan error, 8) // for all who report
+	failed := make(chan error, 8) // one slot for each caller of report
 	var serving sync.WaitGroup
 	if n.master == nil {
 		serving.Go(func() { report(failed, n.listener().Run(answers)) })
@@ -267,7 +266,7 @@ func (n *Node) Run(ctx context.Context) error {
 	case <-n.members.Moved():
 		err = errAnew
 	}
-	if own := n.duties.logOf(geo.ControlLog(n.cfg.Region)); own != nil && own.IsOrigin() && own.Opened() { // else nobody writes it
+	if own := n.duties.logOf(geo.ControlLog(n.cfg.Region)); own != nil && own.IsOrigin() && own.Opened() { // otherwise the event cannot be written
 		n.events.Stopped()
 	}
 	n.handover.Leave()
@@ -284,7 +283,7 @@ func report(failed chan<- error, err error) {
 	}
 }
 
-// open starts what the rest depends on.
+// open starts the broker and the listeners, and creates the components.
 func (n *Node) open(ctx context.Context) error {
 	// First, so that the broker does not lead streams while the node waits for DNS.
 	advertised, err := gossip.AwaitAddress(ctx, n.opts.Resolver, n.cfg.Advertise.Gossip, n.log)
@@ -305,12 +304,12 @@ func (n *Node) open(ctx context.Context) error {
 	return nil
 }
 
-// openStore mends what lies in the data folder, and opens the broker there. Producers are kept from
-// the topics that are returned: those of logs that no configuration names any more.
+// openStore repairs the data directory and starts the broker. It returns the topics of retired logs, on which publishes
+// are blocked.
 func (n *Node) openStore(ctx context.Context) (shut []geo.Topic, err error) {
 	flushed := func(stream string) bool {
 		id, err := geo.ParseCommitLog(stream)
-		return err == nil && n.logs.Flushes(id) && !n.cfg.Broker.Elects() // else another node may have taken entries in
+		return err == nil && n.logs.Flushes(id) && !n.cfg.Broker.Elects() // with elections, another node may have accepted messages
 	}
 	if n.folder, err = marks.OpenFolder(n.cfg.Data, n.cfg.Region, n.cfg.Broker.Clustered(), flushed); err != nil {
 		return nil, err
@@ -351,7 +350,7 @@ func (n *Node) openStore(ctx context.Context) (shut []geo.Topic, err error) {
 	return shut, nil
 }
 
-// openJobs makes the node's jobs, and gives each log to those that work on it.
+// openComponents creates the components and the worker of each log.
 func (n *Node) openJobs(ctx context.Context, shut []geo.Topic) (err error) {
 	n.store = n.newStore()
 	n.dialer = n.newDialer()
@@ -387,7 +386,7 @@ func (n *Node) openJobs(ctx context.Context, shut []geo.Topic) (err error) {
 	return nil
 }
 
-// openDoors lets in clients at the gateway, people, and other nodes.
+// openEndpoints opens the gateway, the admin API and gossip.
 func (n *Node) openDoors(advertised netip.Addr) (err error) {
 	if n.gateway, err = n.newGateway(); err != nil {
 		return err
@@ -427,12 +426,12 @@ func (n *Node) openDoors(advertised netip.Addr) (err error) {
 	return err
 }
 
-// close ends what open started, the last first.
+// close stops what open started, in reverse order.
 func (n *Node) close() error {
 	var errs []error
 	if n.members != nil {
 		if err := n.members.Leave(leavePatience); err != nil {
-			n.log.Debug("left without telling everybody", "error", err)
+			n.log.Debug("could not announce the shutdown to all nodes", "error", err)
 		}
 		errs = append(errs, n.members.Close())
 	}
@@ -479,22 +478,20 @@ func (n *Node) announce(ctx context.Context) {
 
 func (n *Node) unready() error { return n.status.Unready() }
 
-// beginAnew has the node end in good order. Run, the function, starts it again.
+// requestRestart shuts the node down gracefully so that the package-level Run restarts it.
 func (n *Node) beginAnew() {
 	if !n.ending.Swap(true) {
 		close(n.anew)
 	}
 }
 
-// States is what is decided about regions, as far as this node knows. The table is
-// never changed.
+// States returns the region states known to this node. The table is immutable.
 func (n *Node) States() states.Table {
 	table, _ := n.decisions.Now()
 	return table
 }
 
-// Gateway is host:port of the gateway in this node, empty where it has none. It is
-// known once Ready is closed.
+// Gateway returns the host:port of the embedded gateway, or "" if there is none. It is valid once Ready is closed.
 func (n *Node) Gateway() string {
 	if n.gateway == nil {
 		return ""
@@ -502,25 +499,25 @@ func (n *Node) Gateway() string {
 	return n.gateway.Addr()
 }
 
-// gossip are the nodes that gossip sees; nil before it begins.
+// gossip returns the gossip membership, or nil before gossip has started.
 func (n *Node) gossip() *gossip.Members { return n.members }
 
-// Reload has the node go by its file as it is now: cfg, or err where it can't be used. What
-// can't change while the node runs counts from its next start on; the log, an event and the status name
-// it. An error changes nothing.
+// Reload applies cfg, the current contents of the configuration file. If loading it failed, the caller passes err and
+// the configuration stays unchanged. Settings that cannot change at runtime take effect at the next start, and are
+// reported in the log, an event and the status.
 func (n *Node) Reload(cfg *configs.Config, err error) { n.settings.Reload(cfg, err) }
 
-// now is the configuration that the node began with, as far as it has changed since.
+// now returns the running configuration, including reloaded changes.
 func (n *Node) now() *configs.Config {
 	now, _ := n.settings.Now()
 	return now
 }
 
-// secrets are those that count by now.
+// secrets returns all currently accepted secrets.
 func (n *Node) secrets() [][]byte {
 	all, _ := secrets(n.now()) // validated
 	return all
 }
 
-// secret is the one in use.
+// secret returns the primary secret.
 func (n *Node) secret() []byte { return n.secrets()[0] }

@@ -23,11 +23,11 @@ import (
 	"geomq/node"
 )
 
-// startPatience is how long a node may take to be ready.
+// startTimeout is how long a node may take to become ready.
 var startPatience = time.Minute
 
-// heartbeat is a session's. What is silent for three of them is given up, so a short
-// one has links of a busy machine begin again and again, which keeps it busy.
+// heartbeat is the link heartbeat interval. A session ends after three missed heartbeats, so a shorter one makes links
+// on a busy machine reconnect repeatedly, which adds load.
 const heartbeat = time.Second
 
 func emptyWorld(t testing.TB) *world {
@@ -37,14 +37,14 @@ func emptyWorld(t testing.TB) *world {
 	}
 }
 
-// world is a deployment of one node per region in this process.
+// deployment runs the nodes of several regions in this process.
 type world struct {
 	t     testing.TB
 	said  *slog.Logger
 	cfgs  map[geo.Region]*configs.Config
 	nodes map[geo.Region]*node.Node
 	stops map[geo.Region]func()
-	lives map[geo.Region]chan *node.Node // of nodes that begin anew by order
+	lives map[geo.Region]chan *node.Node // receives each new Node, also after a restart by an operation
 }
 
 func newWorld(t testing.TB, adjust func(*configs.Config), regions ...geo.Region) *world {
@@ -78,13 +78,13 @@ func newWorld(t testing.TB, adjust func(*configs.Config), regions ...geo.Region)
 	return w
 }
 
-// listen is where a node listens. Its port for gossip stays its own: others go on calling a node that has
-// stopped, and would draw whoever is there now, from another test, into their deployment.
+// listen returns a node's listen addresses. The gossip port stays reserved: peers keep contacting a stopped node, and
+// would otherwise pull another test's node into their deployment.
 func listen(t testing.TB) configs.Listen {
 	return configs.Listen{NATS: geotest.FreePort(t), Cluster: "127.0.0.1:0", Gossip: geotest.FreePort(t), Admin: "127.0.0.1:0"}
 }
 
-// start returns when the regions' nodes run.
+// start starts the regions' nodes without waiting for readiness.
 func (w *world) start(regions ...geo.Region) {
 	if len(w.stops) == 0 {
 		w.t.Cleanup(w.stopAll)
@@ -120,7 +120,7 @@ func (w *world) launch(region geo.Region) (ended chan error) {
 	return ended
 }
 
-// stopAll stops the regions at once: none waits for another one that goes, too.
+// stopAll stops all regions concurrently, so that none waits for another.
 func (w *world) stopAll() {
 	var all sync.WaitGroup
 	for _, stop := range w.stops {
@@ -129,12 +129,12 @@ func (w *world) stopAll() {
 	all.Wait()
 }
 
-// anew waits until a region's node has begun anew by order.
+// awaitRestart waits until an operation has restarted a region's node and it is ready.
 func (w *world) anew(region geo.Region) {
 	select {
 	case w.nodes[region] = <-w.lives[region]:
 	case <-time.After(startPatience):
-		w.t.Fatalf("the node of %s does not begin anew", region)
+		w.t.Fatalf("the node of %s did not restart", region)
 	}
 	w.await(region)
 }
@@ -147,12 +147,12 @@ func (w *world) await(region geo.Region) {
 	}
 }
 
-// client connects as any NATS client would.
+// client connects a plain NATS client to a region.
 func (w *world) client(region geo.Region) jetstream.JetStream {
 	return dial(w.t, "nats://"+w.cfgs[region].Listen.NATS)
 }
 
-// dial connects until the test ends.
+// dial opens a connection that is closed when the test ends.
 func dial(t testing.TB, url string, options ...nats.Option) jetstream.JetStream {
 	t.Helper()
 	nc, err := nats.Connect(url, options...)
@@ -230,10 +230,10 @@ func TestEveryLogReachesEveryRegionAtTheSameOffsets(t *testing.T) {
 	defer answer.Body.Close()
 	var one admin.Status
 	if err := json.NewDecoder(answer.Body).Decode(&one); err != nil || len(one.Logs) != 1 || one.Logs[0].Origin != "us-east" || one.Logs[0].Last != n {
-		t.Errorf("asked for one log, eu-west tells of %+v, %v", one.Logs, err)
+		t.Errorf("the status for one log has %+v, %v", one.Logs, err)
 	}
 	if v := one.Verdict; v.Code != 2 || len(v.Regions) > 0 {
-		t.Errorf("one log is taken for all: %+v", v)
+		t.Errorf("a status for one log assesses the whole deployment: %+v", v)
 	}
 }
 

@@ -16,10 +16,9 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// TestAnOriginWithAnOldDisk: its data folder is put back to what it was 100 entries
-// ago. Whatever its host makes of that, nobody gets in until the replica has told,
-// what it has comes back, and the log goes on where no offset was ever given. Retries of what
-// came back are known, after another start, too.
+// An origin's data directory is rolled back by 100 entries. Publishes are blocked until the replica has reported its
+// end. The lost entries are recovered, and the log continues at unused offsets. Retries of recovered messages are
+// deduplicated, also after another restart.
 func TestAnOriginWithAnOldDisk(t *testing.T) {
 	sidebyside.RunInShort(t)
 	t.Parallel()
@@ -44,7 +43,7 @@ func TestAnOriginWithAnOldDisk(t *testing.T) {
 	js := w.client("us-east")
 	w.refused(js)
 	if s, err := js.Stream(t.Context(), orders.Stream()); err != nil || slices.Contains(s.CachedInfo().Config.Subjects, "orders.>") {
-		t.Errorf("in doubt the stream is not fenced: %v, %v", s.CachedInfo().Config.Subjects, err)
+		t.Errorf("the stream is not fenced during recovery: %v, %v", s.CachedInfo().Config.Subjects, err)
 	}
 	w.start("eu-west")
 	w.await("us-east")
@@ -54,7 +53,7 @@ func TestAnOriginWithAnOldDisk(t *testing.T) {
 	}
 	next := w.taken(js)
 	if next != uint64(l.Last)+1 {
-		t.Errorf("the log goes on at %d behind %d", next, l.Last)
+		t.Errorf("the log continues at %d after %d", next, l.Last)
 	}
 	again := w.sent(js, "once")
 	w.stops["us-east"]()
@@ -66,7 +65,7 @@ func TestAnOriginWithAnOldDisk(t *testing.T) {
 	w.wants(w.same("us-east", "eu-west"), append(upTo(200), geo.Offset(next)))
 }
 
-// TestAClosedLogIsNotServed while it is being opened: what it holds may change.
+// A log is not served during recovery, because its contents may change.
 func TestAClosedLogIsNotServed(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, waits(t), "us-east", "eu-west", "ap-south")
@@ -77,7 +76,7 @@ func TestAClosedLogIsNotServed(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.stops["ap-south"]()
-	w.start("us-east") // it knows from eu-west that there is such a log, and waits for ap-south
+	w.start("us-east") // learns of the log from eu-west, and waits for ap-south
 	w.opening("us-east")
 	geotest.Await(t, startPatience, func(context.Context) error {
 		for _, l := range w.nodes["eu-west"].Links() {
@@ -104,11 +103,10 @@ func TestAClosedLogIsNotServed(t *testing.T) {
 	}
 }
 
-// TestAFirstOpeningThatIsTriedAgain: what the node wrote down of a brand-new log, in
-// a try that failed at that, is no trace of an earlier life of the log.
+// Files that a failed first attempt wrote for a new log do not count as evidence of an earlier log.
 func TestAFirstOpeningThatIsTriedAgain(t *testing.T) {
 	t.Parallel()
-	for name, file := range map[string]string{"the mark": "running", "the note": "notes/ORDERS@us-east.note"} {
+	for name, file := range map[string]string{"shutdown marker": "running", "checkpoint": "notes/ORDERS@us-east.note"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t, waits(t), "us-east", "eu-west")
@@ -128,7 +126,7 @@ func TestAFirstOpeningThatIsTriedAgain(t *testing.T) {
 			}
 			w.start("eu-west")
 			geotest.Await(t, startPatience, func(context.Context) error {
-				if l := w.log("us-east"); !strings.Contains(l.Problem, "write down") {
+				if l := w.log("us-east"); !strings.Contains(l.Problem, "record that") {
 					return fmt.Errorf("it says %q", l.Problem)
 				}
 				return nil

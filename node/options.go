@@ -13,21 +13,21 @@ import (
 	"geomq/geo/gossip"
 )
 
-// Options are what a process brings to its node beside the configuration.
+// Options holds the dependencies of a node that are not part of its configuration.
 type Options struct {
-	// Version is that of the software, shown to people.
+	// Version is the software version to report.
 	Version string
-	// Log gets what happens; nil discards it.
+	// Log receives the node's log. If nil, it is discarded.
 	Log *slog.Logger
-	// Broker, if set, gets the broker's own lines instead of Log.
+	// BrokerLog, if set, receives the embedded NATS server's log instead of Log.
 	BrokerLog *slog.Logger
-	// Timing of gossip; zero is gossip.WAN().
+	// Timing is the gossip timing. The default is gossip.WAN(), or gossip.Loopback() if gossip uses only loopback
+	// addresses.
 	Timing gossip.Timing
-	// Resolver looks up the host names of gossip; nil is the system's.
+	// Resolver resolves gossip host names. If nil, the system resolver is used.
 	Resolver gossip.Resolver
 }
 
-// brokerConfig is the part of cfg that concerns the broker.
 func brokerConfig(cfg *configs.Config, inner []byte, keys [][]byte, identity *certs.Identity, shut []geo.Topic, log *slog.Logger) broker.Config {
 	return broker.Config{
 		Name: cfg.Node, Cluster: string(cfg.Region), Data: cfg.Data,
@@ -39,7 +39,7 @@ func brokerConfig(cfg *configs.Config, inner []byte, keys [][]byte, identity *ce
 	}
 }
 
-// natsURL is where clients and links of other regions reach the broker.
+// natsURL returns the broker's URL for clients and other regions.
 func natsURL(cfg *configs.Config, b *broker.Broker) string {
 	if cfg.Advertise.NATS != "" {
 		return "nats://" + cfg.Advertise.NATS
@@ -47,16 +47,16 @@ func natsURL(cfg *configs.Config, b *broker.Broker) string {
 	return b.URL()
 }
 
-// adminURL is where others reach the admin API that listens on address.
+// adminURL returns the advertised URL of the admin API that listens on address.
 func adminURL(cfg *configs.Config, address string) string {
 	scheme := "http"
-	if cfg.TLS.On() && !cfg.TLS.Optional { // nodes that speak no TLS yet ask, too
+	if cfg.TLS.On() && !cfg.TLS.Optional { // with optional TLS, plaintext nodes must be able to connect
 		scheme = "https"
 	}
 	return (&url.URL{Scheme: scheme, Host: cmp.Or(cfg.Advertise.Admin, address)}).String()
 }
 
-// hostNames is the host of an advertised address, by which people reach it.
+// hostNames returns the host of an advertised address.
 func hostNames(address string) []string {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
@@ -65,8 +65,7 @@ func hostNames(address string) []string {
 	return []string{host}
 }
 
-// onLoopback tells whether all of the deployment is on this machine, where
-// gossip can afford to be quick.
+// onLoopback reports whether gossip uses only loopback addresses, which allows shorter timeouts.
 func onLoopback(cfg *configs.Config) bool {
 	for _, address := range []string{cfg.Listen.Gossip, cfg.Advertise.Gossip} {
 		host, _, err := net.SplitHostPort(address)

@@ -12,8 +12,7 @@ import (
 	"geomq/geotest"
 )
 
-// TestOfTwoRegionsDrainedAtOnceOneYields: each was to stand in for the other one, and
-// nobody would have taken anything from producers.
+// If both drains succeeded, each region would fail over to the other and neither would accept publishes.
 func TestOfTwoRegionsDrainedAtOnceOneYields(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, quickFailover, "us-east", "eu-west")
@@ -31,7 +30,7 @@ func TestOfTwoRegionsDrainedAtOnceOneYields(t *testing.T) {
 	}
 	drained, yielded := geo.Region("eu-west"), geo.Region("us-east")
 	errs := map[geo.Region]error{drained: <-closed[drained], yielded: <-closed[yielded]}
-	if errs[drained] != nil { // it began later, and was refused at once
+	if errs[drained] != nil { // it started later and was refused immediately
 		drained, yielded = yielded, drained
 	}
 	t.Logf("%s: %v", yielded, errs[yielded])
@@ -43,8 +42,7 @@ func TestOfTwoRegionsDrainedAtOnceOneYields(t *testing.T) {
 	geotest.Await(t, startPatience, func(context.Context) error { return w.publishes(yielded) }) // its logs open again
 }
 
-// TestADrainedRegionOpensItsLogsWhenNobodyServes: two have been drained, and the third
-// one, which does all the work, is lost.
+// Two regions are drained, and the third, which serves all of them, fails.
 func TestADrainedRegionOpensItsLogsWhenNobodyServes(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, quickFailover, "us-east", "eu-west", "ap-south")

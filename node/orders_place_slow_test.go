@@ -20,7 +20,7 @@ import (
 	"geomq/geotest"
 )
 
-// staysShut tells whether a region that has just been started takes no entry for 5 s.
+// checkStaysBlocked checks that a region accepts no publish for 5 s after its start.
 func (w *world) staysShut(region geo.Region) {
 	geotest.Await(w.t, startPatience, func(context.Context) error {
 		c, err := net.Dial("tcp", w.cfgs[region].Listen.NATS)
@@ -35,15 +35,14 @@ func (w *world) staysShut(region geo.Region) {
 	for began := time.Now(); time.Since(began) < 5*time.Second; <-again.C {
 		ctx, cancel := context.WithTimeout(w.t.Context(), time.Second)
 		if _, err := js.Publish(ctx, "orders.x", nil, jetstream.WithRetryAttempts(0)); err == nil {
-			w.t.Fatalf("it takes an entry %v after its start", time.Since(began))
+			w.t.Fatalf("a publish was accepted %v after the start", time.Since(began))
 		}
 		cancel()
 	}
 }
 
-// TestSlowOfTwoRegionsOneGoesAndComesBack: one that is started again after it was taken out
-// lets nobody write, though its own disks don't know; and the two decide together again
-// when it is back.
+// A removed region blocks publishes after a restart, even if its own disk has no record of the removal. Once it is
+// added again, both regions make decisions together.
 func TestSlowOfTwoRegionsOneGoesAndComesBack(t *testing.T) {
 	w := newWorld(t, quickFailover, "eu-west", "us-east")
 	for region := range w.nodes {
@@ -65,7 +64,7 @@ func TestSlowOfTwoRegionsOneGoesAndComesBack(t *testing.T) {
 	w.start("us-east")
 	w.staysShut("us-east")
 	if _, err := w.nodes["eu-west"].Orders().RemoveRegion(t.Context(), admin.RemoveRegionOrder{Region: "eu-west", By: "eu-west"}, say); !errors.Is(err, admin.ErrRefused) {
-		t.Errorf("the last region is taken out: %v", err)
+		t.Errorf("removing the last region: %v", err)
 	}
 	if _, err := w.nodes["eu-west"].Orders().AddRegion(t.Context(), admin.AddRegionOrder{Region: "us-east"}, say); err != nil {
 		t.Fatal(err)
@@ -83,8 +82,7 @@ func TestSlowOfTwoRegionsOneGoesAndComesBack(t *testing.T) {
 	})
 }
 
-// TestSlowANewRegionHasAVote beside two others and a witness, and a region that is lost for
-// good can be taken out.
+// An added region votes with two others and a witness. A permanently lost region can be removed.
 func TestSlowANewRegionHasAVote(t *testing.T) {
 	w := newWorld(t, func(c *configs.Config) {
 		twoAndAStranger(c)
@@ -112,7 +110,7 @@ func TestSlowANewRegionHasAVote(t *testing.T) {
 	delete(w.nodes, "us-east")
 	w.standing("us-east", geostates.Down, "tokyo")
 	w.stops["eu-west"]()
-	w.start("eu-west") // it has heard nothing of us-east yet
+	w.start("eu-west") // has not heard from us-east since its start
 	w.await("eu-west")
 	orders = w.nodes["eu-west"].Orders()
 	if _, err := orders.RemoveRegion(t.Context(), admin.RemoveRegionOrder{Region: "us-east", By: "eu-west", Lost: true, DryRun: true}, say); err != nil {
@@ -120,7 +118,7 @@ func TestSlowANewRegionHasAVote(t *testing.T) {
 	}
 	order := admin.RemoveRegionOrder{Region: "us-east", By: "eu-west"}
 	if _, err := orders.RemoveRegion(t.Context(), order, say); !errors.Is(err, admin.ErrRefused) {
-		t.Errorf("a lost region is taken out though its disks may come back: %v", err)
+		t.Errorf("removing a down region without --lost: %v", err)
 	}
 	order.Lost = true
 	if _, err := orders.RemoveRegion(t.Context(), order, say); err != nil {

@@ -16,7 +16,7 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// names waits until a region's node names exactly these regions.
+// awaitRegions waits until a node lists exactly these regions.
 func (w *world) names(at geo.Region, want ...geo.Region) {
 	w.t.Helper()
 	geotest.Await(w.t, startPatience, func(context.Context) error {
@@ -33,7 +33,7 @@ func (w *world) names(at geo.Region, want ...geo.Region) {
 
 var old = []geo.Region{"eu-west", "us-east"}
 
-// twoAndAStranger has two regions know nothing of a third one.
+// withoutTokyo configures two regions that do not know the third, tokyo.
 func twoAndAStranger(c *configs.Config) {
 	quickFailover(c)
 	if c.Region != "tokyo" {
@@ -41,18 +41,18 @@ func twoAndAStranger(c *configs.Config) {
 	}
 }
 
-// removesItself has a region take itself out, and the order be broken off once it is written
-// down. Another one that is to complete it doesn't keep its own node from going by it.
+// removeSelfInterrupted makes a region remove itself, and cancels the operation once it is recorded. Completing it from
+// another region must not block that region's own restart.
 func (w *world) removesItself(region, other geo.Region) {
 	ctx, cancel := context.WithCancel(w.t.Context())
 	defer cancel()
 	_, err := w.nodes[region].Orders().RemoveRegion(ctx, admin.RemoveRegionOrder{Region: region, By: region}, func(s admin.Step) {
-		if s.Name == "take "+string(region)+" out" && s.State == admin.StepDone {
+		if s.Name == "remove "+string(region) && s.State == admin.StepDone {
 			cancel()
 		}
 	})
 	if !errors.Is(err, context.Canceled) {
-		w.t.Fatalf("it was not broken off: %v", err)
+		w.t.Fatalf("the operation was not cancelled: %v", err)
 	}
 	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
 		if len(w.lives[other]) > 0 {
@@ -62,14 +62,13 @@ func (w *world) removesItself(region, other geo.Region) {
 		defer cancel()
 		_, err := w.nodes[other].Orders().RemoveRegion(ctx, admin.RemoveRegionOrder{Region: region, By: other}, func(admin.Step) {})
 		if errors.Is(err, context.DeadlineExceeded) {
-			w.t.Fatalf("%s waits for others, and they for it: %v", other, err)
+			w.t.Fatalf("%s and the other regions wait for each other: %v", other, err)
 		}
-		return fmt.Errorf("%s has not begun anew: %w", other, err)
+		return fmt.Errorf("%s has not restarted: %w", other, err)
 	})
 }
 
-// TestARegionIsAddedAndTakenOut while the others go on, and configuration files that say
-// otherwise don't undo it.
+// A region is added and removed while the others keep running. Outdated configuration files do not undo this.
 func TestARegionIsAddedAndTakenOut(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, twoAndAStranger, "eu-west", "us-east", "tokyo")
@@ -82,7 +81,7 @@ func TestARegionIsAddedAndTakenOut(t *testing.T) {
 	say := func(s admin.Step) { t.Logf("%+v", s) }
 	orders := w.nodes["us-east"].Orders()
 	if _, err := orders.AddRegion(t.Context(), admin.AddRegionOrder{Region: "paris"}, say); !errors.Is(err, admin.ErrRefused) {
-		t.Errorf("a region without nodes is taken in: %v", err)
+		t.Errorf("adding a region without nodes: %v", err)
 	}
 	geotest.Await(t, startPatience, func(context.Context) error {
 		_, err := orders.AddRegion(t.Context(), admin.AddRegionOrder{Region: "tokyo"}, say)
@@ -102,7 +101,7 @@ func TestARegionIsAddedAndTakenOut(t *testing.T) {
 	}
 	w.removesItself("tokyo", "eu-west")
 	if w.publishes("tokyo") == nil {
-		t.Error("a region that was taken out takes entries")
+		t.Error("a removed region accepts publishes")
 	}
 	w.anew("eu-west")
 	w.anew("us-east")
@@ -114,10 +113,9 @@ func TestARegionIsAddedAndTakenOut(t *testing.T) {
 	}
 }
 
-// TestARegionThatWasTakenOutIsTakenInByItself: whoever gives the order asks the region that it
-// is about, which passes it on. Its own votes don't count. Another one was taken out meanwhile,
-// which its configuration still names. That one comes home, too, when only us-east is left, of
-// which it heard last that it was taken out.
+// A removed region has no vote, and forwards the request to add it to another region. Its configuration still names a
+// region that was removed meanwhile. That region can rejoin too when only us-east is left, although it last knew
+// us-east as removed.
 func TestARegionThatWasTakenOutIsTakenInByItself(t *testing.T) {
 	sidebyside.Long(t)
 	w := newWorld(t, quickFailover, "us-east", "eu-west", "ap-south")
@@ -143,7 +141,7 @@ func TestARegionThatWasTakenOutIsTakenInByItself(t *testing.T) {
 		admin.FailbackOrder{Region: "us-east"}, admin.RemoveRegionOrder{Region: "eu-west", By: "us-east"}, admin.RebuildRegionOrder{Region: "us-east"},
 	} {
 		if _, err := do(order, "us-east"); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "geomq region add us-east") {
-			t.Errorf("%s where no vote counts: %v", order.Verb(), err)
+			t.Errorf("%s in a removed region: %v", order.Verb(), err)
 		}
 	}
 	w.standing("ap-south", geostates.Up, "ap-south")
@@ -152,10 +150,10 @@ func TestARegionThatWasTakenOutIsTakenInByItself(t *testing.T) {
 	}
 	w.anew("eu-west")
 	if out, err := do(admin.AddRegionOrder{Region: "us-east"}, "us-east"); err != nil || out.Region != "eu-west" {
-		t.Fatalf("not taken in, by %q: %v", out.Region, err)
+		t.Fatalf("not added, by %q: %v", out.Region, err)
 	}
 	if _, err := do(admin.AddRegionOrder{Region: "ap-south"}, "eu-west"); !errors.Is(err, admin.ErrNotReady) {
-		t.Errorf("a second region is taken in before the first one's votes are read: %v", err)
+		t.Errorf("a second region was added before the first one's votes were read: %v", err)
 	}
 	w.anew("us-east")
 	w.anew("eu-west")

@@ -13,8 +13,8 @@ import (
 	"geomq/geotest"
 )
 
-// TestAPersonIsErasedFromAllQueues that a log has and had, in every region and view, by the name
-// that the log had when it began. Offsets are those of the one queue that bears it.
+// A purge by subject on the log's original name covers all current and former queues, in every region and view. A purge
+// by offset applies only to the queue with that name.
 func TestAPersonIsErasedFromAllQueues(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, func(c *configs.Config) { c.Logs[0].View = true }, "us-east", "eu-west")
@@ -36,14 +36,14 @@ func TestAPersonIsErasedFromAllQueues(t *testing.T) {
 	}
 	w.viewed(regions, "orders.ann", 3)
 	if _, err := at.Admit(t.Context(), admin.AdmitOrder{Log: "ORDERS@us-east", Seconds: 1}, silent); err == nil || !strings.Contains(err.Error(), "name one of ORDERS-0@us-east, ORDERS-1@us-east") {
-		t.Errorf("producers are let into a queue that they write no more: %v", err)
+		t.Errorf("admit on a former queue: %v", err)
 	}
 
 	out, err := at.Purge(t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", Before: 2}, silent)
-	if err != nil || out.Entries != 1 || !strings.Contains(out.Text, "nothing is purged of ORDERS-0@us-east, ORDERS-1@us-east, ORDERS-2@us-east") {
+	if err != nil || out.Entries != 1 || !strings.Contains(out.Text, "nothing is purged from ORDERS-0@us-east, ORDERS-1@us-east, ORDERS-2@us-east") {
 		t.Errorf("before an offset: %+v, %v", out, err)
 	}
-	w.viewed(regions, "orders.ann", 2) // the first entry was one of them
+	w.viewed(regions, "orders.ann", 2) // the first entry had this subject
 	ordered(t, 2)(at.Purge(t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", Subject: "orders.ann", DryRun: true}, silent))
 	ordered(t, 2)(at.Purge(t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", Subject: "orders.ann"}, silent))
 	w.viewed(regions, "orders.ann", 0)
@@ -60,7 +60,7 @@ func TestAPersonIsErasedFromAllQueues(t *testing.T) {
 	}
 }
 
-// TestALogOfSeveralQueuesHasNoOffsets of its own: which queue is meant has to be said.
+// A purge by offset must name a queue.
 func TestALogOfSeveralQueuesHasNoOffsets(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, func(c *configs.Config) { c.Logs[0].Queues = 2 }, "us-east")

@@ -15,9 +15,8 @@ import (
 	"geomq/node"
 )
 
-// TestARegionIsRebuiltFromOthers: what is on its disks is kept beside and not used, and
-// everything comes back at its offsets. Disks that are in use are left alone without
-// an order that says so.
+// A rebuild sets the old data aside and recovers everything at the same offsets. Without SetAside, it does not touch a
+// disk that is in use.
 func TestARegionIsRebuiltFromOthers(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, quickFailover, "us-east", "eu-west", "ap-south")
@@ -31,7 +30,7 @@ func TestARegionIsRebuiltFromOthers(t *testing.T) {
 	}
 	w.holds("us-east", "ORDERS@eu-west", 1)
 	if _, err := w.nodes["us-east"].Orders().RebuildRegion(t.Context(), admin.RebuildRegionOrder{Region: "us-east"}, func(admin.Step) {}); err != nil {
-		t.Errorf("a region that was new is no news: %v", err)
+		t.Errorf("rebuilding a new region: %v", err)
 	}
 	w.stops["us-east"]()
 	w.start("us-east")
@@ -44,10 +43,10 @@ func TestARegionIsRebuiltFromOthers(t *testing.T) {
 		return n.Orders().RebuildRegion(t.Context(), o, func(s admin.Step) { t.Logf("%+v", s) })
 	}
 	if _, err := rebuild(first, admin.RebuildRegionOrder{}); !errors.Is(err, admin.ErrRefused) {
-		t.Errorf("disks that are in use are given up: %v", err)
+		t.Errorf("rebuild of a disk in use without SetAside: %v", err)
 	}
 	if _, err := rebuild(first, admin.RebuildRegionOrder{SetAside: true, Without: []geo.Region{"eu-west", "ap-south"}}); !errors.Is(err, admin.ErrRefused) {
-		t.Errorf("what nobody else need have is given up: %v", err)
+		t.Errorf("rebuild without any other holder: %v", err)
 	}
 	id := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
 	before, err := first.Held(t.Context(), id)
@@ -69,7 +68,7 @@ func TestARegionIsRebuiltFromOthers(t *testing.T) {
 		t.Errorf("it had %+v, and has %+v: %v", before, after, err)
 	}
 	if aside, _ := filepath.Glob(filepath.Join(w.cfgs["us-east"].Data, "aside-*", "jetstream")); len(aside) != 1 {
-		t.Errorf("what was on the disks is not there any more: %v", aside)
+		t.Errorf("the old data was not set aside: %v", aside)
 	}
 	if _, err := os.Stat(filepath.Join(w.cfgs["us-east"].Data, "set-aside")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the next start would set everything aside again: %v", err)

@@ -19,9 +19,8 @@ import (
 	"geomq/geotest"
 )
 
-// TestSlowADrainedOneOfTwoComesHome when the other one, which did its work, is lost: by a
-// person's word, who is asked whether that one is stopped, or by itself where the
-// configuration says so.
+// One of two regions is drained, and the other fails. The drained region fails back when an operator confirms that the
+// other is stopped, or automatically with on_silence: takeover.
 func TestSlowADrainedOneOfTwoComesHome(t *testing.T) {
 	for _, onSilence := range []configs.OnSilence{configs.SilenceWait, configs.SilenceTakeover} {
 		t.Run(string(onSilence), func(t *testing.T) {
@@ -36,7 +35,7 @@ func TestSlowADrainedOneOfTwoComesHome(t *testing.T) {
 			w.stops["eu-west"]()
 			delete(w.nodes, "eu-west")
 			if onSilence == configs.SilenceWait {
-				geotest.Await(t, startPatience, func(context.Context) error { // until it counts as silent
+				geotest.Await(t, startPatience, func(context.Context) error { // until eu-west is seen as unreachable
 					_, err := orders.Failback(t.Context(), admin.FailbackOrder{Region: "us-east", Stopped: true}, say)
 					return err
 				})
@@ -49,7 +48,7 @@ func TestSlowADrainedOneOfTwoComesHome(t *testing.T) {
 				return
 			}
 			if _, err := orders.Failover(t.Context(), order, say); !errors.Is(err, admin.ErrRefused) {
-				t.Errorf("nobody is asked whether eu-west is stopped: %v", err)
+				t.Errorf("failover without Stopped: %v", err)
 			}
 			order.Stopped = true
 			if _, err := orders.Failover(t.Context(), order, say); err != nil {
@@ -60,8 +59,8 @@ func TestSlowADrainedOneOfTwoComesHome(t *testing.T) {
 	}
 }
 
-// TestSlowARegionOfSeveralBrokersComesHome though the node that votes for it leads none of its
-// logs: it asks those that do whether producers are kept out, and let in again.
+// The node that votes for a cluster leads none of its logs. During a drain and a failback, it asks the leaders whether
+// publishes are blocked.
 func TestSlowARegionOfSeveralBrokersComesHome(t *testing.T) {
 	w, brokers := newCluster(t, quickFailover)
 	for _, region := range []geo.Region{"us-east", "eu-west"} {
@@ -75,7 +74,7 @@ func TestSlowARegionOfSeveralBrokersComesHome(t *testing.T) {
 		}
 		name, err := control.Leader(ctx)
 		if voter = geo.Region(name); err != nil || name == "" {
-			return fmt.Errorf("nobody leads the control log: %v", err)
+			return fmt.Errorf("no leader for the control log: %v", err)
 		}
 		if w.leader(voter) != voter {
 			return nil

@@ -16,13 +16,13 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// publishes tells whether a region takes entries from producers.
+// tryPublish publishes one message in a region, without retries.
 func (w *world) publishes(region geo.Region) error {
 	_, err := w.client(region).Publish(w.t.Context(), "orders.x", []byte("x"), jetstream.WithRetryAttempts(0))
 	return err
 }
 
-// TestARegionIsDrainedAndBroughtHome, and what makes no sense meanwhile is refused.
+// A region is drained and failed back. Operations that do not fit its state are refused.
 func TestARegionIsDrainedAndBroughtHome(t *testing.T) {
 	sidebyside.RunInShort(t)
 	t.Parallel()
@@ -43,11 +43,11 @@ func TestARegionIsDrainedAndBroughtHome(t *testing.T) {
 		}
 	}
 	_, err := w.nodes["eu-west"].Orders().Failover(t.Context(), admin.FailoverOrder{From: "us-east", To: "eu-west"}, func(admin.Step) {})
-	refused("a region that answers is given up", err)
+	refused("failover from a reachable region", err)
 	_, err = orders.Failback(t.Context(), admin.FailbackOrder{Region: "us-east"}, func(admin.Step) {})
-	refused("a region that is at home is brought home", err)
+	refused("failback of a region that is up", err)
 
-	// Broken off when the logs are closed, a drain opens them again.
+	// A drain that is cancelled after closing the logs reopens them.
 	ctx, cancel := context.WithCancel(t.Context())
 	_, err = orders.DrainRegion(ctx, admin.DrainRegionOrder{Region: "us-east"}, func(s admin.Step) {
 		if s.State == admin.StepDone {
@@ -55,7 +55,7 @@ func TestARegionIsDrainedAndBroughtHome(t *testing.T) {
 		}
 	})
 	if !errors.Is(err, context.Canceled) {
-		t.Errorf("the drain that was broken off: %v", err)
+		t.Errorf("the cancelled drain: %v", err)
 	}
 	geotest.Await(t, startPatience, func(context.Context) error { return w.publishes("us-east") })
 	w.standing("us-east", geostates.Up, "us-east")
@@ -67,7 +67,7 @@ func TestARegionIsDrainedAndBroughtHome(t *testing.T) {
 	}
 	t.Log(outcome.Text)
 	if w.publishes("us-east") == nil {
-		t.Error("a drained region takes entries")
+		t.Error("a drained region accepts publishes")
 	}
 	for _, region := range []geo.Region{"eu-west", "ap-south"} {
 		if own, there := w.ends("us-east", "ORDERS@us-east"), w.ends(region, "ORDERS@us-east"); own != there || own < 51 {
@@ -76,7 +76,7 @@ func TestARegionIsDrainedAndBroughtHome(t *testing.T) {
 	}
 	w.standing("us-east", geostates.Drained, "eu-west")
 	_, err = orders.DrainRegion(t.Context(), admin.DrainRegionOrder{Region: "us-east"}, func(admin.Step) {})
-	refused("a drained region is drained", err)
+	refused("drain of a drained region", err)
 	geotest.Await(t, startPatience, func(context.Context) error {
 		_, err := orders.Failback(t.Context(), admin.FailbackOrder{Region: "us-east"}, func(admin.Step) {})
 		return err
@@ -85,7 +85,6 @@ func TestARegionIsDrainedAndBroughtHome(t *testing.T) {
 	geotest.Await(t, startPatience, func(context.Context) error { return w.publishes("us-east") })
 }
 
-// TestTwoFailoversAtOnceEndInOneOfThem: everybody agrees who stands in.
 func TestTwoFailoversAtOnceEndInOneOfThem(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, quickFailover, "us-east", "eu-west", "ap-south")
@@ -98,7 +97,7 @@ func TestTwoFailoversAtOnceEndInOneOfThem(t *testing.T) {
 	for _, to := range []geo.Region{"eu-west", "ap-south"} {
 		go func() {
 			var err error
-			for ctx := t.Context(); ctx.Err() == nil; { // until it is not heard of any more
+			for ctx := t.Context(); ctx.Err() == nil; { // until us-east is seen as unreachable
 				_, err = w.nodes[to].Orders().Failover(ctx, admin.FailoverOrder{From: "us-east", To: to}, func(admin.Step) {})
 				if !errors.Is(err, admin.ErrRefused) || w.nodes[to].States().Of("us-east").State == geostates.Down {
 					break
@@ -118,8 +117,7 @@ func TestTwoFailoversAtOnceEndInOneOfThem(t *testing.T) {
 	})
 }
 
-// TestTwoDrainsAtOnceEndInOneOfThem: the second comes when the first has found that nothing
-// speaks against it, and is refused. It opens nothing that the first has closed.
+// A second drain that arrives after the first has passed its checks is refused, and does not reopen any log.
 func TestTwoDrainsAtOnceEndInOneOfThem(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, quickFailover, "us-east", "eu-west")
@@ -141,7 +139,7 @@ func TestTwoDrainsAtOnceEndInOneOfThem(t *testing.T) {
 	}
 	for _, err := range seconds {
 		if !errors.Is(err, admin.ErrRefused) {
-			t.Errorf("one that came meanwhile: %v", err)
+			t.Errorf("a concurrent drain: %v", err)
 		}
 	}
 	w.standing("us-east", geostates.Drained, "eu-west")

@@ -17,7 +17,7 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// held are the entries that a region holds of us-east's log.
+// held returns a region's entries of us-east's log.
 func (w *world) held(region geo.Region) []entry.Entry {
 	w.t.Helper()
 	all, err := w.nodes[region].Held(w.t.Context(), orders)
@@ -27,7 +27,7 @@ func (w *world) held(region geo.Region) []entry.Entry {
 	return all
 }
 
-// same waits until two regions hold the same entries, and returns their offsets.
+// awaitEqual waits until two regions hold the same entries, and returns their offsets.
 func (w *world) same(a, b geo.Region) (offsets []geo.Offset) {
 	w.t.Helper()
 	geotest.Await(w.t, time.Minute, func(ctx context.Context) error {
@@ -63,24 +63,23 @@ func upTo(n geo.Offset, without ...geo.Offset) (all []geo.Offset) {
 func (w *world) wants(got, want []geo.Offset) {
 	w.t.Helper()
 	if !slices.Equal(got, want) {
-		w.t.Fatalf("what is left is %v, not %v", got, want)
+		w.t.Fatalf("got offsets %v, want %v", got, want)
 	}
 }
 
-// ordered checks what an order did.
+// wantOutcome returns a function that checks that an operation succeeded for the given number of entries.
 func ordered(t testing.TB, entries uint64) func(admin.Outcome, error) {
 	return func(o admin.Outcome, err error) {
 		t.Helper()
 		if err != nil || o.Entries != entries {
-			t.Fatalf("the order came to %+v (%v), not %d entries", o, err, entries)
+			t.Fatalf("the operation returned %+v (%v), want %d entries", o, err, entries)
 		}
 	}
 }
 
 func silent(admin.Step) {}
 
-// TestPurge: what an order to purge leaves is the same everywhere, and what is kept
-// of the newest entries is entries, not holes.
+// A purge has the same result in every region. Keep counts entries, not holes.
 func TestPurge(t *testing.T) {
 	sidebyside.RunInShort(t)
 	t.Parallel()
@@ -122,13 +121,12 @@ func TestPurge(t *testing.T) {
 	ordered(t, 5)(us.Purge(ctx, admin.PurgeOrder{Log: orders.Stream(), Keep: &keep}, silent))
 	w.wants(w.same("us-east", "eu-west"), nil)
 	if next := w.publish(w.client("us-east"), 1); next != 101 {
-		t.Errorf("the log goes on at %d", next)
+		t.Errorf("the log continues at %d", next)
 	}
 	w.wants(w.same("us-east", "eu-west"), []geo.Offset{101})
 }
 
-// TestDelete: the first and the last entry, those that are not there, while the
-// replica is behind, and twice.
+// TestDelete deletes the first, the last and nonexistent entries, twice, while the replica lags.
 func TestDelete(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
@@ -155,7 +153,7 @@ func TestDelete(t *testing.T) {
 	w.free("eu-west", 50)
 	w.wants(w.same("us-east", "eu-west"), upTo(100, 1, 40, 41, 60, 61, 100))
 	if next := w.publish(js, 1); next != 101 {
-		t.Errorf("behind a deleted last entry the log goes on at %d", next)
+		t.Errorf("after deleting the last entry the log continues at %d", next)
 	}
 	w.wants(w.same("us-east", "eu-west"), upTo(101, 1, 40, 41, 60, 61, 100))
 	if l := w.log("eu-west"); l.Deletions != 1 {
@@ -163,8 +161,7 @@ func TestDelete(t *testing.T) {
 	}
 }
 
-// TestADeletionThatWasRecordedIsCarriedOut, after a crash by the next opening, else
-// by the next order.
+// A recorded deletion is completed by the next recovery or the next deletion.
 func TestADeletionThatWasRecordedIsCarriedOut(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
@@ -188,8 +185,7 @@ func TestADeletionThatWasRecordedIsCarriedOut(t *testing.T) {
 	w.wants(w.same("us-east", "eu-west"), upTo(20, 7, 9, 20))
 }
 
-// TestTwoOrdersAtOnce: one of them is refused, or they follow each other; none gets
-// lost in the other.
+// Concurrent deletions are refused or serialized, and none is lost.
 func TestTwoOrdersAtOnce(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
@@ -201,7 +197,7 @@ func TestTwoOrdersAtOnce(t *testing.T) {
 			geotest.Await(t, startPatience, func(ctx context.Context) error {
 				_, err := w.nodes["us-east"].Orders().Delete(ctx, order, silent)
 				if err != nil && !errors.Is(err, admin.ErrRefused) {
-					t.Errorf("the order fails: %v", err)
+					t.Errorf("the operation failed: %v", err)
 				}
 				return err
 			})
@@ -211,8 +207,7 @@ func TestTwoOrdersAtOnce(t *testing.T) {
 	w.wants(w.same("us-east", "eu-west"), []geo.Offset{100, 200, 300, 400})
 }
 
-// TestAnOrderWhoseGiverGoesAway leaves nothing half done: what is recorded is
-// removed, as it is in the replicas.
+// A recorded deletion completes even if the caller cancels, as it does in the replicas.
 func TestAnOrderWhoseGiverGoesAway(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")

@@ -15,8 +15,8 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// TestClientsOwnStreamsShareTheDisk: a bucket takes nothing while the disk is full, nor while clients
-// have more than they may, and a region that lives tells that it is lost with another one.
+// A client's own bucket rejects writes while the disk is full or own.max_bytes is exceeded. Surviving regions report
+// the client streams of a stopped region.
 func TestClientsOwnStreamsShareTheDisk(t *testing.T) {
 	sidebyside.Long(t)
 	w := newWorld(t, func(c *configs.Config) { c.Own.MaxBytes = 1 << 20 }, "us-east", "eu-west")
@@ -34,7 +34,7 @@ func TestClientsOwnStreamsShareTheDisk(t *testing.T) {
 	if err := put("a", 600<<10); err != nil {
 		t.Fatal(err)
 	}
-	// closed waits until nothing can be written, and expects that the reason is told who makes another bucket.
+	// closed waits until writes fail, and checks that creating a bucket fails with the reason.
 	closed := func(reason string) {
 		t.Helper()
 		geotest.Await(t, startPatience, func(ctx context.Context) error {
@@ -54,7 +54,7 @@ func TestClientsOwnStreamsShareTheDisk(t *testing.T) {
 	w.free("us-east", 50)
 	open()
 	w.stops["us-east"]()
-	geotest.Await(t, startPatience, func(context.Context) error { // who is left has heard of it
+	geotest.Await(t, startPatience, func(context.Context) error { // the surviving region knows of the stream
 		if own := w.nodes["eu-west"].Orders().Local().Own; len(own) != 1 || !slices.Equal(own[0].Streams, []string{"KV_conf"}) {
 			return fmt.Errorf("status says %+v", own)
 		}
@@ -67,7 +67,7 @@ func TestClientsOwnStreamsShareTheDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	closed("own.max_bytes")
-	w.free("us-east", 2) // there is another reason now, and the bucket is gone before anybody looks
+	w.free("us-east", 2) // the reason changes, and the bucket is deleted before the next check
 	if err := js.DeleteKeyValue(t.Context(), "conf"); err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 	geostates "geomq/geo/states"
 )
 
-// TestLinksGoByOrders: a cap outlasts a restart and ends by itself; what was ordered before counts again.
+// Link settings survive a restart. When a temporary rate limit expires, the previous one applies again.
 func TestLinksGoByOrders(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "ap-south")
@@ -38,7 +38,7 @@ func TestLinksGoByOrders(t *testing.T) {
 
 	first := admin.LinkSettings{First: []geo.LogName{orders.Log}}
 	if err := set(admin.SetLinksOrder{LinkSettings: first}); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "--max-rate") {
-		t.Errorf("logs may go first where nothing is capped: %v", err)
+		t.Errorf("log priority without a rate limit: %v", err)
 	}
 	if err := set(admin.SetLinksOrder{DryRun: true, LinkSettings: admin.LinkSettings{MaxRate: 1e6}}); err != nil {
 		t.Error(err)
@@ -61,8 +61,7 @@ func TestLinksGoByOrders(t *testing.T) {
 	w.holds("ap-south", log, w.publish(js, 10))
 }
 
-// TestLinksThatArePaused: the path into ap-south is needed for something else. ap-south gets nothing
-// new, also after a restart, and all of it when the time is over or somebody says so.
+// A paused link replicates nothing, also after a restart. It catches up when the pause expires or is lifted.
 func TestLinksThatArePaused(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west", "ap-south")
@@ -85,7 +84,7 @@ func TestLinksThatArePaused(t *testing.T) {
 	other := admin.PauseLinksOrder{From: "us-east", To: "eu-west", Seconds: 3600}
 	_, err := w.nodes["eu-west"].Orders().PauseLinks(t.Context(), other, silent)
 	if !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "--anyway") {
-		t.Errorf("the last copy that follows may be paused, too: %v", err)
+		t.Errorf("pausing the last active replica: %v", err)
 	}
 	order.Seconds = 0
 	ordered(t, 0)(w.nodes["ap-south"].Orders().PauseLinks(t.Context(), order, silent))
@@ -94,14 +93,13 @@ func TestLinksThatArePaused(t *testing.T) {
 	other.Anyway, other.Seconds = true, 1
 	began := time.Now()
 	ordered(t, 0)(w.nodes["eu-west"].Orders().PauseLinks(t.Context(), other, silent))
-	w.holds("eu-west", log, w.publish(js, 10)) // it goes on by itself
+	w.holds("eu-west", log, w.publish(js, 10)) // resumes automatically
 	if time.Since(began) > 20*time.Second {
-		t.Errorf("it went on after %s", time.Since(began))
+		t.Errorf("the link resumed after %s", time.Since(began))
 	}
 }
 
-// TestACapOnTheLastCopy: while eu-west is lost, what us-east takes in is in ap-south only, and less
-// than that comes there only if somebody insists.
+// While eu-west is down, ap-south is the only replica. A rate limit below the publish rate then requires --anyway.
 func TestACapOnTheLastCopy(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west", "ap-south")
@@ -134,24 +132,23 @@ func TestACapOnTheLastCopy(t *testing.T) {
 	for late := time.Now().Add(20 * time.Second); err == nil && time.Now().Before(late); err = busy() {
 	}
 	if !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), log) || !strings.Contains(err.Error(), "--anyway") {
-		t.Errorf("the last copy may get less than is written: %v", err)
+		t.Errorf("limiting the last replica below the publish rate: %v", err)
 	}
 	if err := set(dry, 1e9); err != nil {
-		t.Errorf("a cap that holds nothing back: %v", err)
+		t.Errorf("a limit above the publish rate: %v", err)
 	}
 	if err := errors.Join(set(admin.SetLinksOrder{Anyway: true}, 20_000), set(admin.SetLinksOrder{}, 30_000)); err != nil {
-		t.Errorf("somebody insists, and then lets more come: %v", err)
+		t.Errorf("forcing a limit and then raising it: %v", err)
 	}
 	if err := set(admin.SetLinksOrder{Last: true}, 0); !errors.Is(err, admin.ErrRefused) {
-		t.Errorf("taking that back lets less come again: %v", err)
+		t.Errorf("reverting to the lower limit: %v", err)
 	}
 	if err := set(admin.SetLinksOrder{}, 0); err != nil {
 		t.Error(err)
 	}
 }
 
-// TestARegionComesHomeThoughItsCopyRests: somebody keeps the messages of us-east from eu-west for an
-// hour, and that is no reason for others to do the work of eu-west for as long.
+// A link into eu-west is paused for an hour, which must not delay its failback.
 func TestARegionComesHomeThoughItsCopyRests(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, quickFailover, "us-east", "eu-west", "ap-south")

@@ -10,8 +10,8 @@ import (
 	"geomq/geotest"
 )
 
-// TestAnOlderProgramStillReadsReplicas: a program that was built before replicas had the
-// plain form reads in eu-west, where entries have the headers that it expects.
+// While a client that predates the plain replica format is connected to eu-west, entries there keep the headers that it
+// expects.
 func TestAnOlderProgramStillReadsReplicas(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west", "ap-south")

@@ -16,8 +16,8 @@ import (
 	"geomq/node/unreplicated"
 )
 
-// plan lists the duties that the configuration gives to this node: the regions'
-// control logs first, then the logs, with what is held of queues that they had.
+// plan creates the node's workers: first for the control logs, then for the configured logs and their stored former
+// queues.
 func (n *Node) plan(held []broker.Held) []*duty {
 	duties := []*duty{}
 	for _, region := range n.cfg.Parties() {
@@ -34,8 +34,8 @@ func (n *Node) plan(held []broker.Held) []*duty {
 	return duties
 }
 
-// queuesOf lists the log's CommitLogs as far as they are known here, the closed ones of
-// an origin first. Control logs tell of the others.
+// queuesOf returns the log's locally known CommitLogs, with each origin's closed queues first. Others are learned from
+// the control logs.
 func (n *Node) queuesOf(log *configs.Log, held []broker.Held) (all []geo.CommitLog) {
 	for _, origin := range log.Origins() {
 		now := n.queues.SpreadOf(*log, origin).CommitLogs(log.Name, origin)
@@ -66,7 +66,7 @@ func (n *Node) newDuty(id geo.CommitLog, log configs.Log) *duty {
 	return d
 }
 
-// bareDuty is one for a log that no link copies.
+// workerWithoutLink creates a worker that has no replication link.
 func (n *Node) bareDuty(id geo.CommitLog, config configs.Log) *duty {
 	log := n.newLog(id, config)
 	queue := n.queues.Queue(log)
@@ -80,7 +80,7 @@ func (n *Node) bareDuty(id geo.CommitLog, config configs.Log) *duty {
 	return d
 }
 
-// newLog is the handle of a log. In a cluster this node leads none until it knows better.
+// newLog creates the handle of a log. In a cluster, the node starts as a non-leader.
 func (n *Node) newLog(id geo.CommitLog, log configs.Log) *logs.Log {
 	l := &logs.Log{ID: id, Config: log, Region: n.cfg.Region, Store: n.store, Logger: n.log.With("log", id.Stream()), Record: n.events.Record, Gate: n.gate.Log(), Folder: n.folder, Asker: n.dialer}
 	l.Leads.Store(!n.cfg.Broker.Clustered())
@@ -88,7 +88,7 @@ func (n *Node) newLog(id geo.CommitLog, log configs.Log) *logs.Log {
 	return l
 }
 
-// tailOf is what is known of the end of a log of this region, nil for others'.
+// tailOf returns the tail state of a log that this region writes, or nil.
 func (n *Node) tailOf(id geo.CommitLog) *ends.Tail {
 	if d := n.duties.of(id); d != nil && d.IsOrigin() {
 		return &d.origin.Tail
@@ -96,7 +96,7 @@ func (n *Node) tailOf(id geo.CommitLog) *ends.Tail {
 	return nil
 }
 
-// dutyOf is what the node does for a log that it has, or that is retired.
+// workerOf returns the worker of an active or retired log.
 func (n *Node) dutyOf(log *logs.Log) *duty {
 	if d := n.duties.of(log.ID); d != nil {
 		return d

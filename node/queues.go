@@ -6,7 +6,7 @@ import (
 	"geomq/node/queues"
 )
 
-// queueNode is a node as the Keeper of its queues wants to know it.
+// queueNode adapts a Node for package queues.
 type queueNode struct{ node *Node }
 
 func (q queueNode) Queues() []*queues.Queue { return q.node.duties.queues() }

@@ -12,9 +12,8 @@ import (
 	"geomq/geotest"
 )
 
-// TestARegionKeepsItsQueuesWithoutItsDisk: us-east has had one queue, two, and one again when
-// its disk is lost, and its file has come to say three. The other region knows better, also
-// how its own log is spread.
+// us-east goes from one queue to two and back, loses its disk, and restarts configured with three. It recovers the
+// queue layouts of both regions from the other region.
 func TestARegionKeepsItsQueuesWithoutItsDisk(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
@@ -54,8 +53,7 @@ func TestARegionKeepsItsQueuesWithoutItsDisk(t *testing.T) {
 	})
 }
 
-// labelled waits until eu-west shows these queues under these labels, and a link for those of
-// us-east.
+// awaitQueueLabels waits until eu-west shows the queues with these labels, and links for those of us-east.
 func (w *world) labelled(want map[string]string) {
 	w.t.Helper()
 	geotest.Await(w.t, startPatience, func(context.Context) error {

@@ -20,7 +20,7 @@ import (
 	"geomq/node"
 )
 
-// TestSlowAGatewayIsReadyAfterItsRegionLosesQuorum checks the readiness probe of the Helm chart.
+// TestSlowGatewayStaysReadyWithoutQuorum checks the readiness probe of the Helm chart.
 func TestSlowAGatewayIsReadyAfterItsRegionLosesQuorum(t *testing.T) {
 	t.Parallel()
 	w, brokers := newCluster(t, func(c *configs.Config) { c.Listen.Gateway = geotest.FreePort(t) })
@@ -66,7 +66,7 @@ func (c *changingName) LookupNetIP(_ context.Context, _, host string) ([]netip.A
 	return nil, &net.DNSError{Err: "no such host", Name: host, IsNotFound: true}
 }
 
-// TestSlowANodeFollowsItsAdvertisedName starts a node before its name exists, and then changes the name's address.
+// A node starts before its advertised name resolves, and the name's address then changes.
 func TestSlowANodeFollowsItsAdvertisedName(t *testing.T) {
 	t.Parallel()
 	sidebyside.Deploy(t, 1)

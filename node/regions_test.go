@@ -12,8 +12,8 @@ import (
 	"geomq/geotest"
 )
 
-// standing waits until all running nodes say the same of a region. To one that has just begun all
-// are up, whether or not they have joined: that says nothing yet.
+// awaitState waits until all running nodes report the given state of a region. It requires an explicit entry, because a
+// node that just started defaults every region to up.
 func (w *world) standing(region geo.Region, state geostates.State, standIn geo.Region) (took time.Duration) {
 	w.t.Helper()
 	began := time.Now()
@@ -21,7 +21,7 @@ func (w *world) standing(region geo.Region, state geostates.State, standIn geo.R
 		for at, n := range w.nodes {
 			s, judged := n.States()[region]
 			if !judged {
-				return fmt.Errorf("%s has yet to judge %s", at, region)
+				return fmt.Errorf("%s has no state for %s yet", at, region)
 			}
 			if s.State != state || s.StandIn != standIn {
 				return fmt.Errorf("%s says: %s", at, s)
@@ -36,8 +36,7 @@ func quickFailover(c *configs.Config) {
 	c.Failover.DownAfter, c.Failover.HomeAfter = 2*time.Second, 2*time.Second
 }
 
-// TestTwoSitesAndAWitness: the witness holds no log but control logs, and its vote is
-// what has one site stand in for the other.
+// A witness holds only control logs. Its vote enables a failover between two regions.
 func TestTwoSitesAndAWitness(t *testing.T) {
 	t.Parallel()
 	sites := []geo.Region{"shanghai", "hangzhou"}
@@ -68,8 +67,8 @@ func TestALostRegionIsStoodInForAndComesHome(t *testing.T) {
 	}
 	w.stops["us-east"]()
 	delete(w.nodes, "us-east")
-	t.Logf("given up after %v", w.standing("us-east", geostates.Down, "eu-west"))
+	t.Logf("declared down after %v", w.standing("us-east", geostates.Down, "eu-west"))
 	w.start("us-east")
 	w.await("us-east")
-	t.Logf("home after %v", w.standing("us-east", geostates.Up, "us-east"))
+	t.Logf("failed back after %v", w.standing("us-east", geostates.Up, "us-east"))
 }

@@ -17,10 +17,10 @@ import (
 // restartWarningInterval is how often the consequences of a pending restart are assessed.
 const restartWarningInterval = 10 * time.Second
 
-// changes are those of a node's configuration while it runs.
+// reloader applies configuration changes to a running node.
 type changes struct{ *Node }
 
-// follow tells those jobs that don't ask of changes of the configuration, until ctx ends.
+// follow pushes configuration changes to the components that do not poll for them, until ctx is cancelled.
 func (n changes) follow(ctx context.Context) {
 	for was := n.cfg; ; {
 		now, changed := n.settings.Now()
@@ -35,7 +35,7 @@ func (n changes) follow(ctx context.Context) {
 			again = time.After(restartWarningInterval)
 		}
 		if was = now; err != nil {
-			was, again = n.cfg, time.After(time.Second) // all of it: what is done already stays as it is
+			was, again = n.cfg, time.After(time.Second) // retry everything; apply is idempotent
 		}
 		select {
 		case <-changed:
@@ -46,7 +46,7 @@ func (n changes) follow(ctx context.Context) {
 	}
 }
 
-// goBy may be called again with the same changes.
+// apply applies the differences between two configurations. It is idempotent.
 func (n changes) goBy(ctx context.Context, was, now *configs.Config) error {
 	if was == now {
 		return nil
@@ -90,8 +90,8 @@ func (n changes) setUsers(directory *users.Directory) error {
 	return errors.Join(n.broker.SetUsers(directory), n.broadcast.SyncTeams())
 }
 
-// beginLog has the node work on a log that its file did not name when it was started. A region's queues may be there
-// before the others': whoever learns how they are spread begins them, too.
+// startLog starts the workers of a log that was added at runtime. Some origins may have workers already, because a
+// control record about their queues also starts them.
 func (n changes) beginLog(ctx context.Context, log configs.Log) error {
 	missing := slices.DeleteFunc(slices.Clone(log.Origins()), func(origin geo.Region) bool {
 		return slices.ContainsFunc(n.duties.all(), func(d *duty) bool { return d.ID.Log == log.Name && d.ID.Origin == origin })
@@ -100,16 +100,16 @@ func (n changes) beginLog(ctx context.Context, log configs.Log) error {
 		return nil
 	}
 	if why := n.lead.Full(1); why != "" {
-		return fmt.Errorf("log %s is not taken up: %s", log.Name, why)
+		return fmt.Errorf("cannot start log %s: %s", log.Name, why)
 	}
 	if slices.Contains(missing, n.cfg.Region) {
 		if err := n.broker.Shut(log.Topics); err != nil { // until it is open
-			return fmt.Errorf("keep producers out of log %s until it is open: %w", log.Name, err)
+			return fmt.Errorf("block publishes to log %s until it is open: %w", log.Name, err)
 		}
 	}
 	held, err := n.queues.Start(ctx)
 	if err != nil {
-		return fmt.Errorf("learn how log %s is spread: %w", log.Name, err)
+		return fmt.Errorf("load the queue layout of log %s: %w", log.Name, err)
 	}
 	for _, id := range n.queuesOf(&log, held) {
 		generation, known := n.queues.Known(log.Name, id.Origin)
@@ -121,8 +121,7 @@ func (n changes) beginLog(ctx context.Context, log configs.Log) error {
 	return nil
 }
 
-// changeLog gives the streams of the region's own queues of a log the limits that it has now. Copies of
-// other regions' logs follow their origins.
+// changeLog applies a log's current limits to the region's own queues. Replicas take their limits from their origins.
 func (n changes) changeLog(ctx context.Context, log geo.LogName) error {
 	for _, d := range n.duties.all() {
 		if d.ID.Log != log || !d.IsOwn() {
@@ -130,7 +129,7 @@ func (n changes) changeLog(ctx context.Context, log geo.LogName) error {
 		}
 		_, err := n.broker.Lookup(ctx, d.ID)
 		if errors.Is(err, broker.ErrNoLog) {
-			continue // it is made with them
+			continue // it will be created with the new limits
 		}
 		if err == nil {
 			cfg := d.originConfig()

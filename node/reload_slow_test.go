@@ -14,8 +14,8 @@ import (
 	"geomq/geotest"
 )
 
-// TestSlowALogIsMadeWhileBrokersRun: by those of a cluster that read of it one after the other, and by a master and
-// its slave, which takes it over.
+// A reload adds a log, both in a cluster whose brokers reload one at a time, and on a master and slave that then fail
+// over.
 func TestSlowALogIsMadeWhileBrokersRun(t *testing.T) {
 	more := func(c *configs.Config) {
 		log := payments
@@ -26,7 +26,7 @@ func TestSlowALogIsMadeWhileBrokersRun(t *testing.T) {
 		w, brokers := newCluster(t)
 		for _, broker := range brokers {
 			w.reloads(more, broker)
-			time.Sleep(time.Second) // so that the first one has made the log before the last one reads of it
+			time.Sleep(time.Second) // the first broker creates the log before the last one reloads
 		}
 		sends(t, w.client(brokers[0]), "payments.made.1")
 		sends(t, w.client(brokers[2]), "payments.made.1")

@@ -18,7 +18,7 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// reloads has nodes read their files again, in which something has changed.
+// reload changes the configuration of the nodes and reloads it.
 func (w *world) reloads(change func(*configs.Config), nodes ...geo.Region) {
 	w.t.Helper()
 	for _, name := range nodes {
@@ -34,7 +34,7 @@ func (w *world) reloads(change func(*configs.Config), nodes ...geo.Region) {
 	}
 }
 
-// configured waits until what a node says of its configuration is text, or nothing.
+// awaitConfigProblem waits until a node's configuration problems contain text, or are empty if text is.
 func (w *world) configured(at geo.Region, text string) {
 	w.t.Helper()
 	geotest.Await(w.t, startPatience, func(context.Context) error {
@@ -51,7 +51,7 @@ func (w *world) configured(at geo.Region, text string) {
 	})
 }
 
-// sends publishes until the log takes it, since it may be opening.
+// publishEventually retries a publish while the log is opening.
 func sends(t *testing.T, js jetstream.JetStream, subject string) {
 	t.Helper()
 	geotest.Await(t, startPatience, func(ctx context.Context) error {
@@ -62,9 +62,8 @@ func sends(t *testing.T, js jetstream.JetStream, subject string) {
 
 var payments = configs.Log{Name: "PAYMENTS", Topics: []geo.Topic{"payments.>"}}
 
-// TestANodeGoesByItsFileWhileItRuns: a log is there in each region whose nodes have read of it, and has other limits
-// as soon as the file says so; producers of others notice nothing. What needs a restart is named, and a file with a
-// mistake changes nothing.
+// A reload adds logs and changes limits without disturbing other logs. Settings that need a restart are reported, and
+// an invalid file changes nothing.
 func TestANodeGoesByItsFileWhileItRuns(t *testing.T) {
 	sidebyside.RunInShort(t)
 	t.Parallel()
@@ -94,7 +93,7 @@ func TestANodeGoesByItsFileWhileItRuns(t *testing.T) {
 		}
 		return err
 	})
-	w.awaitEvent("us-east", "us-east", "has read its configuration again, and goes by it in logs[ORDERS].retention.max_entries, logs[PAYMENTS]")
+	w.awaitEvent("us-east", "us-east", "reloaded its configuration, and applied logs[ORDERS].retention.max_entries, logs[PAYMENTS]")
 
 	w.reloads(func(c *configs.Config) {
 		several := payments
@@ -114,10 +113,10 @@ func TestANodeGoesByItsFileWhileItRuns(t *testing.T) {
 	w.holds("eu-west", "PAYMENTS@all", 9)
 	w.configured("us-east", "")
 
-	w.nodes["us-east"].Reload(nil, errors.New("geomq.yaml is no valid configuration:\nline 7: a tab"))
-	w.configured("us-east", "goes on with the one of before: geomq.yaml is no valid configuration: line 7: a tab")
+	w.nodes["us-east"].Reload(nil, errors.New("geomq.yaml is not a valid configuration:\nline 7: a tab"))
+	w.configured("us-east", "keeps the previous one: geomq.yaml is not a valid configuration: line 7: a tab")
 	w.reloads(func(c *configs.Config) { c.Logs, c.Own.Allow = c.Logs[:1], false }, "us-east")
-	w.configured("us-east", "us-east-1 has to be restarted for what its file says now of own.allow, logs[PAYMENTS]")
+	w.configured("us-east", "us-east-1 must be restarted to apply the changes to own.allow, logs[PAYMENTS]")
 	sends(t, js, "payments.made.1")
 	w.reloads(func(c *configs.Config) {
 		c.Own.Allow = true
@@ -131,7 +130,7 @@ func TestANodeGoesByItsFileWhileItRuns(t *testing.T) {
 	w.holds("eu-west", "PAYMENTS@all", 11)
 }
 
-// TestALogWithAnotherBesideItComesByAReload: what waits for it has a log of its own, which is taken up first.
+// A reload adds a log with delayed messages, whose delay log is started first.
 func TestALogWithAnotherBesideItComesByAReload(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")

@@ -17,8 +17,8 @@ import (
 	"geomq/geotest"
 )
 
-// forged makes a region's replica of us-east's log one that contradicts it: another
-// entry at 700, and a tail that its origin never had.
+// forgeConflict makes a region's replica of us-east's log conflict with the origin: a different entry at 700, and an
+// extra tail.
 func (w *world) forged(region geo.Region, tail ...entry.Entry) {
 	w.t.Helper()
 	err := w.nodes[region].Rest(w.t.Context(), orders, func() error {
@@ -36,7 +36,7 @@ func (w *world) forged(region geo.Region, tail ...entry.Entry) {
 	}
 }
 
-// ledger are the records of a region's ledger.
+// ledger returns the records of a region's ledger.
 func (w *world) ledger(region geo.Region) []admin.LedgerRecord {
 	w.t.Helper()
 	page, err := w.nodes[region].Orders().LedgerEntries(w.t.Context(), admin.LedgerQuery{Limit: 100})
@@ -48,9 +48,8 @@ func (w *world) ledger(region geo.Region) []admin.LedgerRecord {
 
 var demanding = []byte("NATS/1.0\r\nb: 1\r\nNats-Expected-Last-Sequence: 7\r\nA: x\r\na:y\r\nA: z\r\n\r\n")
 
-// TestRepair: a replica that contradicts its origin is made anew. What only it had
-// is in its ledger, what was recorded beside it does not outlive it, and what the
-// ledger has can be published again, once.
+// A conflicting replica is rebuilt. Its own entries move to the ledger and its old metadata is dropped. Ledger entries
+// can be republished once.
 func TestRepair(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
@@ -61,7 +60,7 @@ func TestRepair(t *testing.T) {
 		entry.Entry{Subject: []byte("orders.only"), Header: demanding, Body: []byte("a")},
 		entry.Entry{Subject: []byte("elsewhere.x"), Body: []byte("b")},
 		entry.Entry{Subject: []byte("orders.only"), Body: []byte("c")})
-	// Another life of the log had a deletion that this one does not know.
+	// A previous incarnation of the log had a deletion that the origin does not know.
 	if err := w.nodes["eu-west"].RecordDeletion(t.Context(), orders, geo.Deletion{Number: 1, Offsets: []geo.Offset{3}, Digests: [][16]byte{{1}}}); err != nil {
 		t.Fatal(err)
 	}
@@ -81,7 +80,7 @@ func TestRepair(t *testing.T) {
 	w.holds("eu-west", "ORDERS@us-east", w.publish(js, 10))
 	geotest.Await(t, startPatience, func(context.Context) error {
 		if l := w.log("eu-west"); l.Deletions != 0 || l.Ledger == nil || l.Ledger.Open != 4 {
-			return fmt.Errorf("the replica that was made anew is %+v, its ledger %+v", l, l.Ledger)
+			return fmt.Errorf("the rebuilt replica is %+v, its ledger %+v", l, l.Ledger)
 		}
 		return nil
 	})
@@ -98,12 +97,12 @@ func TestRepair(t *testing.T) {
 	republished(t, w)
 }
 
-// republished publishes TestRepair's ledger again, in eu-west's own log.
+// checkRepublish republishes TestRepair's ledger into eu-west's own log.
 func republished(t *testing.T, w *world) {
 	eu, ctx := w.nodes["eu-west"], t.Context()
 	dry := admin.RepublishOrder{Region: "eu-west", Log: orders.Stream(), DryRun: true}
 	ordered(t, 4)(eu.Orders().Republish(ctx, dry, silent))
-	// A crash between publishing and taking note of it.
+	// Simulate a crash between publishing and recording it.
 	first, err := eu.PublishAgain(ctx, "ORDERS@us-east/1/1501")
 	if err != nil || first.Duplicate || first.As != "ORDERS@eu-west/1/1" {
 		t.Fatalf("published as %+v, %v", first, err)
@@ -139,16 +138,15 @@ func republished(t *testing.T, w *world) {
 	}
 }
 
-// TestAGapThatIsAccepted: retention has overtaken a replica that was away. It says
-// so, and goes on without what nobody has when it is told to.
+// Retention overtakes a stopped replica. It reports the gap, and continues once an operator accepts it.
 func TestAGapThatIsAccepted(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
 	js := w.client("us-east")
 	w.holds("eu-west", "ORDERS@us-east", w.publish(js, 20))
 	ctx := t.Context()
-	w.refusesGap("eu-west", "nothing to give up", geo.Ranges{{First: 21, Last: 50}}) // which are not there yet
-	w.refusesGap("eu-west", "nothing to give up", nil)
+	w.refusesGap("eu-west", "no gap to accept", geo.Ranges{{First: 21, Last: 50}}) // not written yet
+	w.refusesGap("eu-west", "no gap to accept", nil)
 	w.stops["eu-west"]()
 	w.publish(js, 80)
 	ordered(t, 50)(w.nodes["us-east"].Orders().Purge(ctx, admin.PurgeOrder{Log: orders.Stream(), Before: 51}, silent))
@@ -158,35 +156,34 @@ func TestAGapThatIsAccepted(t *testing.T) {
 		return l.State == admin.LinkHalted && l.Missing.Len() == 30 && l.Missing.Covers(geo.Range{First: 21, Last: 50})
 	})
 	eu := w.nodes["eu-west"].Orders()
-	w.refusesGap("eu-west", "has come to offset 20", geo.Ranges{{First: 10, Last: 50}})
+	w.refusesGap("eu-west", "has already reached offset 20", geo.Ranges{{First: 10, Last: 50}})
 	w.refusesGap("eu-west", "us-east has entries of ORDERS@us-east at offsets 51…60", geo.Ranges{{First: 21, Last: 60}})
-	w.refusesGap("eu-west", "has yet to be written", geo.Ranges{{First: 21, Last: 50}, {First: 101, Last: 120}})
+	w.refusesGap("eu-west", "has not been written yet", geo.Ranges{{First: 21, Last: 50}, {First: 101, Last: 120}})
 	order := admin.AcceptGapOrder{Log: orders.Stream(), Region: "eu-west"}
 	dry := order
 	dry.DryRun = true
 	ordered(t, 30)(eu.AcceptGap(ctx, dry, silent))
 	if l := w.log("eu-west"); len(l.Gaps) != 0 || l.Last != 20 {
-		t.Fatalf("planning it gives up %v", l.Gaps)
+		t.Fatalf("a dry run accepted %v", l.Gaps)
 	}
 	ordered(t, 30)(eu.AcceptGap(ctx, order, silent))
 	w.holds("eu-west", "ORDERS@us-east", 100)
 	w.wants(w.same("us-east", "eu-west"), upTo(100)[50:])
 }
 
-// refusesGap has a region give up what is not lacking.
+// refusesGap checks that accepting the given ranges is refused with the reason.
 func (w *world) refusesGap(region geo.Region, why string, ranges geo.Ranges) {
 	w.t.Helper()
 	_, err := w.nodes[region].Orders().AcceptGap(w.t.Context(), admin.AcceptGapOrder{Log: orders.Stream(), Region: region, Ranges: ranges}, silent)
 	if !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), why) {
-		w.t.Errorf("giving up %v: %v, not because %s", ranges, err, why)
+		w.t.Errorf("accepting %v: %v, want a refusal with %s", ranges, err, why)
 	}
 	if l := w.log(region); len(l.Gaps) > 0 {
-		w.t.Errorf("%s has given up %v", region, l.Gaps)
+		w.t.Errorf("%s has accepted %v", region, l.Gaps)
 	}
 }
 
-// TestAGapIsNotServedOn: entries vanish from an origin without a record. One replica
-// gives them up; another must not take its word for it.
+// Entries vanish from an origin without a record. A gap that one replica accepts does not propagate to another.
 func TestAGapIsNotServedOn(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west", "ap-south")
@@ -213,7 +210,7 @@ func TestAGapIsNotServedOn(t *testing.T) {
 	w.link("eu-west", lacking)
 	outcome, err := w.nodes["eu-west"].Orders().AcceptGap(ctx, admin.AcceptGapOrder{Log: orders.Stream(), Region: "eu-west"}, silent)
 	ordered(t, 2)(outcome, err)
-	if !strings.Contains(outcome.Text, "us-east can't give them; ap-south did not answer") {
+	if !strings.Contains(outcome.Text, "us-east cannot serve them; ap-south did not answer") {
 		t.Errorf("it says %q", outcome.Text)
 	}
 	w.holds("eu-west", "ORDERS@us-east", 100)
@@ -229,8 +226,7 @@ func TestAGapIsNotServedOn(t *testing.T) {
 	w.link("ap-south", func(l admin.Link) bool { return l.From == "eu-west" && lacking(l) })
 }
 
-// TestTwoRepairsFromEachOther: both regions are told to make their replica anew from
-// the other. At most one does, and nothing that only one of them had is lost.
+// Two regions are asked to rebuild their replicas from each other. At most one does, and no entry is lost.
 func TestTwoRepairsFromEachOther(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west", "ap-south")
@@ -258,12 +254,12 @@ func TestTwoRepairsFromEachOther(t *testing.T) {
 		switch {
 		case err == nil:
 			made++
-		case !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "made anew itself"):
+		case !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "itself recovering or rebuilding"):
 			t.Errorf("%s: %v", region, err)
 		}
 	}
 	if made > 1 {
-		t.Error("both were made anew from each other")
+		t.Error("both were rebuilt from each other")
 	}
 	w.wants(w.same("eu-west", "ap-south"), upTo(900))
 	w.start("us-east")
@@ -271,8 +267,7 @@ func TestTwoRepairsFromEachOther(t *testing.T) {
 	w.wants(w.same("us-east", "eu-west")[:900], upTo(900))
 }
 
-// TestARepairWhoseOriginIsDown: another holder with everything stands in; where none
-// has everything, a person names one.
+// Without the origin, a repair uses a complete holder. If there is none, the operator must name a source.
 func TestARepairWhoseOriginIsDown(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west", "ap-south")
@@ -280,7 +275,7 @@ func TestARepairWhoseOriginIsDown(t *testing.T) {
 	for _, region := range []geo.Region{"eu-west", "ap-south"} {
 		w.holds(region, "ORDERS@us-east", 900)
 	}
-	w.free("ap-south", 8) // its links wait
+	w.free("ap-south", 8) // pauses its links
 	w.link("ap-south", func(l admin.Link) bool { return l.State == admin.LinkWaiting })
 	w.forged("eu-west")
 	w.stops["us-east"]()
@@ -292,8 +287,8 @@ func TestARepairWhoseOriginIsDown(t *testing.T) {
 		t.Errorf("it says %q", outcome.Text)
 	}
 	w.forged("eu-west", entry.Entry{Subject: []byte("orders.only"), Body: []byte("a")})
-	if _, err = eu.Repair(ctx, order, silent); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "--from, of ap-south (offsets 1…900)") {
-		t.Errorf("nobody else has offset 901: %v", err)
+	if _, err = eu.Repair(ctx, order, silent); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "--from to name one of ap-south (offsets 1…900)") {
+		t.Errorf("no other holder has offset 901: %v", err)
 	}
 	order.From, order.DryRun = "ap-south", false
 	ordered(t, 2)(eu.Repair(ctx, order, silent))
@@ -301,11 +296,11 @@ func TestARepairWhoseOriginIsDown(t *testing.T) {
 	w.stops["ap-south"]()
 	order.From = ""
 	if _, err = eu.Repair(ctx, order, silent); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "no other region serves") {
-		t.Errorf("nobody is left: %v", err)
+		t.Errorf("no holder is left: %v", err)
 	}
 }
 
-// TestAnEntryThatCanNotBeRead is counted apart from those that go to the ledger.
+// Unreadable entries are counted separately from those that move to the ledger.
 func TestAnEntryThatCanNotBeRead(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
@@ -321,14 +316,14 @@ func TestAnEntryThatCanNotBeRead(t *testing.T) {
 	for _, order.DryRun = range []bool{true, false} {
 		outcome, err := eu.Repair(ctx, order, silent)
 		ordered(t, 1)(outcome, err)
-		if !strings.Contains(outcome.Text, "898 entries are the same there, 1 that only") || !strings.Contains(outcome.Text, "1 can't be read here: what other holders have at offsets 800") {
+		if !strings.Contains(outcome.Text, "898 entries are the same there, 1 that only") || !strings.Contains(outcome.Text, "1 can't be read here: offsets 800") {
 			t.Errorf("it says %q", outcome.Text)
 		}
 	}
 	w.wants(w.same("us-east", "eu-west"), upTo(900))
 }
 
-// garble changes a byte of the first block of a region's replica.
+// corrupt flips a bit in the first block of a region's replica.
 func (w *world) garble(region geo.Region, body string) {
 	w.t.Helper()
 	path := filepath.Join(w.cfgs[region].Data, "jetstream", "APP", "streams", orders.Stream(), "msgs", "1.blk")

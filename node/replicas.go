@@ -9,7 +9,7 @@ import (
 	"geomq/node/replicas"
 )
 
-// replicaNode is a node as the Keeper of its replicas wants to know it.
+// replicaNode adapts a Node for package replicas.
 type replicaNode struct{ node *Node }
 
 func (r replicaNode) Copies() (all []*replicas.Copy) {

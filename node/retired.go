@@ -9,9 +9,9 @@ import (
 	"geomq/node/logs"
 )
 
-// formerDuties are for orders about retired logs. None of them is among the node's duties.
+// retiredWorkers holds idle workers for operations on retired logs. They are not in the node's workerSet.
 type formerDuties struct {
-	mu   sync.Mutex // guards what follows
+	mu   sync.Mutex // guards byID
 	byID map[geo.CommitLog]*duty
 }
 
@@ -28,7 +28,7 @@ func (f *formerDuties) of(n *Node, id geo.CommitLog) *duty {
 	return f.byID[id]
 }
 
-// retiredNode is a node as the Keeper of its retired logs wants to know it.
+// retiredNode adapts a Node for package retired.
 type retiredNode struct{ node *Node }
 
 func (r retiredNode) Retired(id geo.CommitLog) *logs.Log { return r.node.former.of(r.node, id).Log }

@@ -13,8 +13,8 @@ import (
 	"geomq/geotest"
 )
 
-// TestSlowALogLeavesARegionOfThreeBrokers: as long as one of them names it, the log stays open,
-// for the mistake may be the others'. It comes back at the offset where it was.
+// A log stays open while any broker's configuration names it, because the others may be wrong. When it is configured
+// again, it continues at the same offset.
 func TestSlowALogLeavesARegionOfThreeBrokers(t *testing.T) {
 	w, brokers := newCluster(t)
 	last := w.publish(w.client(brokers[1]), 50)
@@ -23,7 +23,7 @@ func TestSlowALogLeavesARegionOfThreeBrokers(t *testing.T) {
 		w.retired(name, "ORDERS@us-east", last)
 	}
 	if offset := w.taken(w.client(brokers[2])); offset != last+1 {
-		t.Errorf("the log goes on at %d, not %d", offset, last+1)
+		t.Errorf("the log continues at %d, want %d", offset, last+1)
 	}
 	w.restarts(withLogs(), brokers[2])
 	geotest.Await(t, startPatience, func(ctx context.Context) error {
@@ -32,7 +32,7 @@ func TestSlowALogLeavesARegionOfThreeBrokers(t *testing.T) {
 			return err
 		}
 		if fenced, err := log.Fenced(ctx); err != nil || !fenced {
-			return errors.Join(err, errors.New("a log that nobody names is open"))
+			return errors.Join(err, errors.New("an unconfigured log is open"))
 		}
 		return nil
 	})
@@ -54,8 +54,7 @@ func TestSlowALogLeavesARegionOfThreeBrokers(t *testing.T) {
 	w.holds("eu-west", "ORDERS@us-east", uint64(last+2))
 }
 
-// TestSlowALogLeavesAnElectedMaster: slaves follow what is deleted of it, and no offset is used
-// again under the next master.
+// Slaves follow deletions in a retired log, and no offset is reused under the next master.
 func TestSlowALogLeavesAnElectedMaster(t *testing.T) {
 	w := newPairedWorld(t)
 	master, slave := w.master()
@@ -66,7 +65,7 @@ func TestSlowALogLeavesAnElectedMaster(t *testing.T) {
 	w.restarts(withLogs(bills), "us-east-1", "us-east-2", "eu-west-1")
 	master, slave = w.master()
 	if w.publishes(master) == nil {
-		t.Error("a log that nobody names takes entries")
+		t.Error("an unconfigured log accepts publishes")
 	}
 	purge := func() error {
 		_, err := w.nodes[master].Orders().Purge(t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", Before: 11}, func(admin.Step) {})

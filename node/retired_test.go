@@ -14,7 +14,7 @@ import (
 	"geomq/geotest"
 )
 
-// restarts stops nodes, all first, and starts them with other logs in their configurations.
+// restart stops all the nodes, and then starts them with a changed configuration.
 func (w *world) restarts(change func(*configs.Config), nodes ...geo.Region) {
 	w.t.Helper()
 	for _, name := range nodes {
@@ -30,12 +30,12 @@ func (w *world) restarts(change func(*configs.Config), nodes ...geo.Region) {
 	}
 }
 
-// withLogs gives a configuration these logs instead of its own.
+// withLogs replaces the logs of a configuration.
 func withLogs(logs ...configs.Log) func(*configs.Config) {
 	return func(c *configs.Config) { c.Logs = slices.Clone(logs) }
 }
 
-// retired waits until a node shows a log as retired with so many entries.
+// awaitRetired waits until a node shows a log as retired with the given number of entries.
 func (w *world) retired(at geo.Region, stream string, entries uint64) {
 	w.t.Helper()
 	geotest.Await(w.t, startPatience, func(context.Context) error {
@@ -53,9 +53,8 @@ func (w *world) removes(at geo.Region, order admin.RemoveLogOrder) (admin.Outcom
 	return w.nodes[at].Orders().RemoveLog(w.t.Context(), order, func(admin.Step) {})
 }
 
-// TestALogLeavesARegionAndComesBack: the region's producers are refused, what it holds is shown
-// and follows deletions, and it goes on at the offsets where it was. What was removed by order
-// is fetched from others, and no offset is used again.
+// A region without the log rejects publishes, but shows its copies and follows deletions. When the log is configured
+// again, it continues at the same offsets. Removed copies are recovered from other regions, and no offset is reused.
 func TestALogLeavesARegionAndComesBack(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west", "ap-south")
@@ -74,7 +73,7 @@ func TestALogLeavesARegionAndComesBack(t *testing.T) {
 	w.restarts(withLogs(two), "ap-south", "us-east", "eu-west")
 
 	if w.publishes("ap-south") == nil {
-		t.Error("a region that has the log no more takes entries")
+		t.Error("a region without the log accepts publishes")
 	}
 	w.retired("ap-south", "ORDERS@us-east", 2)
 	w.retired("ap-south", "ORDERS@ap-south", 2)
@@ -93,7 +92,7 @@ func TestALogLeavesARegionAndComesBack(t *testing.T) {
 
 	w.restarts(withLogs(log), "ap-south", "us-east", "eu-west")
 	if offset := w.taken(w.client("ap-south")); offset != 3 {
-		t.Errorf("the log goes on at offset %d, not 3", offset)
+		t.Errorf("the log continues at offset %d, want 3", offset)
 	}
 	w.holds("us-east", "ORDERS@ap-south", 3)
 	if err := w.publishes("us-east"); err != nil {
@@ -112,11 +111,11 @@ func TestALogLeavesARegionAndComesBack(t *testing.T) {
 	if offset := w.taken(w.client("ap-south")); offset <= 3 {
 		t.Errorf("I2: offset %d is used again", offset)
 	}
-	w.awaitEvent("ap-south", "ap-south", "Nothing is missing but what was removed by order")
+	w.awaitEvent("ap-south", "ap-south", "Nothing is missing except what an operator removed")
 }
 
-// TestAMisspeltLogIsMended: what producers wrote meanwhile can be read, counts as being nowhere
-// else, and doesn't keep the right log closed, whose topics it took.
+// After a misspelt log name is corrected, the old log stays readable and its last copy is protected. It does not block
+// the topics of the correct log.
 func TestAMisspeltLogIsMended(t *testing.T) {
 	t.Parallel()
 	right := configs.Log{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}}
@@ -139,15 +138,15 @@ func TestAMisspeltLogIsMended(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := w.removes("us-east", admin.RemoveLogOrder{Log: "ODRERS"}); !errors.Is(err, admin.ErrRefused) {
-		t.Errorf("the only copy of an entry is removed without a word: %v", err)
+		t.Errorf("the last copy was removed without LastCopy: %v", err)
 	}
 	if out, err := w.removes("us-east", admin.RemoveLogOrder{Log: "ODRERS", LastCopy: true}); err != nil || out.Entries != 1 {
 		t.Errorf("%+v, %v", out, err)
 	}
 }
 
-// TestALogIsRetiredByOrder: it stays closed over a restart, can be read, and is opened again by
-// order or when it has left the configuration and comes back.
+// A retired log stays closed and readable across a restart. It reopens on undo, or when it is unconfigured and
+// configured again.
 func TestALogIsRetiredByOrder(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
@@ -172,23 +171,23 @@ func TestALogIsRetiredByOrder(t *testing.T) {
 		t.Errorf("it is %s", state)
 	}
 	if verdict := admin.Judge(w.nodes["us-east"].Orders().Local()); verdict.Grave() {
-		t.Errorf("somebody is woken for it: %+v", verdict.Troubles)
+		t.Errorf("a retired log is a critical problem: %+v", verdict.Troubles)
 	}
 	retire(true)
 	if offset := w.taken(w.client("us-east")); offset != last+1 {
-		t.Errorf("it goes on at %d, not %d", offset, last+1)
+		t.Errorf("the log continues at %d, want %d", offset, last+1)
 	}
 	retire(false)
 	w.restarts(withLogs(), "us-east")
 	w.retired("us-east", "ORDERS@us-east", last+1)
-	retire(false) // who has forgotten to do so before asks for it now
+	retire(false) // retiring an already unconfigured log succeeds
 	w.restarts(withLogs(log), "us-east")
 	if offset := w.taken(w.client("us-east")); offset != last+2 {
 		t.Errorf("it came back at %d, not %d", offset, last+2)
 	}
 }
 
-// TestALogOfOneRegionIsRetired: where no other region is to have it, the order ends and says so.
+// Retiring a log that no other region holds completes, and says so.
 func TestALogOfOneRegionIsRetired(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, func(c *configs.Config) {
@@ -203,12 +202,12 @@ func TestALogOfOneRegionIsRetired(t *testing.T) {
 	defer cancel()
 	var last admin.Step
 	_, err := w.nodes["us-east"].Orders().RetireLog(ctx, admin.RetireOrder{Log: "EXTRA", Region: "us-east"}, func(s admin.Step) { last = s })
-	if err != nil || !strings.Contains(last.Note, "stay in us-east alone: the configurations of eu-west name no log EXTRA") {
+	if err != nil || !strings.Contains(last.Note, "stay only in us-east: the configurations of eu-west have no log EXTRA") {
 		t.Errorf("%+v, %v", last, err)
 	}
 }
 
-// TestWhatOnlyAFormerRegionHasIsBroughtToOthers in the way that status names.
+// The procedure that status suggests replicates the messages that only a former holder has.
 func TestWhatOnlyAFormerRegionHasIsBroughtToOthers(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west", "ap-south")
@@ -216,7 +215,7 @@ func TestWhatOnlyAFormerRegionHasIsBroughtToOthers(t *testing.T) {
 	two := log
 	two.Regions = []geo.Region{"us-east", "eu-west"}
 	w.restarts(withLogs(two), "us-east", "eu-west")
-	if err := w.publishes("ap-south"); err != nil { // whose turn has yet to come
+	if err := w.publishes("ap-south"); err != nil { // still has the old configuration
 		t.Fatal(err)
 	}
 	w.restarts(withLogs(two), "ap-south")

@@ -13,8 +13,7 @@ import (
 	"geomq/geotest"
 )
 
-// flip makes a region's replica of us-east's log one with a flipped bit in the entry
-// at offset, seals included.
+// flip flips a bit in one entry of a region's replica of us-east's log, and keeps the original seals.
 func (w *world) flip(region geo.Region, offset geo.Offset) {
 	w.t.Helper()
 	ctx := w.t.Context()
@@ -42,12 +41,12 @@ func (w *world) flip(region geo.Region, offset geo.Offset) {
 	}
 }
 
-// TestADamagedBlock is found by reading it again, fetched from another holder, told
-// of, and never served as it is stored; a repair leaves nothing of it.
+// The scrubber detects and reports a corrupt block. Another holder's copy is served in its place, and a repair removes
+// the corruption.
 func TestADamagedBlock(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west", "ap-south")
-	w.free("ap-south", 8) // its links wait
+	w.free("ap-south", 8) // pauses its links
 	w.publish(w.client("us-east"), 2100)
 	w.holds("eu-west", "ORDERS@us-east", 2100)
 	geotest.Await(t, startPatience, func(context.Context) error {
@@ -76,7 +75,7 @@ func TestADamagedBlock(t *testing.T) {
 	w.free("ap-south", 50)
 	w.holds("ap-south", "ORDERS@us-east", 2100)
 	if got := w.held("ap-south"); !reflect.DeepEqual(got, right) {
-		t.Error("a replica got what is damaged")
+		t.Error("the corrupt block was replicated")
 	}
 
 	order := admin.RepairOrder{Log: orders.Stream(), Region: "eu-west", From: "ap-south"}
@@ -84,7 +83,7 @@ func TestADamagedBlock(t *testing.T) {
 	w.holds("eu-west", "ORDERS@us-east", 2100)
 	geotest.Await(t, startPatience, damaged(0))
 	if got := w.held("eu-west"); !reflect.DeepEqual(got, right) {
-		t.Error("the replica that was made anew is not right")
+		t.Error("the rebuilt replica differs from the origin")
 	}
 	if !slices.ContainsFunc(w.ledger("eu-west"), func(r admin.LedgerRecord) bool { return strings.HasSuffix(r.ID, "/1/700") }) {
 		t.Error("what only eu-west had is not in its ledger")

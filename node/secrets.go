@@ -11,12 +11,11 @@ import (
 	"geomq/node/marks"
 )
 
-// What nodes know each other by follows from the gossip key, and changes with it while they run. What a broker's
-// streams are written at can't: it stays what it was when the data folder was new, and lies there.
+// Node credentials derive from the gossip key and rotate with it at runtime. The secret in the subjects of a broker's
+// streams cannot rotate, so it is stored in the data directory when that is created.
 
-// secrets are what the passwords of the deployment are derived from, the one in use first. Without a
-// gossip key, which the configuration allows on loopback alone, they protect
-// against mistakes, not against people.
+// secrets returns the secrets from which the deployment's passwords are derived, primary first. Without a gossip key,
+// which is allowed only on loopback, they guard against accidents but not against attackers.
 func secrets(cfg *configs.Config) (all [][]byte, err error) {
 	for _, key := range append([]configs.GossipKey{cfg.Gossip.Key}, cfg.Gossip.OtherKeys...) {
 		secret, err := key.Derived()
@@ -28,12 +27,11 @@ func secrets(cfg *configs.Config) (all [][]byte, err error) {
 	return all, nil
 }
 
-// secretFile is where a data folder keeps what its broker's streams are written at. Brokers of one cluster
-// have the same.
+// secretFile holds the storage secret in the data directory. All brokers of a cluster have the same one.
 const secretFile = "secret"
 
-// brokerSecrets are what the broker keeps for good, and by what other nodes may connect; none where there is no key,
-// so that none can change either.
+// brokerSecrets returns the broker's permanent storage secret and the keys that other nodes may authenticate with.
+// Without a gossip key there are no such keys, so none can be rotated.
 func brokerSecrets(cfg *configs.Config) (inner []byte, keys [][]byte, err error) {
 	if keys, err = secrets(cfg); err != nil {
 		return nil, nil, err
@@ -43,20 +41,20 @@ func brokerSecrets(cfg *configs.Config) (inner []byte, keys [][]byte, err error)
 	}
 	path := filepath.Join(cfg.Data, secretFile)
 	if inner, err = keptSecret(path, keys[0]); err != nil {
-		return nil, nil, fmt.Errorf("what the broker's streams are written at (%s): %w; copy the file from another broker of the region, or remove it if gossip.key was never changed", path, err)
+		return nil, nil, fmt.Errorf("load the broker's storage secret (%s): %w; copy the file from another broker of the region, or remove it if gossip.key was never changed", path, err)
 	}
 	return inner, keys, nil
 }
 
-// keptSecret is the one in a file, which is made with first where there is none.
+// loadOrCreateSecret reads the secret at path. If the file does not exist, it creates it with initial.
 func keptSecret(path string, first []byte) ([]byte, error) {
 	text, err := marks.Load(path)
 	if err != nil {
 		return nil, err
 	}
 	if text == nil {
-		if _, err := os.Stat(path); err == nil { // another secret would fit no stream
-			return nil, errors.New("the file is damaged")
+		if _, err := os.Stat(path); err == nil { // a new secret would not match the existing streams
+			return nil, errors.New("the file is corrupt")
 		}
 		return first, marks.Save(path, []byte(hex.EncodeToString(first)))
 	}

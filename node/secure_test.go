@@ -15,9 +15,8 @@ import (
 	"geomq/geotest"
 )
 
-// Two regions encrypt everything. A client with a certificate writes through a gateway and
-// reads in the other region; one without gets in nowhere, and learns of the node no more than
-// that it is well.
+// With mTLS in two regions, a client with a certificate publishes through a gateway and reads in the other region. A
+// client without one can only check readiness.
 func TestNobodyGetsInWithoutACertificate(t *testing.T) {
 	t.Parallel()
 	folder := t.TempDir()
@@ -61,7 +60,7 @@ func TestNobodyGetsInWithoutACertificate(t *testing.T) {
 			nc.Close()
 		}
 		if err == nil {
-			t.Errorf("%s lets a client in that has no certificate", address)
+			t.Errorf("%s accepts a client without a certificate", address)
 		}
 	}
 	for _, asks := range []struct {

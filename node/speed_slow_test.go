@@ -112,14 +112,14 @@ func catchUp(t testing.TB) (bytesPerEvent, eventsPerSecond float64) {
 		}
 	}
 	<-js.PublishAsyncComplete()
-	began := time.Now() // of the node's start, since the link begins before the node is ready
+	began := time.Now() // include the startup, since the link starts before the node is ready
 	w.start("eu-west")
 	w.await("eu-west")
 	orders := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
 	geotest.Await(t, time.Minute, func(context.Context) error {
 		if l := w.linkOf("eu-west", orders); l.Applied < n {
 			if l.CreditUsed > l.Credit {
-				t.Errorf("%d bytes under way, more than the credit of %d", l.CreditUsed, l.Credit)
+				t.Errorf("%d bytes in flight, more than the credit of %d", l.CreditUsed, l.Credit)
 			}
 			return fmt.Errorf("%s at %d of %d, %s %s %s", l.Log, l.Applied, l.Head, l.State, l.Cause, l.Reason)
 		}
@@ -132,8 +132,7 @@ func catchUp(t testing.TB) (bytesPerEvent, eventsPerSecond float64) {
 	return perEntry, n / took.Seconds()
 }
 
-// linkOf is the link into a region's replica of a log: a region has one for each
-// control log, too, and those come first.
+// linkOf returns the link into a region's replica of a log. The links of control logs come first in the list.
 func (w *world) linkOf(region geo.Region, log geo.CommitLog) admin.Link {
 	w.t.Helper()
 	for _, l := range w.nodes[region].Links() {
@@ -145,7 +144,7 @@ func (w *world) linkOf(region geo.Region, log geo.CommitLog) admin.Link {
 	return admin.Link{}
 }
 
-// stream waits until all links stream.
+// awaitAllStreaming waits until all links are streaming.
 func (w *world) stream() {
 	geotest.Await(w.t, 2*time.Minute, func(context.Context) error {
 		for region, n := range w.nodes {
@@ -185,7 +184,7 @@ func BenchmarkIdleLink(b *testing.B) {
 		}
 		defer w.stops["us-east"]()
 		defer w.stops["eu-west"]()
-		w.stream() // to open a session costs more than to keep it for long
+		w.stream() // opening a session costs far more than keeping it
 		const d = 8 * time.Second
 		before := processor(b)
 		<-time.After(d)
@@ -221,7 +220,7 @@ func BenchmarkIdleMemory(b *testing.B) {
 		}
 		return nil
 	})
-	defer debug.SetGCPercent(debug.SetGCPercent(50)) // as geomq has it at rest
+	defer debug.SetGCPercent(debug.SetGCPercent(50)) // geomq's setting while idle
 	<-time.After(time.Minute)
 	held, heap := resident(b)
 	b.ReportMetric(float64(held>>20), "resident-MiB")
@@ -231,7 +230,7 @@ func BenchmarkIdleMemory(b *testing.B) {
 	}
 }
 
-// resident is what the process has in memory, and what its objects take, in bytes.
+// resident returns the process's resident set size and heap size in bytes.
 func resident(t testing.TB) (all, objects uint64) {
 	text, err := os.ReadFile("/proc/self/statm")
 	if err != nil {

@@ -31,7 +31,7 @@ func BenchmarkStatusOf200Logs(b *testing.B) {
 		if took > time.Second || len(s.Logs) != 202 || len(s.Problems) > 0 {
 			b.Errorf("a status of %d logs took %v: %v", len(s.Logs), took, s.Problems)
 		}
-		<-time.After(1100 * time.Millisecond) // what was seen may be shown for a second
+		<-time.After(1100 * time.Millisecond) // the status is cached for a second
 	}
 	b.ReportMetric(slowest.Seconds()*1000, "max-ms")
 }

@@ -11,8 +11,8 @@ import (
 	"geomq/node/steps"
 )
 
-// An order that comes while nobody leads the region's records waits and says so, but not for
-// ever, and not where waiting would change nothing.
+// An operation waits for the control log's leader and reports that. The wait is bounded, and permanent errors are not
+// retried.
 func TestOrdersWaitForAnElection(t *testing.T) {
 	for name, c := range map[string]struct {
 		err    error
@@ -34,7 +34,7 @@ func TestOrdersWaitForAnElection(t *testing.T) {
 					return nil
 				})
 				if failed := errors.Is(err, c.err); failed != c.failed || (told > 0) != errors.Is(c.err, context.DeadlineExceeded) {
-					t.Errorf("%v after %s, told %d times", err, time.Since(began), told)
+					t.Errorf("%v after %s, with %d reports", err, time.Since(began), told)
 				}
 				if time.Since(began) > time.Minute {
 					t.Errorf("it took %s", time.Since(began))

@@ -23,7 +23,7 @@ import (
 	"geomq/node/natslink"
 )
 
-// issue makes a certificate for a node of region on this machine.
+// issue creates a loopback certificate for a node of region.
 func issue(t *testing.T, authority, name string, region geo.Region, life time.Duration) certs.Files {
 	t.Helper()
 	files := certs.In(t.TempDir(), name)
@@ -42,9 +42,8 @@ func identityOf(t *testing.T, files certs.Files) *certs.Identity {
 	return id
 }
 
-// Strangers are refused, each for its own reason, and people are told: somebody with a certificate of another
-// authority, or with one that has expired, a node of another region than it says, and one with another gossip
-// key.
+// Each kind of unauthenticated peer is rejected and reported with its own reason: a foreign CA, an expired certificate,
+// a certificate for the wrong region, and a different gossip key.
 func TestStrangersAreToldApart(t *testing.T) {
 	t.Parallel()
 	authority := filepath.Join(t.TempDir(), "authority")
@@ -58,21 +57,21 @@ func TestStrangersAreToldApart(t *testing.T) {
 
 	expired := issue(t, authority, "old", "us-east", -time.Minute)
 	other := issue(t, t.TempDir(), "other", "us-east", certs.Life)
-	other.CA = expired.CA // which it trusts
+	other.CA = expired.CA // so that it trusts the server
 	for name, files := range map[string]certs.Files{"expired certificate": expired, "unknown certificate authority": other} {
 		client, err := admin.NewSecureClient(east.Admin(), identityOf(t, files).Client())
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer client.Close()
-		// The reason may come when who connects has found out that nobody listens any more.
+		// Retry, because the client may see the closed connection before the TLS alert.
 		hears := func(who string, attempt func(context.Context) error) {
 			geotest.Await(t, startPatience, func(ctx context.Context) error {
 				err := attempt(ctx)
 				if err == nil {
-					t.Errorf("%s: %s is let in", name, who)
+					t.Errorf("%s: %s was accepted", name, who)
 				} else if !strings.Contains(err.Error(), name) {
-					return fmt.Errorf("%s: %s hears %w", name, who, err)
+					return fmt.Errorf("%s: %s got %w", name, who, err)
 				}
 				return nil
 			})
@@ -84,7 +83,7 @@ func TestStrangersAreToldApart(t *testing.T) {
 			}
 			return err
 		})
-		hears("who asks the admin API", func(ctx context.Context) error {
+		hears("an admin client", func(ctx context.Context) error {
 			_, err := client.Status(ctx, admin.ScopeLocal)
 			return err
 		})
@@ -94,7 +93,7 @@ func TestStrangersAreToldApart(t *testing.T) {
 		Name: "impostor", User: broker.LinkUser, Password: east.LinkPassword, TLS: own.Client(),
 		Addresses: func(geo.Region) []string { return []string{east.NATS()} },
 	}
-	const pretends = "has that of a node of us-east, not of eu-west"
+	const pretends = "is issued for a node of us-east, not of eu-west"
 	hello := mirror.Encode(nil, &mirror.Hello{Session: 1, MinVersion: mirror.MinVersion, MaxVersion: mirror.MaxVersion, Log: "ORDERS@us-east", To: "eu-west", Credit: 1 << 20, Heartbeat: time.Second})
 	conn, err := dialer.Dial(t.Context(), "us-east", hello)
 	if err != nil {
@@ -107,7 +106,7 @@ func TestStrangersAreToldApart(t *testing.T) {
 	}
 	said, err := mirror.Decode(answer)
 	if refusal, ok := said.(*mirror.Refusal); !ok || !refusal.Denied || !strings.Contains(refusal.Text, pretends) {
-		t.Errorf("a sink that says to be of eu-west hears %+v, %v", said, err)
+		t.Errorf("a sink that claims to be in eu-west got %+v, %v", said, err)
 	}
 
 	dialer.Region = func(name geo.Region) geo.Region { return name }
@@ -138,9 +137,9 @@ func TestStrangersAreToldApart(t *testing.T) {
 		for _, e := range page.Events {
 			told = append(told, e.Text)
 		}
-		for _, why := range []string{"certificate has expired", "of another authority", pretends, "not encrypted with this deployment's key"} {
+		for _, why := range []string{"certificate has expired", "not signed by a CA", pretends, "not encrypted with this deployment's key"} {
 			if n := strings.Count(strings.Join(told, "\n"), why); n == 0 {
-				return fmt.Errorf("nobody is told of %q: %q", why, told)
+				return fmt.Errorf("no event contains %q: %q", why, told)
 			}
 		}
 		return nil

@@ -9,9 +9,8 @@ import (
 	"geomq/geotest"
 )
 
-// TestABurstDoesNotOutrunItsNote has a log at rest take entries as fast as they
-// come. Whenever one is acknowledged, the offsets that are promised not to be
-// given again if the power goes must reach beyond it.
+// An idle log receives a burst at full speed. At every acknowledgement, the checkpoint must reserve offsets beyond it,
+// so that a power cut cannot cause their reuse.
 func TestABurstDoesNotOutrunItsNote(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east")
@@ -19,7 +18,7 @@ func TestABurstDoesNotOutrunItsNote(t *testing.T) {
 	orders := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
 	js := w.client("us-east")
 	w.holds("us-east", "ORDERS@us-east", 0)
-	const batch = 50 // of which only the last is answered: answers cost most
+	const batch = 50 // only the last is acknowledged, because replies dominate the cost
 	for range n / batch {
 		for range batch - 1 {
 			if err := js.Conn().Publish("orders.created", []byte("x")); err != nil {
@@ -31,12 +30,12 @@ func TestABurstDoesNotOutrunItsNote(t *testing.T) {
 			t.Fatal(err)
 		}
 		if promised := w.nodes["us-east"].Promised(orders); promised <= geo.Offset(ack.Sequence) {
-			t.Fatalf("I2: offset %d is acknowledged, those from %d on would be given again", ack.Sequence, promised)
+			t.Fatalf("I2: offset %d is acknowledged, but offsets from %d would be reused", ack.Sequence, promised)
 		}
 	}
 	geotest.Await(t, startPatience, func(context.Context) error {
 		if promised := w.nodes["us-east"].Promised(orders); promised < n+75_000 {
-			return fmt.Errorf("the log ends at %d, and what is promised at %d", n, promised)
+			return fmt.Errorf("the log ends at %d, but the next epoch would start at %d", n, promised)
 		}
 		return nil
 	})

@@ -9,7 +9,7 @@ import (
 	"geomq/node/logs"
 )
 
-// takingNode is a node as the Keeper of streams that its logs take over wants to know it.
+// migrationNode adapts a Node for package taking, which migrates streams into logs.
 type takingNode struct{ node *Node }
 
 func (t takingNode) Written(log geo.LogName) []*logs.Log { return retiredNode(t).Written(log) }

@@ -14,7 +14,7 @@ import (
 	"geomq/geotest"
 )
 
-// TestSlowThreeBrokersTakeOverAStream: whoever leads the log does so.
+// The log's current leader runs the migration.
 func TestSlowThreeBrokersTakeOverAStream(t *testing.T) {
 	t.Parallel()
 	w, brokers := newCluster(t, func(c *configs.Config) {
@@ -42,7 +42,7 @@ func TestSlowThreeBrokersTakeOverAStream(t *testing.T) {
 	if _, err := there.Publish(t.Context(), "sales.late", nil); err != nil {
 		t.Fatal(err)
 	}
-	w.holds("eu-west", "SALES@us-east", 2001) // another one goes on
+	w.holds("eu-west", "SALES@us-east", 2001) // the new leader continues
 	geotest.Await(t, startPatience, func(context.Context) error {
 		var all []error
 		for _, b := range brokers {

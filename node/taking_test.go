@@ -19,7 +19,7 @@ import (
 	"geomq/geotest"
 )
 
-// oldServer is a plain NATS server of somebody's.
+// oldServer starts a plain NATS server.
 func oldServer(t testing.TB, change ...func(*server.Options)) *server.Server {
 	t.Helper()
 	opts := &server.Options{ServerName: "old", Host: "127.0.0.1", Port: -1, JetStream: true, StoreDir: t.TempDir(), NoLog: true, NoSigs: true}
@@ -76,8 +76,8 @@ func (w *world) take(region geo.Region, order admin.TakeOrder) (admin.Outcome, e
 	return w.nodes[region].Orders().TakeLog(w.t.Context(), order, silent)
 }
 
-// TestALogTakesOverAStream with its offsets, subjects, headers, times and consumers; its copy elsewhere
-// follows. Publishers of the stream find the log in its place.
+// A migration preserves offsets, subjects, headers, times and consumers, and is replicated. After the cut-over,
+// publishers write to the log.
 func TestALogTakesOverAStream(t *testing.T) {
 	t.Parallel()
 	w := newSales(t, "us-east", "eu-west")
@@ -119,7 +119,7 @@ func TestALogTakesOverAStream(t *testing.T) {
 	here := w.client("us-east")
 	ack, err := here.Publish(t.Context(), "sales.new", nil)
 	if err != nil || ack.Stream != "SALES@us-east" || ack.Sequence != 3002 {
-		t.Errorf("the first message behind the cut-over: %+v, %v", ack, err)
+		t.Errorf("the first message after the cut-over: %+v, %v", ack, err)
 	}
 	w.holds("eu-west", "SALES@us-east", 3002)
 	for _, region := range []geo.Region{"us-east", "eu-west"} {
@@ -134,8 +134,8 @@ func TestALogTakesOverAStream(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if about, _ := m.Metadata(); about.Sequence.Stream != 1005 { // 1,000 behind four gaps
-		t.Errorf("billing goes on at %d", about.Sequence.Stream)
+	if about, _ := m.Metadata(); about.Sequence.Stream != 1005 { // after 1,000 messages and four gaps
+		t.Errorf("billing resumes at %d", about.Sequence.Stream)
 	}
 	repeated := nats.NewMsg("sales.late")
 	repeated.Header.Set("Nats-Msg-Id", "id2997")
@@ -143,7 +143,7 @@ func TestALogTakesOverAStream(t *testing.T) {
 		t.Errorf("a retry across the cut-over: %+v, %v", ack, err)
 	}
 
-	// eu-west takes over another stream, whose server is lost before the log is opened.
+	// eu-west migrates another stream, whose server is lost before the cut-over.
 	if _, err := there.CreateStream(t.Context(), jetstream.StreamConfig{Name: "RETURNS", Subjects: []string{"sales.returns"}}); err != nil {
 		t.Fatal(err)
 	}
@@ -156,7 +156,7 @@ func TestALogTakesOverAStream(t *testing.T) {
 	}
 	old.Shutdown()
 	if out, err := w.take("eu-west", admin.TakeOrder{CutOver: true}); !errors.Is(err, admin.ErrRefused) {
-		t.Errorf("a log cuts over from a server that is away: %+v, %v", out, err)
+		t.Errorf("cut-over from a server that is down: %+v, %v", out, err)
 	}
 	if out, err := w.take("eu-west", admin.TakeOrder{CutOver: true, Lost: true}); err != nil {
 		t.Fatal(out, err)
@@ -166,11 +166,11 @@ func TestALogTakesOverAStream(t *testing.T) {
 	}
 }
 
-// refusedSale publishes to a log that takes nothing.
+// wantSalesBlocked checks that the log rejects a publish.
 func (w *world) refusedSale(region geo.Region) {
 	w.t.Helper()
 	if ack, err := w.client(region).Publish(w.t.Context(), "sales.x", nil, jetstream.WithRetryAttempts(0)); !errors.Is(err, jetstream.ErrNoStreamResponse) {
-		w.t.Errorf("a log that takes over a stream has taken a message: %+v, %v", ack, err)
+		w.t.Errorf("the log accepted a message during the migration: %+v, %v", ack, err)
 	}
 }
 
@@ -212,8 +212,7 @@ func (w *world) noMessages(region geo.Region, at ...uint64) {
 	}
 }
 
-// TestALogGivesUpAStreamAndGoesOnWithIt: the stream loses messages meanwhile, its server is away, and
-// the node is started again.
+// A migration is aborted and resumed, while the stream is purged, its server is down and the node restarts.
 func TestALogGivesUpAStreamAndGoesOnWithIt(t *testing.T) {
 	t.Parallel()
 	w := newSales(t, "us-east")
@@ -230,7 +229,7 @@ func TestALogGivesUpAStreamAndGoesOnWithIt(t *testing.T) {
 	if _, err := there.CreateStream(t.Context(), jetstream.StreamConfig{Name: "SALES", Subjects: []string{"sales.>"}}); err != nil {
 		t.Fatal(err)
 	}
-	for _, o := range []admin.TakeOrder{order, {Abort: true}} { // it has got nothing
+	for _, o := range []admin.TakeOrder{order, {Abort: true}} { // nothing was copied
 		if out, err := w.take("us-east", o); err != nil {
 			t.Fatal(out, err)
 		}
@@ -247,7 +246,7 @@ func TestALogGivesUpAStreamAndGoesOnWithIt(t *testing.T) {
 	if out, err := w.take("us-east", order); err != nil || out.Entries != 500 {
 		t.Fatal(out, err)
 	}
-	if err := stream.Purge(t.Context()); err != nil { // what the log has stays there
+	if err := stream.Purge(t.Context()); err != nil { // copied messages stay in the log
 		t.Fatal(err)
 	}
 	sales(t, there, 10)
@@ -259,7 +258,7 @@ func TestALogGivesUpAStreamAndGoesOnWithIt(t *testing.T) {
 	w.takesSales("us-east", false)
 	geotest.Await(t, startPatience, func(context.Context) error {
 		if l := w.salesLog("us-east"); l.State != admin.LogTaking || l.Taking == nil || l.Taking.Problem == "" {
-			return fmt.Errorf("nobody is told that the old server is away: %+v", l)
+			return fmt.Errorf("the status does not report that the old server is down: %+v", l)
 		}
 		return nil
 	})
@@ -287,7 +286,7 @@ func TestALogGivesUpAStreamAndGoesOnWithIt(t *testing.T) {
 		t.Error("the old stream still takes messages")
 	}
 	if out, err := w.take("us-east", admin.TakeOrder{Abort: true}); !errors.Is(err, admin.ErrRefused) {
-		t.Errorf("a log that is open gives up: %+v, %v", out, err)
+		t.Errorf("aborting after the cut-over: %+v, %v", out, err)
 	}
 	if out, err := w.take("us-east", admin.TakeOrder{CutOver: true}); err != nil {
 		t.Errorf("consumers can't be moved again: %+v, %v", out, err)
@@ -303,7 +302,7 @@ func (w *world) salesLog(region geo.Region) admin.Log {
 	return admin.Log{}
 }
 
-// takesSales waits until producers are let in, or sees that they are not. It leaves nothing in the log.
+// awaitSalesOpen waits until the log accepts or rejects publishes, as given. It stores no message.
 func (w *world) takesSales(region geo.Region, does bool) {
 	w.t.Helper()
 	js := w.client(region)
@@ -316,8 +315,7 @@ func (w *world) takesSales(region geo.Region, does bool) {
 	})
 }
 
-// TestAStreamWithDirectGetsIsTakenOver: the command nats makes streams so. A direct get adds headers to a
-// message, which are not in the log.
+// The nats CLI creates streams that allow direct gets. A direct get adds headers that the log's copy does not have.
 func TestAStreamWithDirectGetsIsTakenOver(t *testing.T) {
 	t.Parallel()
 	w := newSales(t, "us-east")
@@ -341,7 +339,7 @@ func TestAStreamWithDirectGetsIsTakenOver(t *testing.T) {
 	w.sameMessages("us-east", stream, 1, 10)
 }
 
-// TestAnOrderEndsWhereTheLogStandsStill for a reason that waiting does not take away, and goes on when that is gone.
+// The operation fails on a permanent error, and succeeds once its cause is removed.
 func TestAnOrderEndsWhereTheLogStandsStill(t *testing.T) {
 	t.Parallel()
 	w := newSales(t, "us-east")
@@ -356,7 +354,7 @@ func TestAnOrderEndsWhereTheLogStandsStill(t *testing.T) {
 	defer cancel()
 	order := admin.TakeOrder{Log: "SALES", Region: "us-east", From: old.ClientURL(), CutOver: true}
 	if _, err := w.nodes["us-east"].Orders().TakeLog(ctx, order, silent); err == nil || !strings.Contains(err.Error(), "broker.max_payload") {
-		t.Fatalf("the order does not say that a message is too large: %v", err)
+		t.Fatalf("the operation does not report the oversized message: %v", err)
 	}
 	if err := stream.DeleteMsg(t.Context(), large.Sequence); err != nil {
 		t.Fatal(err)

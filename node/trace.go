@@ -7,7 +7,7 @@ import (
 	"geomq/node/groups"
 )
 
-// tracer finds messages, and what groups have done with them.
+// tracer finds messages and adds their state in each consumer group.
 type tracer struct{ node *Node }
 
 // Trace implements admin.Tracer.

@@ -9,7 +9,7 @@ import (
 	"geomq/geo"
 )
 
-// traces wants a message at these places, with what groups have done, and nowhere else.
+// wantTrace checks that a message is traced to exactly these positions and group states.
 func (w *world) traces(at geo.Region, id string, want ...string) {
 	w.t.Helper()
 	var found []string

@@ -18,9 +18,8 @@ import (
 	"geomq/geotest"
 )
 
-// tear stops a region, cuts off a file of us-east's log in its data folder, takes
-// the copies of configurations away, and starts the region again. It returns the
-// stream's folder.
+// tear stops a region, truncates a file of us-east's log, removes the backup stream configurations and restarts the
+// region. It returns the stream's directory.
 func (w *world) tear(region geo.Region, file string) (folder string) {
 	w.t.Helper()
 	w.stops[region]()
@@ -33,7 +32,7 @@ func (w *world) tear(region geo.Region, file string) (folder string) {
 	return folder
 }
 
-// without starts a region again after a person has moved a folder away.
+// restartWithout restarts a region after moving a directory away, as an operator would.
 func (w *world) without(region geo.Region, folder string) {
 	w.t.Helper()
 	w.stops[region]()
@@ -44,7 +43,7 @@ func (w *world) without(region geo.Region, folder string) {
 	w.await(region)
 }
 
-// problem waits until a region says of us-east's log that it can't be loaded.
+// awaitUnloadable waits until text reports that the log cannot be loaded.
 func (w *world) problem(text func() string) {
 	w.t.Helper()
 	geotest.Await(w.t, startPatience, func(context.Context) error {
@@ -55,8 +54,7 @@ func (w *world) problem(text func() string) {
 	})
 }
 
-// TestAPowerCutTearsAStreamsChecksum: the log goes on as if nothing had been, at
-// both sides.
+// A torn checksum file has no effect, at the origin or at the replica.
 func TestAPowerCutTearsAStreamsChecksum(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
@@ -67,13 +65,12 @@ func TestAPowerCutTearsAStreamsChecksum(t *testing.T) {
 		w.await(region)
 	}
 	if next := w.publish(w.client("us-east"), 1); next != last+1 {
-		t.Errorf("the log goes on at %d behind %d", next, last)
+		t.Errorf("the log continues at %d after %d", next, last)
 	}
 	w.holds("eu-west", "ORDERS@us-east", last+1)
 }
 
-// TestAPowerCutTearsAReplicasConfiguration: nothing is made in its place. The link
-// says what to do, and what it says helps.
+// A replica with a torn configuration is not recreated. The link reports a remedy, which works.
 func TestAPowerCutTearsAReplicasConfiguration(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil, "us-east", "eu-west")
@@ -96,8 +93,8 @@ func TestAPowerCutTearsAReplicasConfiguration(t *testing.T) {
 	w.holds("eu-west", "ORDERS@us-east", last)
 }
 
-// TestAPowerCutTearsAnOriginsConfiguration: the log stays closed instead of
-// beginning anew, and is fetched back when the folder is out of the way.
+// An origin with a torn configuration stays closed instead of starting empty. It is recovered once its directory is
+// moved away.
 func TestAPowerCutTearsAnOriginsConfiguration(t *testing.T) {
 	t.Parallel()
 	address := geotest.FreePort(t)
@@ -133,6 +130,6 @@ func TestAPowerCutTearsAnOriginsConfiguration(t *testing.T) {
 		t.Error(errors.Join(errors.New("the log was not fetched back"), err))
 	}
 	if next := w.publish(js, 1); next <= last+1 {
-		t.Errorf("the log goes on at %d, as if nothing had been lost", next)
+		t.Errorf("the log continues at %d, without a new epoch", next)
 	}
 }

@@ -18,8 +18,8 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// TestProducersAreRefusedWhileOtherRegionsLackTooMuch, unless an operator lets them
-// in, and write again when links have caught up.
+// Publishes are rejected beyond max_unreplicated, unless an operator admits them, and resume when the links have caught
+// up.
 func TestProducersAreRefusedWhileOtherRegionsLackTooMuch(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, func(c *configs.Config) {
@@ -30,7 +30,7 @@ func TestProducersAreRefusedWhileOtherRegionsLackTooMuch(t *testing.T) {
 	w.holds("eu-west", "ORDERS@us-east", uint64(taken))
 	w.stops["eu-west"]()
 
-	refused := func() error { // one message, as a producer sends it
+	refused := func() error { // one plain publish
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		_, err := js.Publish(ctx, "orders.x", nil, jetstream.WithRetryAttempts(0))
@@ -48,7 +48,7 @@ func TestProducersAreRefusedWhileOtherRegionsLackTooMuch(t *testing.T) {
 	if sent <= 50 {
 		t.Errorf("refused after %d entries, 50 are allowed", sent)
 	}
-	geotest.Await(t, startPatience, func(context.Context) error { // producers hear of the fence first
+	geotest.Await(t, startPatience, func(context.Context) error { // the fence takes effect before the status shows it
 		if l := w.log("us-east"); l.State != admin.LogFenced || !strings.Contains(l.Fenced, "max_unreplicated allows 50") {
 			return fmt.Errorf("the log is shown as %+v", l)
 		}
@@ -72,8 +72,7 @@ func TestProducersAreRefusedWhileOtherRegionsLackTooMuch(t *testing.T) {
 	geotest.Await(t, startPatience, func(context.Context) error { return refused() })
 }
 
-// TestProducersAreSlowedWhileOtherRegionsLackTooMuch: what they send through a gateway
-// waits longer and longer, and is taken all the same.
+// With action slow, a gateway delays publishes increasingly, but accepts them.
 func TestProducersAreSlowedWhileOtherRegionsLackTooMuch(t *testing.T) {
 	sidebyside.Long(t)
 	w := newWorld(t, func(c *configs.Config) {
@@ -94,7 +93,7 @@ func TestProducersAreSlowedWhileOtherRegionsLackTooMuch(t *testing.T) {
 	}
 	w.stops["eu-west"]()
 	direct := w.client("us-east")
-	geotest.Await(t, startPatience, func(context.Context) error { // what is there at the first look counts as copied
+	geotest.Await(t, startPatience, func(context.Context) error { // entries present at the first check count as replicated
 		if brake() == "" {
 			w.publish(direct, 10)
 			return errors.New("producers are not held back")
@@ -104,7 +103,7 @@ func TestProducersAreSlowedWhileOtherRegionsLackTooMuch(t *testing.T) {
 	w.publish(direct, 50) // beyond the limit
 	geotest.Await(t, startPatience, func(context.Context) error {
 		if b := brake(); b != "orders.> 1s" {
-			return fmt.Errorf("the brake is %q", b)
+			return fmt.Errorf("the backpressure header is %q", b)
 		}
 		return nil
 	})
@@ -120,7 +119,7 @@ func TestProducersAreSlowedWhileOtherRegionsLackTooMuch(t *testing.T) {
 	w.start("eu-west")
 	geotest.Await(t, startPatience, func(context.Context) error {
 		if b := brake(); b != "" {
-			return fmt.Errorf("other regions have caught up, and the brake is still %q", b)
+			return fmt.Errorf("other regions have caught up, but the backpressure header is still %q", b)
 		}
 		return nil
 	})

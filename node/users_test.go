@@ -19,9 +19,8 @@ import (
 	"geomq/geotest"
 )
 
-// TestAUsersFileWhileNodesRun: in two regions that let in nobody but users, one writes through a gateway and by
-// package client, and links go on. Then the file is broken, which changes nothing, and mended without the user, who is
-// cut off.
+// In two regions that refuse unlisted clients, a user publishes through a gateway and with package client, and
+// replication works. An invalid users file changes nothing. A valid one without the user disconnects them.
 func TestAUsersFileWhileNodesRun(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "users.yaml")
@@ -65,7 +64,7 @@ func TestAUsersFileWhileNodesRun(t *testing.T) {
 		return err
 	})
 	for _, url := range []string{east.NATS(), gateway} {
-		if _, err := nats.Connect(url); err == nil || !strings.Contains(err.Error(), "only users who are listed may connect") {
+		if _, err := nats.Connect(url); err == nil || !strings.Contains(err.Error(), "only listed users may connect") {
 			t.Errorf("without a login %s says %v", url, err)
 		}
 	}
@@ -86,7 +85,7 @@ func TestAUsersFileWhileNodesRun(t *testing.T) {
 			return fmt.Errorf("%+v", st.Findings)
 		})
 	}
-	says("users[1].password (line 4): is no hash")
+	says("users[1].password (line 4): is not a bcrypt hash")
 	if _, err := js.Publish(t.Context(), "orders.created", nil); err != nil {
 		t.Errorf("a broken file has cut off a user: %v", err)
 	}
@@ -94,15 +93,15 @@ func TestAUsersFileWhileNodesRun(t *testing.T) {
 	says("")
 	<-cut
 	if _, err := nats.Connect(byURL); err == nil || !strings.Contains(err.Error(), "no user has this name and password") {
-		t.Errorf("a user who is gone comes back: %v", err)
+		t.Errorf("a removed user can reconnect: %v", err)
 	}
 	if err := client.Publish(t.Context(), publish, nil); !client.Refused(err) {
-		t.Errorf("package client takes a refusal for %v", err)
+		t.Errorf("client.Refused is false for %v", err)
 	}
 	if _, err := js.Publish(t.Context(), "orders.created", nil); !errors.Is(err, nats.ErrConnectionClosed) && !errors.Is(err, jetstream.ErrNoStreamResponse) {
-		t.Errorf("publishing goes on: %v", err)
+		t.Errorf("publishing still works: %v", err)
 	}
 	if st := east.Orders().Local(); len(st.Unlisted) != 1 || !st.Unlisted[0].Refuses || len(st.Unlisted[0].Came) > 0 || len(st.Unlisted[0].Refused) == 0 {
-		t.Errorf("status says of who isn't listed: %+v", st.Unlisted)
+		t.Errorf("unlisted clients in the status: %+v", st.Unlisted)
 	}
 }

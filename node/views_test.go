@@ -18,8 +18,7 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// readView takes entries of a region's view as any NATS client does, from the
-// beginning, until it has had count.
+// readView reads the first count entries of a region's view as a plain NATS client.
 func (w *world) readView(region geo.Region, count int) []jetstream.Msg {
 	w.t.Helper()
 	js := w.client(region)
@@ -46,8 +45,7 @@ func (w *world) readView(region geo.Region, count int) []jetstream.Msg {
 	return all
 }
 
-// TestTheMergedViewHasEachKeyOnce in every region, though some stand in the logs of
-// several, and nobody can write into it.
+// Every region's view has each key once, even if several logs have it, and clients cannot modify the view.
 func TestTheMergedViewHasEachKeyOnce(t *testing.T) {
 	sidebyside.RunInShort(t)
 	t.Parallel()
@@ -94,13 +92,13 @@ func TestTheMergedViewHasEachKeyOnce(t *testing.T) {
 	w.await("eu-west")
 	geotest.Await(t, startPatience, func(ctx context.Context) error {
 		if _, err := w.client("eu-west").Stream(ctx, "ORDERS@all"); !errors.Is(err, jetstream.ErrStreamNotFound) {
-			return fmt.Errorf("a view that nobody wants is still there: %v", err)
+			return fmt.Errorf("the disabled view still exists: %v", err)
 		}
 		return nil
 	})
 }
 
-// forgets deletes an entry of a log, which then goes from the views, too.
+// checkViewDeletion checks that deleting an entry removes it from the views.
 func (w *world) forgets(t *testing.T, regions []geo.Region) {
 	order := admin.DeleteOrder{Log: orders.Stream(), Offsets: geo.Ranges{{First: 2, Last: 2}}} // "1us-east"
 	ordered(t, 1)(w.nodes["us-east"].Orders().Delete(t.Context(), order, silent))
@@ -121,8 +119,8 @@ func (w *world) forgets(t *testing.T, regions []geo.Region) {
 	}
 }
 
-// purges removes all that us-east's log has, and then what the views end with: it goes from
-// them at once, and what comes next is merged as if nothing had happened.
+// checkViewPurge purges us-east's log, and then the views' last entry. The views follow immediately, and merging
+// continues normally.
 func (w *world) purges(t *testing.T, regions []geo.Region) {
 	last := w.log("us-east").Last
 	ordered(t, uint64(last)-1)(w.nodes["us-east"].Orders().Purge(t.Context(), admin.PurgeOrder{Log: orders.Stream(), Before: last + 1}, silent))
@@ -151,7 +149,7 @@ func (w *world) purges(t *testing.T, regions []geo.Region) {
 	}
 }
 
-// viewed waits until all views have so many entries at a subject.
+// awaitViewCount waits until all views have want entries on a subject.
 func (w *world) viewed(regions []geo.Region, subject string, want uint64) {
 	w.t.Helper()
 	for _, region := range regions {
@@ -164,7 +162,7 @@ func (w *world) viewed(regions []geo.Region, subject string, want uint64) {
 	}
 }
 
-// inView counts the entries of a region's view at a subject; MaxUint64 where nobody answers.
+// inView counts the entries on a subject in a region's view. It returns MaxUint64 on error.
 func (w *world) inView(ctx context.Context, region geo.Region, subject string) uint64 {
 	return w.count(ctx, region, "ORDERS@all", subject)
 }
@@ -185,8 +183,7 @@ func (w *world) count(ctx context.Context, region geo.Region, name, subject stri
 	return count
 }
 
-// TestSeveralQueuesInOneView: a view has all queues of all origins, and each message's
-// own queue is asked for confirmations.
+// A view merges all queues of all origins. Confirmations are requested per queue.
 func TestSeveralQueuesInOneView(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, func(c *configs.Config) { c.Logs[0].View, c.Logs[0].Queues = true, 3 }, "us-east", "eu-west")

@@ -281,7 +281,7 @@ func virtualRefusals(t *testing.T, _ *world, js jetstream.JetStream) {
 		"replay_policy original":         {ReplayPolicy: jetstream.ReplayOriginalPolicy},
 		"start at a time":                {Durable: "refused", DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: 3},
 		"matches none of the subjects":   {Durable: "refused", FilterSubject: "bills.1"},
-		"allowed are letters, digits":    {Durable: "refused:1"},
+		"use letters, digits":            {Durable: "refused:1"},
 		"last_per_subject for consumers": {Durable: "refused", DeliverPolicy: jetstream.DeliverLastPerSubjectPolicy, FilterSubject: "orders.*"},
 	} {
 		_, err := js.CreateConsumer(t.Context(), "ORDERS", cfg)

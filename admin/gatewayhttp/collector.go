@@ -6,7 +6,7 @@ import (
 	"geomq/geo/gateway"
 )
 
-// Source tells what a gateway does at the moment; Gateway.Status is one.
+// Source returns a gateway's current status. Gateway.Status is a Source.
 type Source func() gateway.Status
 
 var byBackend = []string{"backend", "region"}
@@ -16,22 +16,22 @@ func desc(name, help string, labels ...string) *prometheus.Desc {
 }
 
 var (
-	servesDesc      = desc("serves", "1 while some backend takes clients.")
-	limitDesc       = desc("max_connections", "Open connections at most.")
-	openDesc        = desc("connections", "Open connections of clients.", byBackend...)
-	openedDesc      = desc("opened_total", "Connections of clients that reached a backend.", byBackend...)
-	closedDesc      = desc("closed_total", "Connections that ended, by cause; backend is empty where they reached none.", append(byBackend, "cause")...)
-	failuresDesc    = desc("dial_failures_total", "Connections to a backend that could not be made for a client.", byBackend...)
-	bytesDesc       = desc("bytes_total", "Bytes passed on, by direction as clients see it.", append(byBackend, "direction")...)
-	tripDesc        = desc("probe_round_trip_seconds", "Smoothed round trip of probes.", byBackend...)
-	stateDesc       = desc("backend_state", "1 for the state in which the backend is.", append(byBackend, "state")...)
-	transitionsDesc = desc("backend_transitions_total", "How often the backend came into the state.", append(byBackend, "state")...)
+	servesDesc      = desc("serves", "1 if any backend accepts clients.")
+	limitDesc       = desc("max_connections", "Maximum number of open connections.")
+	openDesc        = desc("connections", "Open client connections.", byBackend...)
+	openedDesc      = desc("opened_total", "Client connections that reached a backend.", byBackend...)
+	closedDesc      = desc("closed_total", "Closed connections, by cause; backend is empty if they reached none.", append(byBackend, "cause")...)
+	failuresDesc    = desc("dial_failures_total", "Failed attempts to connect a client to a backend.", byBackend...)
+	bytesDesc       = desc("bytes_total", "Bytes proxied, by direction from the client's point of view.", append(byBackend, "direction")...)
+	tripDesc        = desc("probe_round_trip_seconds", "Smoothed round-trip time of probes.", byBackend...)
+	stateDesc       = desc("backend_state", "1 for the backend's current state.", append(byBackend, "state")...)
+	transitionsDesc = desc("backend_transitions_total", "Transitions of the backend into the state.", append(byBackend, "state")...)
 )
 
-// Collector gives a gateway's figures to a registry.
+// Collector exports a gateway's metrics.
 type Collector struct{ Source Source }
 
-// Describe sends every description, so that a name used twice shows at once.
+// Describe implements prometheus.Collector.
 func (Collector) Describe(out chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
 		servesDesc, limitDesc, openDesc, openedDesc, closedDesc, failuresDesc, bytesDesc, tripDesc, stateDesc, transitionsDesc,
@@ -40,7 +40,7 @@ func (Collector) Describe(out chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect sends what the gateway's status says at the moment.
+// Collect implements prometheus.Collector.
 func (c Collector) Collect(out chan<- prometheus.Metric) {
 	st := c.Source()
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
@@ -80,8 +80,7 @@ func truth(b bool) float64 {
 	return 0
 }
 
-// Collectors are what a node adds to its own metrics for the gateway in it, nothing
-// where it has none.
+// Collectors returns the collectors for a node's embedded gateway, or nil if g is nil.
 func Collectors(g *gateway.Gateway) []prometheus.Collector {
 	if g == nil {
 		return nil

@@ -1,24 +1,13 @@
-// Package gatewayhttp is the HTTP face of a gateway: metrics for Prometheus and its
-// status.
+// Package gatewayhttp serves a gateway's Prometheus metrics and status over HTTP.
 //
-// Collector gives a gateway's figures to any registry, such as that of the node
-// that the gateway runs in. Server is the small listener of a gateway that runs
-// alone:
+// Collector exports the metrics to any registry, such as that of the node that embeds the gateway. Server is the
+// listener of a standalone gateway, and Fetch is its client.
 //
-//	GET /healthz   the process lives
-//	GET /readyz    503 while no backend takes clients
-//	GET /metrics   for Prometheus
-//	GET /status    gateway.Status as JSON
+//	GET /healthz  liveness
+//	GET /readyz   503 while no backend accepts clients
+//	GET /metrics  Prometheus metrics
+//	GET /status   gateway.Status as JSON
 //
-// It only reads, and answers requests for this host alone: by IP address or as
-// localhost, so that no web page can have it read out.
-//
-// # Concurrency and failure
-//
-// Everything may be called from any goroutine. Run blocks until its context ends
-// or the listener fails. Fetch is the other end: it asks a gateway for its status.
-//
-// # Testing against it
-//
-// A Source is one function; give it a fixed gateway.Status.
+// The server is read-only. To prevent DNS rebinding, it accepts only an IP address or localhost as the Host. Everything
+// in the package is safe for concurrent use.
 package gatewayhttp

@@ -23,13 +23,12 @@ import (
 
 const (
 	patience   = 5 * time.Second
-	maxRequest = 16 << 10 // bytes of a request's header
+	maxRequest = 16 << 10 // bytes of request headers
 	maxStatus  = 8 << 20
 )
 
-// ErrNoAnswer goes to callers of Fetch: nobody answers there, or no gateway does.
-// Check the address.
-var ErrNoAnswer = errors.New("no gateway answers")
+// ErrNoAnswer is returned by Fetch if no gateway responds at the address.
+var ErrNoAnswer = errors.New("no gateway responds")
 
 // Server serves the status of one gateway.
 type Server struct {
@@ -38,8 +37,8 @@ type Server struct {
 	stop     sync.Once
 }
 
-// New opens the listener, so that Addr is known and a busy port shows at once (as
-// an error that matches syscall.EADDRINUSE). Nothing is answered until Run.
+// New opens the listener, so Addr is valid and a port in use is reported immediately, with an error that matches
+// syscall.EADDRINUSE. Requests are served once Run is called.
 func New(listen string, source Source) (*Server, error) {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(Collector{source}, collectors.NewGoCollector(),
@@ -58,10 +57,10 @@ func New(listen string, source Source) (*Server, error) {
 	}}, nil
 }
 
-// Addr is the address that the server listens at, its port the real one.
+// Addr returns the listener's address with the actual port.
 func (s *Server) Addr() string { return s.listener.Addr().String() }
 
-// Run answers until ctx ends or Close is called, and returns nil then.
+// Run serves until ctx is cancelled or Close is called, and then returns nil.
 func (s *Server) Run(ctx context.Context) error {
 	served := make(chan error, 1)
 	go func() { served <- s.http.Serve(s.listener) }()
@@ -78,7 +77,7 @@ func (s *Server) Run(ctx context.Context) error {
 	return fmt.Errorf("metrics and status at %s: %w", s.Addr(), err)
 }
 
-// Close ends every request and frees the address.
+// Close ends all requests and closes the listener.
 func (s *Server) Close() {
 	s.stop.Do(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
@@ -86,13 +85,13 @@ func (s *Server) Close() {
 		if s.http.Shutdown(ctx) != nil {
 			s.http.Close()
 		}
-		s.listener.Close() // where Run never was, nobody else does
+		s.listener.Close() // in case Run was never called
 	})
 }
 
 func serveReady(w http.ResponseWriter, st gateway.Status) {
 	if !st.Serves {
-		http.Error(w, "no backend takes clients; see /status", http.StatusServiceUnavailable)
+		http.Error(w, "no backend accepts clients; see /status", http.StatusServiceUnavailable)
 		return
 	}
 	io.WriteString(w, "ready\n")
@@ -100,21 +99,19 @@ func serveReady(w http.ResponseWriter, st gateway.Status) {
 
 func serveStatus(w http.ResponseWriter, st gateway.Status) {
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(st) // whoever asked has gone away
+	_ = json.NewEncoder(w).Encode(st) // an error means that the client has disconnected
 }
 
-// guard answers only reading requests that are meant for this host. A page in a
-// browser can have its own name resolve to our address, but the request carries
-// that name then.
+// guard accepts only read requests addressed to this host. A DNS rebinding attack would carry the attacker's host name.
 func guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-Content-Type-Options", "nosniff")
 		w.Header().Set("Cache-Control", "no-store")
 		switch {
 		case !meantForUs(r.Host):
-			http.Error(w, "ask by IP address or as localhost", http.StatusMisdirectedRequest)
+			http.Error(w, "use an IP address or localhost as the host", http.StatusMisdirectedRequest)
 		case r.Method != http.MethodGet && r.Method != http.MethodHead:
-			http.Error(w, "this only reads: use GET or HEAD", http.StatusMethodNotAllowed)
+			http.Error(w, "this API is read-only: use GET or HEAD", http.StatusMethodNotAllowed)
 		default:
 			next.ServeHTTP(w, r)
 		}
@@ -129,8 +126,8 @@ func meantForUs(host string) bool {
 	return err == nil || strings.EqualFold(host, "localhost")
 }
 
-// Fetch asks the gateway whose Server is at base, such as http://127.0.0.1:8310,
-// for its status. The error wraps ErrNoAnswer.
+// Fetch returns the status of the gateway whose Server is at base, such as http://127.0.0.1:8310. The error wraps
+// ErrNoAnswer.
 func Fetch(ctx context.Context, base string) (*gateway.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -152,13 +149,13 @@ func Fetch(ctx context.Context, base string) (*gateway.Status, error) {
 	var st gateway.Status
 	text, err := io.ReadAll(io.LimitReader(answer.Body, maxStatus))
 	if err == nil && answer.StatusCode != http.StatusOK {
-		err = fmt.Errorf("it says %s", answer.Status)
+		err = fmt.Errorf("it responded with %s", answer.Status)
 	}
 	if err == nil {
 		err = json.Unmarshal(text, &st)
 	}
 	if err == nil && st.Listen == "" {
-		err = errors.New("what answers is no gateway")
+		err = errors.New("the server is not a gateway")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w at %s: %w", ErrNoAnswer, base, err)

@@ -20,14 +20,13 @@ import (
 	"geomq/geo/saved"
 )
 
-// ConfigFile is where Beside writes the configuration of a region's copy.
+// ConfigFile returns the path at which Beside writes a region's configuration.
 func ConfigFile(folder, region string) string {
 	return filepath.Join(folder, region, saved.Configuration)
 }
 
-// Beside makes a copy of the region in a folder, with a configuration by which it runs on this machine alone: one
-// node, on loopback, with a gossip key that no other deployment has. Regions that are restored into the same folder
-// are one deployment.
+// Beside restores a standalone copy of a region into a directory. It writes a configuration for a single node on
+// loopback, with a new gossip key. Regions restored into the same directory form one deployment.
 func Beside(ctx context.Context, folder string, r Config) (*configs.Config, []Difference, error) {
 	folder, err := filepath.Abs(folder)
 	if err != nil {
@@ -40,7 +39,7 @@ func Beside(ctx context.Context, folder string, r Config) (*configs.Config, []Di
 	}
 	path := ConfigFile(folder, string(region))
 	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
-		return nil, nil, fmt.Errorf("%s: %w: restore into an empty folder", filepath.Dir(path), errors.Join(ErrNotEmpty, err))
+		return nil, nil, fmt.Errorf("%s: %w: restore into an empty directory", filepath.Dir(path), errors.Join(ErrNotEmpty, err))
 	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, nil, err
@@ -67,10 +66,10 @@ func Beside(ctx context.Context, folder string, r Config) (*configs.Config, []Di
 	if err != nil {
 		return nil, nil, err
 	}
-	return cfg, found, files.ReplaceSafely(path, text) // last: without it there is no copy
+	return cfg, found, files.ReplaceSafely(path, text) // written last: it marks the copy as complete
 }
 
-// key is that of the folder's deployment, made where there is none.
+// key reads the gossip key at path, creating it if necessary.
 func key(path string) (configs.GossipKey, error) {
 	text, err := os.ReadFile(path)
 	if err == nil {
@@ -85,7 +84,7 @@ func key(path string) (configs.GossipKey, error) {
 	return configs.GossipKey(made), files.ReplaceSafely(path, []byte(made))
 }
 
-// alone takes out of a configuration what leads to other machines, or needs them.
+// makeStandalone removes the settings that refer to or depend on other machines.
 func alone(cfg *configs.Config, folder string) error {
 	var listen configs.Listen
 	for _, to := range []*string{&listen.NATS, &listen.Cluster, &listen.Gossip, &listen.Admin} {
@@ -106,12 +105,12 @@ func alone(cfg *configs.Config, folder string) error {
 		cfg.Logs[i].MaxUnreplicated = configs.MaxUnreplicated{}
 		cfg.Logs[i].Retention.MaxAge = 0 // or an old backup would expire at the first start
 	}
-	for _, region := range cfg.Regions { // that were restored into the folder before
+	for _, region := range cfg.Regions { // join regions restored into this directory earlier
 		if other, err := configs.Load(ConfigFile(folder, string(region))); err == nil {
 			cfg.Gossip.Join = append([]string{other.Listen.Gossip}, cfg.Gossip.Join...)
 		}
 	}
-	if len(cfg.Gossip.Join) == 1 { // there is nobody to wait for
+	if len(cfg.Gossip.Join) == 1 { // no other region to wait for
 		cfg.Broker.OpenWait = min(cfg.Broker.OpenWait, time.Second)
 	}
 	cfg.FillDefaults()

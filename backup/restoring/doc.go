@@ -1,4 +1,4 @@
-// Package restoring makes a node's data folder of a backup.
+// Package restoring restores a node's data directory from a backup.
 //
 //	differences, err := restoring.Into(ctx, restoring.Config{Store: store, Index: index}, cfg)
 //	copy, differences, err := restoring.Beside(ctx, "/srv/copy", restoring.Config{…})
@@ -6,15 +6,15 @@
 //
 // # Guarantees
 //
-// Messages come back at the same offsets, with their times, and consumers at their positions. A folder that has
-// anything of a node is refused, and one that was killed half way looks empty to a node: all becomes visible at
-// once, at the end, after it was compared with the backup.
+// Messages keep their offsets and timestamps, and consumers their positions. A directory in which a node has run is
+// refused. The result becomes visible atomically, after it was compared with the backup, so an interrupted restore
+// looks empty to a node.
 //
-// A restored folder is one without a mark of an earlier run, so the node that starts there takes its logs for old
-// ones (package geo/opening): it asks the other regions, fetches what they have more, and begins a new epoch that
-// skips geo.GrowthBound.
+// A restored directory has no shutdown marker, so the node treats its logs as stale (see package geo/opening): it
+// queries the other regions, fetches newer entries from them, and starts a new epoch that skips geo.GrowthBound
+// offsets.
 //
-// Whether the node belongs to the deployment of before is decided by its gossip key alone. What follows from the
-// key is made anew: passwords, and subjects at which geomq writes. So a copy with a key of its own and the live
-// deployment refuse each other, whatever addresses they know. Beside always makes such a key.
+// Only the gossip key decides whether the node belongs to the original deployment. Passwords and geomq's internal
+// subjects are derived from the key again. A copy with its own key and the live deployment therefore reject each other,
+// even if they know each other's addresses. Beside always generates a new key.
 package restoring

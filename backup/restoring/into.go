@@ -26,39 +26,38 @@ import (
 )
 
 var (
-	// ErrNotEmpty goes to who restores into a folder in which a node has run. Name another one, or move it away.
-	ErrNotEmpty = errors.New("a node has run there already")
-	// ErrSame goes to who restores with the gossip key of the deployment that was backed up, and has not said that
-	// the node is to belong to it.
+	// ErrNotEmpty means that a node has already run in the target directory.
+	ErrNotEmpty = errors.New("a node has already run in this directory")
+	// ErrSame means that the node has the gossip key of the original deployment, but Config.Rejoin is not set.
 	ErrSame = errors.New("it has the gossip key of the deployment that was backed up")
-	// ErrConfig says that the backup doesn't fit the configuration.
-	ErrConfig = errors.New("the backup doesn't fit the configuration")
+	// ErrConfig means that the backup does not match the configuration.
+	ErrConfig = errors.New("the backup does not match the configuration")
 	// ErrDiffers means that a restored log is not equal to the backup.
 	ErrDiffers = errors.New("the result differs from the backup")
 )
 
-// unfinished is the folder, in the node's, of what is not whole yet.
+// stagingDir is the subdirectory of the data directory that holds an incomplete restore.
 const unfinished = "restoring"
 
-// Config says what is restored.
+// Config configures a restore.
 type Config struct {
 	Store store.Store
 	Index *backup.Index
-	// Rejoin allows that the node belongs to the deployment that was backed up.
+	// Rejoin allows the node to join the deployment that was backed up.
 	Rejoin bool
-	// Tell, if set, hears how far it is.
+	// Tell, if set, receives progress reports.
 	Tell func(backup.Progress)
 	Log  *slog.Logger
-	// Skip is the least number of offsets that each log skips after its end in the backup.
+	// Skip is the minimum number of offsets that each log skips after its end in the backup.
 	Skip uint64
 
 	// separate means that the result is a new deployment, whose offsets need not differ from those of the original.
 	separate bool
 }
 
-// Into fills the data folder of the node that cfg describes. A region of several nodes is restored at once, into the
-// folders of all of them: brokers of one cluster agree on what each keeps, and of nodes that elect a master any may
-// become it. No node may run there.
+// Into restores a backup into the data directories of the given nodes, which must not be running. All nodes of a region
+// must be restored in one call: the brokers of a cluster must agree on stream placement, and in a master/slave region
+// any node may be elected.
 //
 // It returns how the result differs from the backup. The directories are usable whenever the error is nil.
 func Into(ctx context.Context, r Config, nodes ...*configs.Config) (found []Difference, err error) {
@@ -73,7 +72,7 @@ func Into(ctx context.Context, r Config, nodes ...*configs.Config) (found []Diff
 		defer lock.Close()
 		defer os.RemoveAll(work(cfg))
 	}
-	clusters := slices.Collect(slices.Chunk(nodes, max(nodes[0].Broker.Brokers, 1))) // of nodes that elect each is one
+	clusters := slices.Collect(slices.Chunk(nodes, max(nodes[0].Broker.Brokers, 1))) // in a master/slave region, each node is its own cluster
 	total, _ := r.Index.Totals()
 	p := backup.Progress{Total: total * uint64(len(clusters))}
 	for i, cluster := range clusters {
@@ -118,7 +117,7 @@ func (r Config) ceilings(cfg *configs.Config) map[geo.CommitLog]geo.Offset {
 	return all
 }
 
-// work is where a node's files lie until all are whole.
+// stagingPath returns the directory that holds a node's files until the restore is complete.
 func work(cfg *configs.Config) string { return filepath.Join(cfg.Data, unfinished) }
 
 func fits(r Config, nodes []*configs.Config) error {
@@ -130,11 +129,11 @@ func fits(r Config, nodes []*configs.Config) error {
 		case err != nil:
 			return err
 		case of.Region != cfg.Region:
-			return fmt.Errorf("%w: it is one of region %s, and node %s is one of %s", ErrConfig, of.Region, cfg.Node, cfg.Region)
+			return fmt.Errorf("%w: the backup is of region %s, but node %s belongs to %s", ErrConfig, of.Region, cfg.Node, cfg.Region)
 		case all != len(nodes):
-			return fmt.Errorf("%w: %s has %d nodes (broker.brokers, broker.nodes), which are restored at once: give the configurations of all of them, and then bring each data folder to its machine", ErrConfig, cfg.Region, all)
+			return fmt.Errorf("%w: %s has %d nodes (broker.brokers, broker.nodes), which must be restored together: pass the configurations of all of them, and then copy each data directory to its machine", ErrConfig, cfg.Region, all)
 		case names[cfg.Node] || names[cfg.Data]:
-			return fmt.Errorf("%w: two of the nodes are called %s, or share the folder %s", ErrConfig, cfg.Node, cfg.Data)
+			return fmt.Errorf("%w: two nodes have the name %s, or share the directory %s", ErrConfig, cfg.Node, cfg.Data)
 		case cfg.Gossip.Key != nodes[0].Gossip.Key:
 			return fmt.Errorf("%w: the nodes have different gossip keys", ErrConfig)
 		case backups.Deployment(secret) == of.Deployment && !r.Rejoin:
@@ -145,7 +144,7 @@ func fits(r Config, nodes []*configs.Config) error {
 	return nil
 }
 
-// vacant makes a data folder, and keeps it for this process, if no node has run there.
+// lockEmpty creates and locks a data directory. It fails if a node has run there.
 func vacant(data string) (io.Closer, error) {
 	if err := os.MkdirAll(data, 0o700); err != nil {
 		return nil, err
@@ -157,10 +156,10 @@ func vacant(data string) (io.Closer, error) {
 	for _, sign := range []string{"jetstream", "running"} {
 		if _, err := os.Lstat(filepath.Join(data, sign)); !errors.Is(err, fs.ErrNotExist) {
 			lock.Close()
-			return nil, fmt.Errorf("%s: %w: restore into an empty folder", data, errors.Join(ErrNotEmpty, err))
+			return nil, fmt.Errorf("%s: %w: restore into an empty directory", data, errors.Join(ErrNotEmpty, err))
 		}
 	}
-	if err := os.RemoveAll(filepath.Join(data, unfinished)); err != nil { // of one that was killed
+	if err := os.RemoveAll(filepath.Join(data, unfinished)); err != nil { // left by an interrupted restore
 		lock.Close()
 		return nil, err
 	}
@@ -185,7 +184,7 @@ func (r Config) fill(ctx context.Context, nodes []*configs.Config, withLedger bo
 	return r.restoreAll(ctx, brokers, streams, p)
 }
 
-// open starts brokers that nobody else reaches, one for each node.
+// open starts a private broker for each node.
 func (r Config) open(ctx context.Context, nodes []*configs.Config) ([]*broker.Broker, error) {
 	secret, err := nodes[0].Gossip.Key.Derived()
 	if err != nil {
@@ -222,7 +221,7 @@ func (r Config) open(ctx context.Context, nodes []*configs.Config) ([]*broker.Br
 	return slices.DeleteFunc(brokers, func(b *broker.Broker) bool { return b == nil }), errors.Join(failed...)
 }
 
-// show makes what lies below work the node's, in one step.
+// commit atomically moves the staged files into the data directory.
 func (r Config) show(data, work string) error {
 	if err := marks.FsyncTree(work); err != nil {
 		return err

@@ -187,7 +187,7 @@ func (r Config) counted(messages iter.Seq2[*entry.Entry, error], s *stream, p *b
 	}
 }
 
-// resting is a stream of which a copy leaves other servers alone.
+// withMigrationPaused returns s with its migration paused, so that a restored copy does not contact the source server.
 func resting(s saved.Stream) (saved.Stream, error) {
 	log, is := s.Log()
 	if !is {
@@ -206,7 +206,7 @@ func resting(s saved.Stream) (saved.Stream, error) {
 		return s, err
 	}
 	about[metadata.TakenKey], about[metadata.TakingKey] = taken, why
-	cfg["metadata"], _ = json.Marshal(about) // texts: can't fail
+	cfg["metadata"], _ = json.Marshal(about) // a map of strings always marshals
 	s.Config, err = json.Marshal(cfg)
 	return s, err
 }

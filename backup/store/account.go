@@ -46,7 +46,7 @@ func connect(stall time.Duration) (*minio.Core, error) {
 	return minio.NewCore(endpoint.Host, &minio.Options{
 		Creds: keys, Secure: endpoint.Scheme == "https", Region: p.region(), BucketLookup: lookup,
 		Transport:  watched{transport, stall},
-		MaxRetries: 10_000, // the call's trial paces and ends the retries
+		MaxRetries: 10_000, // the call's retryState paces and ends the retries
 	})
 }
 

@@ -9,8 +9,7 @@ import (
 	"strings"
 )
 
-// checked holds for all kinds of stores what callers may rely on: names that can't lead elsewhere, sizes that
-// are true, and errors that name the object and the store.
+// checked wraps a Store to validate names and sizes, and to add the object name and address to errors.
 type checked struct {
 	Store
 	address string
@@ -35,7 +34,7 @@ func (c checked) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 func (c checked) List(ctx context.Context, prefix string) iter.Seq2[Object, error] {
 	return func(yield func(Object, error) bool) {
 		if validName(prefix+"x") != nil {
-			return // no name begins like this
+			return // no valid name has this prefix
 		}
 		for object, err := range c.Store.List(ctx, prefix) {
 			if err != nil {
@@ -63,22 +62,22 @@ func (c checked) named(verb, name string, err error) error {
 	return fmt.Errorf("%s %q at %s: %w", verb, name, c.address, err)
 }
 
-// validName refuses what would leave a folder, and what a folder keeps for itself. Such a name would be one
-// that not every store can keep, so none takes it.
+// validName rejects names that could escape a directory store or collide with its temporary files. All stores apply the
+// same rule.
 func validName(name string) error {
 	if !fs.ValidPath(name) || hidden(name) || strings.ContainsAny(name, "\\\x00") {
-		return fmt.Errorf("%w: names have parts between single slashes, none of which begins with a dot", fs.ErrInvalid)
+		return fmt.Errorf("%w: a name consists of elements separated by single slashes, none starting with a dot", fs.ErrInvalid)
 	}
 	return nil
 }
 
 func hidden(name string) bool { return strings.HasPrefix(name, ".") || strings.Contains(name, "/.") }
 
-// source reads what is put, until its context ends, and fails where there is more or less than was said.
+// source wraps the reader given to Put. It fails if the context ends or the size differs from the declared one.
 type source struct {
 	ctx  context.Context
 	r    io.Reader
-	size int64 // -1 where it isn't known
+	size int64 // -1 if unknown
 	read int64
 }
 
@@ -89,10 +88,10 @@ func (s *source) Read(p []byte) (int, error) {
 	n, err := s.r.Read(p)
 	s.read += int64(n)
 	if s.size >= 0 && (s.read > s.size || err == io.EOF && s.read < s.size) {
-		return n, fmt.Errorf("%w: %d bytes were announced, %d came", io.ErrUnexpectedEOF, s.size, s.read)
+		return n, fmt.Errorf("%w: expected %d bytes, got %d", io.ErrUnexpectedEOF, s.size, s.read)
 	}
 	if err != nil && err != io.EOF {
-		err = fmt.Errorf("read it: %w", err) // nobody takes a bare io.ErrUnexpectedEOF for the end
+		err = fmt.Errorf("read input: %w", err) // wrapped, so that io.ErrUnexpectedEOF is not mistaken for the end
 	}
 	return n, err
 }

@@ -1,14 +1,14 @@
-// Package store keeps the objects of backups: in a folder, in a single tar file, or in a bucket of S3.
+// Package store stores backup objects in a directory, a tar file or an S3 bucket.
 //
 //	s, err := store.Open(ctx, "s3://bucket/geomq")
 //	defer store.Discard(s) // does nothing after Close
 //	err = s.Put(ctx, "us-east/ORDERS/1", entries, -1)
 //	err = s.Close()
 //
-// Names have slashes, and no part of a name begins with a dot. No name may be the folder of another.
+// Names are slash-separated, and no element may start with a dot. A name must not be the parent directory of another.
 //
-// An object is there whole or not at all, whatever dies meanwhile. Put returns once a folder's disk or the
-// bucket has the object for good; a single file has nothing before Close. Who puts a name again replaces it.
+// Put is atomic, even across crashes, and replaces an existing object. For directories and buckets, the object is
+// durable when Put returns; a tar file is not durable until Close.
 //
-// All methods may be called at once. A single file takes one object after the other: the next Put waits.
+// All methods are safe for concurrent use. A tar file serializes calls to Put.
 package store

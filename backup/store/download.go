@@ -7,30 +7,30 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// download reads an object of a bucket, and goes on where it was when a connection breaks.
+// download reads an S3 object, and resumes when a connection breaks.
 type download struct {
 	bucket *bucket
-	ctx    context.Context // as Get was given it
+	ctx    context.Context // the context passed to Get
 	name   string
 
 	body     io.ReadCloser
 	end      context.CancelFunc
-	version  string // the ETag: what is put meanwhile isn't mixed in
+	version  string // the ETag, so that a concurrent overwrite is not mixed in
 	at, size int64
-	broken   int // connections in a row that broke before any byte came
+	broken   int // consecutive connections that failed without delivering a byte
 }
 
-// breaks is how many connections in a row may bring nothing.
+// maxEmptyReads limits consecutive connections that deliver no data.
 const breaks = 5
 
 func (d *download) open() error {
 	ctx, end := patient(d.ctx, d.bucket.limits.later)
 	var options minio.GetObjectOptions
 	if d.at > 0 {
-		_ = options.SetRange(d.at, 0) // which fails for negative numbers
+		_ = options.SetRange(d.at, 0) // fails only for negative offsets
 	}
 	if d.version != "" {
-		_ = options.SetMatchETag(d.version) // which fails for an empty one
+		_ = options.SetMatchETag(d.version) // fails only for an empty ETag
 	}
 	body, info, _, err := d.bucket.client.GetObject(ctx, d.bucket.name, d.bucket.prefix+d.name, options)
 	if err != nil {
@@ -63,7 +63,7 @@ func (d *download) Read(p []byte) (int, error) {
 	}
 }
 
-// notEnd keeps the end of a connection from being taken for that of the object.
+// noEOF keeps a closed connection from being mistaken for the end of the object.
 func notEnd(err error) error {
 	if err == io.EOF {
 		return io.ErrUnexpectedEOF

@@ -21,26 +21,26 @@ import (
 	"geomq/geo/files"
 )
 
-// ErrFinished says that a single file holds a whole backup and takes nothing more. Its text tells people what to do.
-var ErrFinished = errors.New("the file holds a whole backup and takes no other: give a name that isn't there yet, or a folder, which keeps many")
+// ErrFinished is returned on an attempt to write to a tar file that already holds a backup.
+var ErrFinished = errors.New("the file already holds a backup: use a new file name, or a directory, which can hold several backups")
 
-// block is what everything in a tar is a multiple of.
+// block is the tar block size.
 const block = 512
 
-// file keeps a whole backup in one tar. It is written beside its name, and read by an index of where objects lie.
+// file stores one backup in a tar file. It writes to a temporary file, and reads through an index of object positions.
 type file struct {
 	path     string
-	finished bool // the file was there before; nothing is written
+	finished bool // the file already existed and is read-only
 
 	mu      sync.Mutex
-	tar     *os.File // nil before the first Put and after the end
+	tar     *os.File // nil before the first Put
 	closed  bool
 	end     int64
 	index   map[string]part
-	missing map[string]error // puts that failed, and weren't made up for
+	missing map[string]error // failed puts that were not retried successfully
 }
 
-// part is where an object's bytes are.
+// part locates an object's data in the file.
 type part struct{ at, size int64 }
 
 func newFile(path string) *file {
@@ -63,7 +63,7 @@ func readFile(path string) (*file, error) {
 	return &file{path: path, finished: true, tar: opened, index: index}, nil
 }
 
-// indexOf reads the headers only. Of two objects with one name the later one counts, as for any tar.
+// indexOf builds the index from the tar headers. If a name occurs twice, the later entry wins.
 func indexOf(file *os.File) (map[string]part, error) {
 	index := map[string]part{}
 	for r := tar.NewReader(file); ; {
@@ -72,15 +72,15 @@ func indexOf(file *os.File) (map[string]part, error) {
 			return index, nil
 		}
 		if err == io.EOF || errors.Is(err, tar.ErrHeader) && len(index) == 0 {
-			return nil, errors.New("the file is no backup: it isn't a tar, or an empty one; if it is compressed, unpack it first")
+			return nil, errors.New("the file is not a backup: it is empty or not a tar file; if it is compressed, decompress it first")
 		}
 		if err != nil {
-			return nil, fmt.Errorf("the tar is damaged or cut off: copy it again (%w)", err)
+			return nil, fmt.Errorf("the tar file is corrupt or truncated: copy it again (%w)", err)
 		}
 		if sparse(header) {
-			return nil, errors.New("the tar was packed with --sparse: pack it again without")
+			return nil, errors.New("the tar file was created with --sparse: create it again without that option")
 		}
-		at, err := file.Seek(0, io.SeekCurrent) // the reader takes whole blocks, none ahead
+		at, err := file.Seek(0, io.SeekCurrent) // tar.Reader does not read ahead
 		if err != nil {
 			return nil, err
 		}
@@ -99,7 +99,7 @@ func sparse(header *tar.Header) bool {
 	return header.Typeflag == tar.TypeGNUSparse
 }
 
-// Put writes the bytes first and their header when their number is known.
+// Put writes the data first, and the header once the size is known.
 func (f *file) Put(_ context.Context, name string, r io.Reader, _ int64) error {
 	if f.finished {
 		return ErrFinished
@@ -111,7 +111,7 @@ func (f *file) Put(_ context.Context, name string, r io.Reader, _ int64) error {
 	}
 	written, err := f.append(name, r)
 	if err != nil {
-		f.missing[name] = err // and the room goes back to the disk
+		f.missing[name] = err
 		return errors.Join(err, f.tar.Truncate(f.end))
 	}
 	f.index[name] = written
@@ -130,7 +130,7 @@ func (f *file) begin() (err error) {
 	folder, name := filepath.Split(f.path)
 	f.tar, err = os.CreateTemp(folder, name+".*.new")
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("there is no folder %s: mount its disk, or create it", filepath.Clean(folder))
+		return fmt.Errorf("directory %s does not exist: mount its disk, or create it", filepath.Clean(folder))
 	}
 	return err
 }
@@ -151,7 +151,7 @@ func (f *file) append(name string, r io.Reader) (part, error) {
 	return part{at, size}, err
 }
 
-// header is one in GNU's format, which every tar reads, and whose length doesn't depend on the size.
+// header returns a tar header in GNU format, which is portable and whose length does not depend on the size.
 func header(name string, size int64) ([]byte, error) {
 	var head bytes.Buffer
 	err := tar.NewWriter(&head).WriteHeader(&tar.Header{
@@ -190,10 +190,10 @@ func (f *file) List(ctx context.Context, prefix string) iter.Seq2[Object, error]
 }
 
 func (f *file) Delete(context.Context, string) error {
-	return fmt.Errorf("a single file holds one backup, of which nothing can be taken out: delete %s itself (%w)", f.path, errors.ErrUnsupported)
+	return fmt.Errorf("cannot delete objects from a single-file backup: delete %s itself (%w)", f.path, errors.ErrUnsupported)
 }
 
-// Close gives the file its name, unless something is missing in it or somebody else took the name meanwhile.
+// Close moves the file to its final name. It fails if a Put failed or the name exists by now.
 func (f *file) Close() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -202,7 +202,7 @@ func (f *file) Close() error {
 	}
 	err := f.whole()
 	if err == nil {
-		err = f.tar.Truncate(f.end + 2*block) // how a tar ends
+		err = f.tar.Truncate(f.end + 2*block) // the end-of-archive marker
 	}
 	if err == nil {
 		err = f.tar.Sync()
@@ -218,19 +218,20 @@ func (f *file) Close() error {
 
 func (f *file) whole() error {
 	for name, err := range f.missing {
-		return fmt.Errorf("the backup isn't whole and was removed, %q is missing: %w", name, err)
+		return fmt.Errorf("the incomplete backup was removed, %q is missing: %w", name, err)
 	}
 	return nil
 }
 
-// take gives a file a name that nobody has. Some file systems have no links; there a rename has to do.
+// renameNoReplace moves a file to a name that must not exist. It falls back to a rename on file systems without hard
+// links.
 func take(temporary, name string) error {
 	err := os.Link(temporary, name)
 	if errors.Is(err, fs.ErrExist) {
 		return ErrFinished
 	}
 	if err == nil {
-		return nil // the other name is removed by shut
+		return nil // release removes the temporary name
 	}
 	if _, err := os.Lstat(name); err == nil {
 		return ErrFinished
@@ -244,7 +245,7 @@ func (f *file) discard() error {
 	return f.shut()
 }
 
-// shut closes what is open. What was written has its name by then, or goes.
+// release closes the file and removes its temporary name.
 func (f *file) shut() error {
 	if f.closed || f.tar == nil {
 		f.closed = true

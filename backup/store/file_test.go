@@ -15,7 +15,7 @@ func TestASingleFileKeepsABackup(t *testing.T) {
 	story(t, filepath.Join(t.TempDir(), "backup.tar"), 3<<20)
 }
 
-// Whoever has no geomq at hand opens the file with tar, and what tar packed again is a backup, too.
+// A backup can be unpacked with tar, and is still valid after tar has packed it again.
 func TestAnyTarOpensABackup(t *testing.T) {
 	if _, err := exec.LookPath("tar"); err != nil {
 		t.Skip("there is no tar here")
@@ -51,7 +51,7 @@ func TestAFileHasItsNameOnlyWhenItIsWhole(t *testing.T) {
 	s := opened(t, path)
 	put(t, s, "1", []byte("x"))
 	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("the file is there before its end: %v", err)
+		t.Errorf("the file exists before Close: %v", err)
 	}
 	lost := errors.New("the log was lost")
 	if err := s.Put(t.Context(), "2", iotest.ErrReader(lost), -1); !errors.Is(err, lost) {
@@ -81,7 +81,7 @@ func nothingIn(t *testing.T, folder string) {
 	}
 }
 
-// Two backups are written to one name at once, or one after the other: the first stays.
+// If two backups are written to one name, concurrently or in sequence, the first is kept.
 func TestAFinishedFileTakesNothing(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "backup.tar")
 	first, second := opened(t, path), opened(t, path)
@@ -91,7 +91,7 @@ func TestAFinishedFileTakesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := second.Close(); !errors.Is(err, ErrFinished) {
-		t.Errorf("a backup took another's place: %v", err)
+		t.Errorf("a backup replaced another: %v", err)
 	}
 	third := opened(t, path)
 	defer third.Close()
@@ -119,11 +119,11 @@ func TestFilesThatAreNoBackup(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, c := range map[string]struct{ body, says string }{
-		"empty":   {"", "no backup"},
-		"text":    {strings.Repeat("text ", 1000), "no backup"},
-		"gzip":    {"\x1f\x8b" + strings.Repeat("x", 1000), "no backup"},
-		"cut":     {string(whole[:15_000]), "cut off"},
-		"damaged": {string(whole[:10_752]) + strings.Repeat("x", 10_000), "damaged or cut off"},
+		"empty":   {"", "not a backup"},
+		"text":    {strings.Repeat("text ", 1000), "not a backup"},
+		"gzip":    {"\x1f\x8b" + strings.Repeat("x", 1000), "not a backup"},
+		"cut":     {string(whole[:15_000]), "truncated"},
+		"damaged": {string(whole[:10_752]) + strings.Repeat("x", 10_000), "corrupt or truncated"},
 	} {
 		path := filepath.Join(folder, name)
 		if err := os.WriteFile(path, []byte(c.body), 0o600); err != nil {
@@ -137,12 +137,12 @@ func TestFilesThatAreNoBackup(t *testing.T) {
 
 func TestAddressesThatAreNone(t *testing.T) {
 	for address, says := range map[string]string{
-		"":                   "give a folder",
-		"gs://bucket":        "gs:// isn't known",
+		"":                   "specify a directory",
+		"gs://bucket":        "unknown scheme gs://",
 		"/nowhere/b.tar.gz":  "ends in .tar",
-		"/dev/null":          "neither a folder nor a file",
+		"/dev/null":          "neither a directory nor a regular file",
 		"/dev/null/b.tar":    "not a directory",
-		"https://host/b.tar": "https:// isn't known",
+		"https://host/b.tar": "unknown scheme https://",
 	} {
 		if _, err := Open(t.Context(), address); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("%q: %v", address, err)

@@ -20,16 +20,17 @@ import (
 	"geomq/geo/files"
 )
 
-// folder keeps each object as a file. All is done through os.Root: no link in the folder leads out of it.
+// dirStore stores each object as a file. It uses os.Root, so symbolic links cannot escape the directory.
 type folder string
 
-// What is being written has a name that List passes over, and that no other writer has.
+// tempPrefix starts the names of files being written. List skips them.
 const unfinished = ".new-"
 
-// abandoned is how long nothing was written to an unfinished file whose writer must be dead.
+// abandonedAfter is the idle time after which the writer of a temporary file is considered dead.
 const abandoned = 12 * time.Hour
 
-// renamePatience is for how long a folder may go again and again. A count won't do: who deletes many may keep step with us.
+// renameTimeout bounds the retries of rename. An attempt count would not do, because a bulk delete can win the race
+// many times in a row.
 const renamePatience = 5 * time.Second
 
 func openFolder(path string) folder {
@@ -37,15 +38,15 @@ func openFolder(path string) folder {
 	return folder(path)
 }
 
-// removeAbandoned removes files that a killed process left. It is no error where it can't: they are in nobody's way.
-func removeAbandoned(folder string, is func(name string) bool) {
-	entries, _ := os.ReadDir(folder)
+// removeAbandoned removes the temporary files of killed processes. Errors are ignored because the files are harmless.
+func removeAbandoned(dir string, is func(name string) bool) {
+	entries, _ := os.ReadDir(dir)
 	for _, entry := range entries {
 		if !is(entry.Name()) {
 			continue
 		}
 		if info, err := entry.Info(); err == nil && info.Mode().IsRegular() && time.Since(info.ModTime()) > abandoned {
-			os.Remove(filepath.Join(folder, entry.Name()))
+			os.Remove(filepath.Join(dir, entry.Name()))
 		}
 	}
 }
@@ -78,42 +79,42 @@ func (f folder) Put(_ context.Context, name string, r io.Reader, _ int64) error 
 	return syncUpwards(root, path.Dir(name))
 }
 
-// make makes the folder, but not what it lies in: where that is missing, a disk isn't mounted or a name is wrong.
+// make creates the directory but not its parent: a missing parent suggests an unmounted disk or a typo.
 func (f folder) make() error {
 	switch err := os.Mkdir(string(f), 0o700); {
 	case errors.Is(err, fs.ErrExist):
 		return nil
 	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("there is no folder %s: mount its disk, or create it", filepath.Dir(string(f)))
+		return fmt.Errorf("directory %s does not exist: mount its disk, or create it", filepath.Dir(string(f)))
 	case err != nil:
 		return err
 	}
 	return files.Sync(filepath.Dir(string(f)))
 }
 
-// rename gives a file its name, and makes the folders for it. Somebody who deletes the last object of one of
-// them removes it, maybe just before the file comes: then it is made again.
+// rename moves a file into place, creating parent directories. It retries because a concurrent Delete may remove an
+// empty parent just before the move.
 func rename(root *os.Root, from, to string) error {
 	for began := time.Now(); ; {
 		err := root.MkdirAll(path.Dir(to), 0o700)
 		if err == nil {
 			err = root.Rename(from, to)
 		}
-		passes := errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrExist) // what MkdirAll says when one goes meanwhile
+		passes := errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrExist) // MkdirAll returns either on a concurrent removal
 		if !passes || time.Since(began) > renamePatience {
 			return err
 		}
 	}
 }
 
-// syncUpwards brings a folder's names to the disk, and those of the folders in which it lies, which may be new.
-func syncUpwards(root *os.Root, folder string) error {
-	for ; ; folder = path.Dir(folder) {
-		file, err := root.Open(folder)
+// syncUpwards fsyncs a directory and its ancestors, which may be new.
+func syncUpwards(root *os.Root, dir string) error {
+	for ; ; dir = path.Dir(dir) {
+		file, err := root.Open(dir)
 		if err == nil {
 			err = errors.Join(file.Sync(), file.Close())
 		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) || folder == "." {
+		if err != nil && !errors.Is(err, fs.ErrNotExist) || dir == "." {
 			return err
 		}
 	}
@@ -153,7 +154,7 @@ func (f folder) List(ctx context.Context, prefix string) iter.Seq2[Object, error
 	}
 }
 
-// objects are sorted by whole names, as S3 does; a walk has "a/b" before "a.b".
+// objects returns the objects sorted by full name, as S3 does. A directory walk would put "a/b" before "a.b".
 func (f folder) objects(ctx context.Context, prefix string) ([]Object, error) {
 	root, err := os.OpenRoot(string(f))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -169,7 +170,7 @@ func (f folder) objects(ctx context.Context, prefix string) ([]Object, error) {
 		case isAbsent(err):
 			return nil // deleted meanwhile
 		case name == "lost+found" && entry != nil:
-			return fs.SkipDir // a whole disk has it, and nobody may read it
+			return fs.SkipDir // present at the root of a file system, and unreadable
 		case err != nil:
 			return err
 		case ctx.Err() != nil:
@@ -191,14 +192,14 @@ func (f folder) objects(ctx context.Context, prefix string) ([]Object, error) {
 	return objects, err
 }
 
-// isAbsent tells whether there is no such file, nor could be, as an object has the name of its folder.
+// isAbsent reports whether err means that a file does not exist, including when its parent is not a directory.
 func isAbsent(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
 }
 
 func byName(a, b Object) int { return strings.Compare(a.Name, b.Name) }
 
-// Delete removes the folders that become empty, too.
+// Delete also removes directories that become empty.
 func (f folder) Delete(_ context.Context, name string) error {
 	root, err := os.OpenRoot(string(f))
 	if errors.Is(err, fs.ErrNotExist) {

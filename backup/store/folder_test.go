@@ -17,7 +17,7 @@ func TestAFolderKeepsBackups(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "backups")
 	story(t, path, 3<<20)
 	if left, err := os.ReadDir(path); err != nil || len(left) > 0 {
-		t.Errorf("%v is left in the folder, %v", left, err)
+		t.Errorf("%v is left in the directory, %v", left, err)
 	}
 }
 
@@ -35,7 +35,6 @@ func TestOthersCannotReadAFolder(t *testing.T) {
 	}
 }
 
-// Somebody's link in the folder is no way out of it.
 func TestNoLinkLeadsOutOfAFolder(t *testing.T) {
 	path, outside := t.TempDir(), t.TempDir()
 	if err := os.Symlink(outside, filepath.Join(path, "us-east")); err != nil {
@@ -43,7 +42,7 @@ func TestNoLinkLeadsOutOfAFolder(t *testing.T) {
 	}
 	s := opened(t, path)
 	if err := s.Put(t.Context(), "us-east/1", strings.NewReader("x"), 1); err == nil {
-		t.Error("an object was put outside the folder")
+		t.Error("an object was written outside the directory")
 	}
 	if found, err := os.ReadDir(outside); err != nil || len(found) > 0 {
 		t.Errorf("outside is %v, %v", found, err)
@@ -70,7 +69,7 @@ func TestWhatAKilledRunLeftGoesAfterADay(t *testing.T) {
 	}
 }
 
-// Who deletes the last object of a folder removes it, maybe while others put something there.
+// Deleting the last object of a directory removes it, possibly during a concurrent Put.
 func TestAFolderGoesWhileSomethingIsPutThere(t *testing.T) {
 	root, err := os.OpenRoot(t.TempDir())
 	if err != nil {
@@ -104,7 +103,7 @@ func TestAMissingDiskIsNoPlaceForBackups(t *testing.T) {
 	}
 }
 
-// A disk is full: nothing of the object stays, and the next one that fits is kept.
+// On a full disk, a failed Put leaves nothing behind, and a smaller one still succeeds.
 func TestAFullDiskLeavesNothingHalf(t *testing.T) {
 	for _, address := range []string{"backups", "backup.tar"} {
 		folder := t.TempDir()
@@ -112,7 +111,7 @@ func TestAFullDiskLeavesNothingHalf(t *testing.T) {
 		put(t, s, "first", []byte("x"))
 		limitFiles(t, 100_000, func() {
 			if err := s.Put(t.Context(), "second", strings.NewReader(strings.Repeat("x", 200_000)), -1); err == nil {
-				t.Error("more was written than there is room for")
+				t.Error("Put succeeded beyond the file size limit")
 			}
 		})
 		absent(t, s, "second")

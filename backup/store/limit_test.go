@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// limitFiles has the system refuse, while do runs, what makes a file longer, as a full disk would.
+// limitFiles limits the file size while do runs, to simulate a full disk.
 func limitFiles(t *testing.T, size uint64, do func()) {
 	t.Helper()
 	signal.Ignore(syscall.SIGXFSZ)

@@ -19,8 +19,8 @@ import (
 	"geomq/geo/sleep"
 )
 
-// trial tracks the requests of one call. minio-go retries those that fail; trial spaces the retries, and ends the
-// call when none has succeeded for too long. minio-go's own backoff overflows to zero after 36 attempts.
+// retryState tracks the requests of one call. minio-go retries those that fail; retryState spaces the retries, and ends
+// the call when none has succeeded for too long. minio-go's own backoff overflows to zero after 36 attempts.
 type trial struct {
 	limit time.Duration
 	end   context.CancelCauseFunc
@@ -40,16 +40,16 @@ func backoff(failures int) time.Duration {
 
 type trialKey struct{}
 
-// patient gives a call a context that ends when its requests have failed for longer than limit.
+// withRetryLimit returns a context that is cancelled when its requests have failed for longer than limit.
 func patient(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
 	ctx, end := context.WithCancelCause(ctx)
 	return context.WithValue(ctx, trialKey{}, &trial{limit: limit, end: end}), func() { end(nil) }
 }
 
-// watched delays retries, and reports the outcome of each request to its trial.
+// retryTransport delays retries, and reports the outcome of each request to its retryState.
 type watched struct {
 	http.RoundTripper
-	stall time.Duration // after which a connection without progress fails
+	stall time.Duration // a connection without progress fails after this long
 }
 
 func (w watched) RoundTrip(request *http.Request) (*http.Response, error) {
@@ -70,12 +70,12 @@ func (w watched) RoundTrip(request *http.Request) (*http.Response, error) {
 			return nil, err
 		}
 		if response.StatusCode >= http.StatusBadRequest {
-			trouble = fmt.Errorf("it answers %s", response.Status)
+			trouble = fmt.Errorf("the server returned %s", response.Status)
 		} else if request.Method == http.MethodPost && request.URL.Query().Has("uploadId") {
 			// CompleteMultipartUpload sends its status before it knows the result, and reports a failure in the body.
 			var failure minio.ErrorResponse
 			if xml.Unmarshal(peekBody(response), &failure) == nil {
-				trouble = fmt.Errorf("it answers %s", failure.Code)
+				trouble = fmt.Errorf("the server returned %s", failure.Code)
 			}
 		}
 	}
@@ -87,16 +87,16 @@ func (w watched) RoundTrip(request *http.Request) (*http.Response, error) {
 	return response, err
 }
 
-// hopeless finds answers that the client takes for good ones, or for such that another try may change.
+// permanentError detects fatal responses that minio-go would accept or retry.
 func hopeless(response *http.Response) error {
 	if response.StatusCode < http.StatusBadRequest {
 		if strings.HasPrefix(response.Header.Get("Content-Type"), "text/html") {
-			return fmt.Errorf("what answers at %s isn't S3: check AWS_ENDPOINT_URL", response.Request.URL.Host)
+			return fmt.Errorf("the server at %s is not an S3 server: check AWS_ENDPOINT_URL", response.Request.URL.Host)
 		}
 		return nil
 	}
 	if bytes.Contains(peekBody(response), []byte("<Code>ExpiredToken")) {
-		return errors.New("the credentials have expired: get new ones")
+		return errors.New("the credentials have expired: renew them")
 	}
 	return nil
 }
@@ -129,11 +129,11 @@ func (t *trial) saw(host string, began time.Time, trouble error) {
 	}
 	t.retryAt = time.Now().Add(backoff(t.failures))
 	if time.Since(t.since) > t.limit {
-		t.end(fmt.Errorf("%s gave no good answer for %s: %v; check AWS_ENDPOINT_URL, and whether the server is well", host, t.limit, trouble))
+		t.end(fmt.Errorf("requests to %s failed for %s: %v; check AWS_ENDPOINT_URL and the server's health", host, t.limit, trouble))
 	}
 }
 
-// lively is a connection that fails when it stands still: nothing can be written nor comes for too long.
+// stallConn is a connection that fails when no read or write makes progress within the stall timeout.
 type lively struct {
 	net.Conn
 	stall time.Duration

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// A slow connection lives as long as something moves, in whichever direction; one that stands still fails.
+// A slow connection survives as long as data moves in either direction.
 func TestOnlyWhatStandsStillFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()

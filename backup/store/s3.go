@@ -16,7 +16,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 )
 
-// bucket keeps objects in S3, or in what speaks like it.
+// bucket stores objects in S3 or a compatible service.
 type bucket struct {
 	client *minio.Core
 	name   string
@@ -24,11 +24,11 @@ type bucket struct {
 	limits limits
 }
 
-// limits say how long a server may be in trouble. A request is made again until they are over.
+// timeouts bound how long failing requests are retried.
 type limits struct {
-	first time.Duration // while the store is opened: somebody may have mistyped the server's name
+	first time.Duration // during Open; short, because the endpoint may be mistyped
 	later time.Duration
-	stall time.Duration // for how long a connection may stand still
+	stall time.Duration // for a connection without progress
 }
 
 var usual = limits{first: 10 * time.Second, later: 2 * time.Minute, stall: time.Minute}
@@ -59,7 +59,7 @@ func openBucket(ctx context.Context, address string, l limits) (*bucket, error) 
 	return b, nil
 }
 
-// locate has the client ask for the bucket's region, where nobody named one: that it does only once by itself.
+// locate looks up the bucket's region if none is configured. minio-go does not retry this request itself.
 func (b *bucket) locate(ctx context.Context) error {
 	ctx, end := patient(ctx, b.limits.later)
 	defer end()
@@ -68,7 +68,7 @@ func (b *bucket) locate(ctx context.Context) error {
 		var lost *url.Error
 		var answer minio.ErrorResponse
 		passes := errors.As(err, &lost) || errors.As(err, &answer) && answer.StatusCode >= http.StatusInternalServerError
-		if !passes || ctx.Err() != nil { // the trial delays the next request
+		if !passes || ctx.Err() != nil { // retryTransport delays the next request
 			return b.explain(ctx, err)
 		}
 	}
@@ -93,7 +93,7 @@ func (b *bucket) List(ctx context.Context, prefix string) iter.Seq2[Object, erro
 				return
 			}
 			name := strings.TrimPrefix(found.Key, b.prefix)
-			if validName(name) != nil { // consoles keep folders as "name/"
+			if validName(name) != nil { // web consoles create "name/" objects as directories
 				continue
 			}
 			archived, err := b.archived(ctx, found)
@@ -122,7 +122,7 @@ func (b *bucket) archived(ctx context.Context, object minio.ObjectInfo) (bool, e
 		return false, nil
 	}
 	// A listing does not show the tier. HEAD does, and unlike GET it is not an access that moves the object back to the
-	// frequent tier. Its failure must not count against the listing's trial.
+	// frequent tier. Its failure must not count against the listing's retry limit.
 	ctx, end := patient(ctx, b.limits.later)
 	defer end()
 	info, err := b.client.StatObject(ctx, b.name, object.Key, minio.StatObjectOptions{})
@@ -144,19 +144,19 @@ func (b *bucket) Delete(ctx context.Context, name string) error {
 
 func (b *bucket) Close() error { return nil }
 
-// advice says for the errors of S3 that people can do something about what that is.
+// advice maps S3 error codes to remedies.
 var advice = map[string]string{
-	"NoSuchBucket":                 "there is no such bucket: create it, or let AWS_ENDPOINT_URL name the server that has it",
-	"AccessDenied":                 "access is denied: the access key needs the rights to list, get, put and delete there",
-	"InvalidAccessKeyId":           "the server doesn't know the access key: check AWS_ACCESS_KEY_ID or the profile, and AWS_ENDPOINT_URL",
+	"NoSuchBucket":                 "the bucket does not exist: create it, or set AWS_ENDPOINT_URL to the server that has it",
+	"AccessDenied":                 "access is denied: the access key needs list, get, put and delete permissions",
+	"InvalidAccessKeyId":           "the server does not know the access key: check AWS_ACCESS_KEY_ID or the profile, and AWS_ENDPOINT_URL",
 	"SignatureDoesNotMatch":        "the secret key is wrong: check AWS_SECRET_ACCESS_KEY or the profile",
-	"RequestTimeTooSkewed":         "the clocks of this machine and of the server are far apart: set this one",
+	"RequestTimeTooSkewed":         "the clocks of this machine and the server differ too much: correct this machine's clock",
 	"AuthorizationHeaderMalformed": "the bucket is in another region: set AWS_REGION to it",
 	"PathStyleDomainForbidden":     "the server needs the bucket's name in the host: set addressing_style = virtual under s3 in the profile",
 	"PermanentRedirect":            "the bucket is in another region: set AWS_REGION to it",
 }
 
-// explain says what went wrong as people need it.
+// explain converts an S3 error to a sentinel error or an actionable message.
 func (b *bucket) explain(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
@@ -177,5 +177,5 @@ func (b *bucket) explain(ctx context.Context, err error) error {
 	if hint := advice[answer.Code]; hint != "" {
 		return fmt.Errorf("%s (%s at %s)", hint, answer.Code, b.client.EndpointURL())
 	}
-	return fmt.Errorf("%s answers %d %s: %s", b.client.EndpointURL(), answer.StatusCode, answer.Code, answer.Message)
+	return fmt.Errorf("%s returned %d %s: %s", b.client.EndpointURL(), answer.StatusCode, answer.Code, answer.Message)
 }

@@ -23,10 +23,10 @@ import (
 	"geomq/geo/ports"
 )
 
-// gateway is a real server of S3, which keeps objects as files.
+// gateway is a real S3 server that stores objects as files.
 const gateway = "github.com/versity/versitygw/cmd/versitygw@v1.8.0"
 
-// programs is where the gateway is installed while the tests run.
+// programs is the directory in which the gateway is installed for the tests.
 var programs = filepath.Join(os.TempDir(), fmt.Sprint("geomq-s3-", os.Getpid()))
 
 func TestMain(m *testing.M) {
@@ -85,7 +85,7 @@ func (s *server) start() {
 }
 
 func (s *server) kill() {
-	_ = s.process.Process.Kill() // fails where it was killed before
+	_ = s.process.Process.Kill() // fails if it was already killed
 	_ = s.process.Wait()
 }
 
@@ -127,7 +127,7 @@ func TestSlowS3ListsMoreThanAPage(t *testing.T) {
 	}
 }
 
-// meanwhile calls do once, after so many bytes were read.
+// meanwhile returns a reader of body that calls do once, after the given number of bytes.
 func meanwhile(body []byte, after int, do func()) io.Reader {
 	return io.MultiReader(bytes.NewReader(body[:after]), &once{do: do}, bytes.NewReader(body[after:]))
 }
@@ -161,14 +161,14 @@ func TestSlowS3ServerIsKilledMeanwhile(t *testing.T) {
 	server.kill()
 	server.start()
 	if _, err := io.ReadFull(r, got[50<<20:]); err != nil || !bytes.Equal(got, body) {
-		t.Errorf("the object isn't what was put: %v", err)
+		t.Errorf("the object differs from what was put: %v", err)
 	}
 	if n, err := r.Read(got); n != 0 || err != io.EOF {
-		t.Errorf("behind the end are %d bytes, %v", n, err)
+		t.Errorf("read %d bytes after the end, %v", n, err)
 	}
 }
 
-// What was sent of an object that doesn't become whole is thrown away: it would cost money.
+// The parts of a failed upload are deleted, because they would be billed.
 func TestSlowS3UploadsThatFailLeaveNothing(t *testing.T) {
 	newServer(t)
 	b, err := openBucket(t.Context(), "backups/geomq", usual)
@@ -208,7 +208,7 @@ func TestSlowS3UploadsThatFailLeaveNothing(t *testing.T) {
 	absent(t, b, "log")
 }
 
-// watching reads from r and notes the most memory that was taken meanwhile.
+// heapWatcher records the peak heap size during reads.
 type watching struct {
 	io.Reader
 	most uint64
@@ -225,7 +225,7 @@ func TestSlowS3TakesLittleMemory(t *testing.T) {
 	newServer(t)
 	s := opened(t, "s3://backups/geomq")
 	const size = 500 << 20
-	runtime.GC() // what other tests left doesn't count
+	runtime.GC() // exclude garbage from other tests
 	r := &watching{Reader: io.LimitReader(rand.NewChaCha8([32]byte{}), size)}
 	if err := s.Put(t.Context(), "log", r, -1); err != nil {
 		t.Fatal(err)
@@ -235,7 +235,7 @@ func TestSlowS3TakesLittleMemory(t *testing.T) {
 	}
 	t.Logf("%d MiB", r.most>>20)
 	if r.most > 150<<20 {
-		t.Error("that is too much")
+		t.Error("the peak heap size exceeds the limit")
 	}
 }
 
@@ -244,7 +244,7 @@ func TestSlowS3SaysWhatIsWrong(t *testing.T) {
 	for name, c := range map[string]struct{ key, secret, address, says string }{
 		"key":    {"hawk", "secret", "s3://backups", "access key"},
 		"secret": {"owl", "wrong", "s3://backups", "secret key is wrong"},
-		"bucket": {"owl", "secret", "s3://nobodys", "there is no such bucket"},
+		"bucket": {"owl", "secret", "s3://nobodys", "the bucket does not exist"},
 	} {
 		t.Setenv("AWS_ACCESS_KEY_ID", c.key)
 		t.Setenv("AWS_SECRET_ACCESS_KEY", c.secret)
@@ -254,6 +254,6 @@ func TestSlowS3SaysWhatIsWrong(t *testing.T) {
 	}
 	server.kill()
 	if _, err := Open(t.Context(), "s3://backups"); err == nil || !strings.Contains(err.Error(), "connection refused; check AWS_ENDPOINT_URL") {
-		t.Errorf("nobody is there: %v", err)
+		t.Errorf("with the server stopped: %v", err)
 	}
 }

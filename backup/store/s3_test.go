@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// asks has this process ask a server on loopback, and nothing of who runs the tests.
+// setAWSEnv points this process at a test server, and hides the developer's own AWS settings.
 func asks(t *testing.T, endpoint, key, secret string) {
 	t.Helper()
 	for _, name := range []string{
@@ -29,7 +29,7 @@ func asks(t *testing.T, endpoint, key, secret string) {
 	t.Setenv("AWS_SECRET_ACCESS_KEY", secret)
 }
 
-// answers has a server answer all requests alike.
+// startS3 starts a server that handles all requests with one handler.
 func answers(t *testing.T, answer http.HandlerFunc) {
 	t.Helper()
 	server := httptest.NewServer(answer)
@@ -48,10 +48,10 @@ func TestErrorsOfS3SayWhatToDo(t *testing.T) {
 		"AccessDenied":          "access is denied",
 		"InvalidAccessKeyId":    "check AWS_ACCESS_KEY_ID",
 		"SignatureDoesNotMatch": "the secret key is wrong",
-		"RequestTimeTooSkewed":  "set this one",
+		"RequestTimeTooSkewed":  "correct this machine's clock",
 		"PermanentRedirect":     "set AWS_REGION",
 		"ExpiredToken":          "expired",
-		"SomethingElse":         "answers 403 SomethingElse: for a reason",
+		"SomethingElse":         "returned 403 SomethingElse: for a reason",
 	} {
 		answers(t, func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(http.StatusForbidden)
@@ -83,8 +83,8 @@ func TestABusyServerIsAskedAgain(t *testing.T) {
 
 func TestAServerInTroubleIsGivenUp(t *testing.T) {
 	for name, answer := range map[string]http.HandlerFunc{
-		"it answers 503": func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) },
-		"timeout":        func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() },
+		"the server returned 503": func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) },
+		"timeout":                 func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() },
 	} {
 		answers(t, answer)
 		if _, err := openBucket(t.Context(), "backups", hasty); err == nil || !strings.Contains(err.Error(), name) {
@@ -95,7 +95,7 @@ func TestAServerInTroubleIsGivenUp(t *testing.T) {
 
 func TestServersThatAreNotS3(t *testing.T) {
 	answers(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>Welcome</html>") })
-	if _, err := openBucket(t.Context(), "backups", hasty); err == nil || !strings.Contains(err.Error(), "isn't S3") {
+	if _, err := openBucket(t.Context(), "backups", hasty); err == nil || !strings.Contains(err.Error(), "not an S3 server") {
 		t.Errorf("a web site: %v", err)
 	}
 	t.Setenv("AWS_ENDPOINT_URL", strings.Replace(os.Getenv("AWS_ENDPOINT_URL"), "http:", "https:", 1))
@@ -108,7 +108,7 @@ func TestServersThatAreNotS3(t *testing.T) {
 	}
 }
 
-// Keys come from the variables or from the files, and without any nobody is asked.
+// Credentials come from the environment or from files. Without any, no request is sent.
 func TestWhoAsksS3(t *testing.T) {
 	var asked atomic.Value
 	answers(t, func(w http.ResponseWriter, r *http.Request) {
@@ -147,7 +147,7 @@ func write(t *testing.T, path, text string) {
 	}
 }
 
-// Connections break while an object is read: the rest is asked for, of the same object.
+// After a broken connection, the rest of the same object version is requested.
 func TestADownloadGoesOnWhereItWas(t *testing.T) {
 	whole := noise(100_000)
 	answers(t, func(w http.ResponseWriter, r *http.Request) {
@@ -157,7 +157,7 @@ func TestADownloadGoesOnWhereItWas(t *testing.T) {
 		}
 		from := 0
 		if _, err := fmt.Sscanf(r.Header.Get("Range"), "bytes=%d-", &from); err == nil && r.Header.Get("If-Match") != `"v1"` {
-			t.Errorf("the rest of another object is asked for: %v", r.Header)
+			t.Errorf("the range request does not pin the ETag: %v", r.Header)
 		}
 		w.Header().Set("ETag", `"v1"`)
 		w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))

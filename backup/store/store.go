@@ -12,21 +12,21 @@ import (
 	"strings"
 )
 
-// A Store keeps a backup's objects: names with slashes, each written whole once.
+// A Store holds the objects of backups. Objects have slash-separated names and are written atomically.
 type Store interface {
-	// Put writes an object; nobody sees it before all of r is there. size is -1 where it isn't known.
+	// Put writes an object, which becomes visible only when complete. size is -1 if unknown.
 	Put(ctx context.Context, name string, r io.Reader, size int64) error
-	// Get opens an object; the error wraps fs.ErrNotExist where there is none.
+	// Get opens an object. The error wraps fs.ErrNotExist if it does not exist.
 	Get(ctx context.Context, name string) (io.ReadCloser, error)
-	// List yields names and sizes under a prefix, in order. The prefix may end within a part of a name.
+	// List yields the objects with a prefix, sorted by name. The prefix need not end at a slash.
 	List(ctx context.Context, prefix string) iter.Seq2[Object, error]
-	// Delete removes an object; one that isn't there is no error.
+	// Delete removes an object. A missing object is not an error.
 	Delete(ctx context.Context, name string) error
-	// Close makes all that was put last; a single file gets its name only here.
+	// Close makes all objects durable. A tar file gets its final name only now.
 	Close() error
 }
 
-// An Object is what List tells of one.
+// An Object is an item returned by List.
 type Object struct {
 	Name string
 	Size int64
@@ -37,8 +37,8 @@ type Object struct {
 // ErrArchived is returned by Get for an object in an archival storage class.
 var ErrArchived = errors.New("the object is in an archival storage class such as GLACIER: restore it in the bucket first (aws s3api restore-object), or make a new backup")
 
-// Open returns the store at an address: "/path/folder", "/path/file.tar" or "s3://bucket/prefix". Nothing is
-// made before the first Put. A file that exists is read, whatever its name is, and takes nothing more.
+// Open returns the store at an address: "/path/dir", "/path/file.tar" or "s3://bucket/prefix". Nothing is created
+// before the first Put. An existing file is opened read-only, whatever its extension.
 func Open(ctx context.Context, address string) (Store, error) {
 	kept, err := open(ctx, address)
 	if err != nil {
@@ -49,12 +49,12 @@ func Open(ctx context.Context, address string) (Store, error) {
 
 func open(ctx context.Context, address string) (Store, error) {
 	if address == "" {
-		return nil, errors.New("no address: give a folder, a file that ends in .tar, or s3://bucket/prefix")
+		return nil, errors.New("no address: specify a directory, a file that ends in .tar, or s3://bucket/prefix")
 	}
 	if scheme, rest, is := strings.Cut(address, "://"); is && scheme == "s3" {
 		return openBucket(ctx, rest, usual)
 	} else if is {
-		return nil, fmt.Errorf("%s:// isn't known: give a folder, a file that ends in .tar, or s3://bucket/prefix", scheme)
+		return nil, fmt.Errorf("unknown scheme %s://: specify a directory, a file that ends in .tar, or s3://bucket/prefix", scheme)
 	}
 	path, err := filepath.Abs(address)
 	if err != nil {
@@ -64,18 +64,18 @@ func open(ctx context.Context, address string) (Store, error) {
 	case err == nil && info.Mode().IsRegular():
 		return readFile(path)
 	case err == nil && !info.IsDir():
-		return nil, errors.New("neither a folder nor a file")
+		return nil, errors.New("neither a directory nor a regular file")
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return nil, err
 	case err != nil && strings.HasSuffix(path, ".tar"):
 		return newFile(path), nil
 	case err != nil && packed(path):
-		return nil, errors.New("what backups hold is compressed already: give a name that ends in .tar")
+		return nil, errors.New("backups are already compressed: use a name that ends in .tar")
 	}
 	return openFolder(path), nil
 }
 
-// packed tells whether a name asks for a compressed file, which would otherwise become a folder.
+// hasCompressedExt reports whether path names a compressed archive, which would otherwise become a directory.
 func packed(path string) bool {
 	for _, end := range []string{".tar.gz", ".tgz", ".tar.zst", ".tar.bz2", ".tar.xz", ".zip"} {
 		if strings.HasSuffix(path, end) {
@@ -85,8 +85,8 @@ func packed(path string) bool {
 	return false
 }
 
-// Discard ends the use of a store whose backup came to nothing: a single file that wasn't closed is removed.
-// What a folder or a bucket was given stays. After Close it does nothing.
+// Discard closes a store after a failed backup. It removes an unfinished tar file, but leaves the objects in a
+// directory or bucket. After Close it does nothing.
 func Discard(s Store) error {
 	if c, ok := s.(checked); ok {
 		s = c.Store

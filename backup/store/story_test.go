@@ -14,8 +14,8 @@ import (
 	"testing/iotest"
 )
 
-// story is what every kind of store lives through: a backup is put, found whole by the next who opens the
-// address, and deleted. large is the size of an object of which nobody says how long it is.
+// testStore is the conformance test for all stores: it writes a backup, reads it after reopening, and deletes it. large
+// is the size of an object that is written with an unknown length.
 func story(t *testing.T, address string, large int) {
 	ctx := t.Context()
 	content := map[string][]byte{
@@ -59,7 +59,7 @@ func story(t *testing.T, address string, large int) {
 
 var long = strings.Repeat("long", 40)
 
-// refusals are puts that fail; nobody must ever see anything of them.
+// testFailedPuts checks that failed puts leave no visible object.
 func refusals(t *testing.T, s Store) {
 	t.Helper()
 	lost := errors.New("the log was lost")
@@ -96,18 +96,18 @@ func refusals(t *testing.T, s Store) {
 			t.Errorf("delete %q: %v", name, err)
 		}
 	}
-	// What failed can be made up for.
+	// A failed Put can be retried.
 	put(t, s, "half", []byte("whole"))
 	if err := s.Delete(t.Context(), "half"); err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		t.Error(err)
 	}
 }
 
-// same compares all that is in a store.
+// expectContents compares the whole store with content.
 func same(t *testing.T, s Store, content map[string][]byte) {
 	t.Helper()
 	found := list(t, s, "")
-	found = slices.DeleteFunc(found, func(o Object) bool { return o.Name == "half" }) // a single file keeps it
+	found = slices.DeleteFunc(found, func(o Object) bool { return o.Name == "half" }) // a tar file cannot delete it
 	var want []Object
 	for _, name := range slices.Sorted(maps.Keys(content)) {
 		want = append(want, Object{Name: name, Size: int64(len(content[name]))})
@@ -148,7 +148,7 @@ func deleteAll(t *testing.T, s Store, content map[string][]byte) {
 		t.Errorf("deleted twice: %v", err)
 	}
 	if found := list(t, s, ""); len(found) > 0 {
-		t.Errorf("all was deleted, but for %v", found)
+		t.Errorf("%v is left after deleting everything", found)
 	}
 }
 

@@ -1,7 +1,5 @@
-// Package children runs nodes and gateways as child processes of a measurement, a
-// scene or a test, on loopback.
+// Package children runs nodes and gateways as child processes on loopback, for benchmarks, demos and tests.
 //
-// The end of what a child writes is kept in memory. Who started children ends them:
-// nothing does so by itself, and a SIGKILL of the parent leaves them behind. A Process and a Node are used
-// from one goroutine at a time.
+// The tail of each child's output is kept in memory. The caller must stop its children; they survive a SIGKILL of the
+// parent. Process and Node are not safe for concurrent use.
 package children

@@ -10,7 +10,7 @@ import (
 	"geomq/configs"
 )
 
-// Node is one `geomq server` with its process, which changes with every start.
+// Node is a `geomq server`. Its Process is replaced on each start.
 type Node struct {
 	Name string
 	// NATS is host:port, Admin a URL.
@@ -19,7 +19,7 @@ type Node struct {
 	*Process
 }
 
-// NewNode writes a configuration into the folder dir. The node is not started yet.
+// NewNode writes a node's configuration to dir. It does not start the node.
 func NewNode(dir string, c *configs.Config) (*Node, error) {
 	text, err := c.Marshal()
 	if err != nil {
@@ -29,21 +29,21 @@ func NewNode(dir string, c *configs.Config) (*Node, error) {
 	return n, os.WriteFile(n.file, text, 0o600)
 }
 
-// Launch starts the node, for the first time or again.
+// Launch starts or restarts the node.
 func (n *Node) Launch(program string) (err error) {
 	n.Process, err = Start(program, "server", "-c", n.file)
 	return err
 }
 
-// AwaitReady returns when the node's own logs are open. The error is ErrStuck or ctx's.
+// AwaitReady blocks until the node's own logs are open. The error is ErrStuck or ctx's.
 func (n *Node) AwaitReady(ctx context.Context) error {
 	return Within(ctx, "node "+n.Name, n.Ready)
 }
 
-// Ready returns nil if the node's own logs are open now, else why they are not.
+// Ready returns nil if the node's own logs are open, and otherwise the reason.
 func (n *Node) Ready(ctx context.Context) error {
 	if n.Ended() {
-		return fmt.Errorf("it has ended; its log ends:\n%s", n.Words())
+		return fmt.Errorf("it has exited; last output:\n%s", n.Words())
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, n.Admin+"/readyz", nil)
 	if err != nil {
@@ -55,7 +55,7 @@ func (n *Node) Ready(ctx context.Context) error {
 	}
 	answer.Body.Close()
 	if answer.StatusCode != http.StatusOK {
-		return fmt.Errorf("/readyz answers %s; its log ends:\n%s", answer.Status, n.Words())
+		return fmt.Errorf("/readyz returned %s; last output:\n%s", answer.Status, n.Words())
 	}
 	return nil
 }

@@ -13,22 +13,21 @@ import (
 	"time"
 )
 
-// Process is one run of a program as a child.
+// Process is a child process.
 type Process struct {
 	Cmd    *exec.Cmd
 	output tail
 	done   chan struct{}
 }
 
-// Start runs program with args, out of reach of a Ctrl-C: that is for the parent, who
-// then ends its children.
+// Start runs program in its own process group, so that Ctrl-C reaches only the parent, which then stops its children.
 func Start(program string, args ...string) (*Process, error) {
 	cmd := exec.Command(program, args...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	return Run(cmd)
 }
 
-// Run starts cmd, and keeps the end of what it writes.
+// Run starts cmd and captures the tail of its output.
 func Run(cmd *exec.Cmd) (*Process, error) {
 	p := &Process{Cmd: cmd, done: make(chan struct{})}
 	cmd.Stdout, cmd.Stderr = &p.output, &p.output
@@ -36,25 +35,25 @@ func Run(cmd *exec.Cmd) (*Process, error) {
 		return nil, err
 	}
 	go func() {
-		_ = cmd.Wait() // how it ended shows in ExitCode and in what it wrote
+		_ = cmd.Wait() // see ExitCode and Output
 		close(p.done)
 	}()
 	return p, nil
 }
 
-// Kill ends the process the hard way (SIGKILL) and returns when it is gone.
+// Kill sends SIGKILL and waits for the process to exit.
 func (p *Process) Kill() { p.signal(syscall.SIGKILL) }
 
-// Interrupt asks the process to end, as Ctrl-C does, and returns when it has.
+// Interrupt sends SIGINT and waits for the process to exit.
 func (p *Process) Interrupt() { p.signal(syscall.SIGINT) }
 
 func (p *Process) signal(s syscall.Signal) {
-	_ = p.Cmd.Process.Signal(s) // fails only on a process that is gone
+	_ = p.Cmd.Process.Signal(s) // fails only if the process has exited
 	<-p.done
 }
 
-// Pause stops the process where it stands (SIGSTOP) until Resume; its connections
-// stay open. The signal is asynchronous, so Pause waits up to five seconds for it to take effect.
+// Pause suspends the process with SIGSTOP until Resume. Its connections stay open. The signal is asynchronous, so Pause
+// waits up to five seconds for it to take effect.
 func (p *Process) Pause() {
 	_ = p.Cmd.Process.Signal(syscall.SIGSTOP)
 	for deadline := time.Now().Add(5 * time.Second); p.hasActiveThread() && time.Now().Before(deadline); {
@@ -73,13 +72,13 @@ func (p *Process) hasActiveThread() bool {
 
 var activeState = regexp.MustCompile(`(?m)^State:\s+[RSD]`)
 
-// Resume lets a paused process go on (SIGCONT).
+// Resume sends SIGCONT.
 func (p *Process) Resume() { _ = p.Cmd.Process.Signal(syscall.SIGCONT) }
 
-// Done is closed when the process has ended.
+// Done returns a channel that is closed when the process exits.
 func (p *Process) Done() <-chan struct{} { return p.done }
 
-// Ended tells whether the process is gone.
+// Ended reports whether the process has exited.
 func (p *Process) Ended() bool {
 	select {
 	case <-p.done:
@@ -89,13 +88,13 @@ func (p *Process) Ended() bool {
 	}
 }
 
-// ExitCode is that of a process that has ended, -1 if a signal ended it.
+// ExitCode returns the exit code, or -1 if the process was killed by a signal.
 func (p *Process) ExitCode() int { return p.Cmd.ProcessState.ExitCode() }
 
-// Output is the end of what the process has written so far, up to 1 MiB.
+// Output returns the last 1 MiB of output.
 func (p *Process) Output() string { return p.output.String() }
 
-// Words is the end of that, as an error has room for it.
+// ShortOutput returns a tail of the output that is short enough for an error message.
 func (p *Process) Words() string {
 	const enough = 2000
 	text := p.Output()

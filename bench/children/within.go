@@ -7,15 +7,13 @@ import (
 	"time"
 )
 
-// ErrStuck ends a run in which something that was waited for does not come. The text
-// says what.
+// ErrStuck means that a wait timed out.
 var ErrStuck = errors.New("no progress")
 
-// Patience is how long Within tries.
+// Timeout is how long Within retries.
 const Patience = 90 * time.Second
 
-// Within tries until condition returns nil; after Patience the error is ErrStuck with
-// the last one's text.
+// Within retries until condition returns nil. After Timeout it returns ErrStuck with the last error.
 func Within(ctx context.Context, what string, condition func(context.Context) error) error {
 	err := Until(ctx, Patience, func(ctx context.Context) error {
 		once, done := context.WithTimeout(ctx, 2*time.Second)
@@ -31,8 +29,7 @@ func Within(ctx context.Context, what string, condition func(context.Context) er
 	return fmt.Errorf("%w: %s: %w", ErrStuck, what, err)
 }
 
-// Until tries until condition returns nil; its last error is returned if that takes
-// longer than patience.
+// Until retries until condition returns nil. After timeout it returns the last error.
 func Until(ctx context.Context, patience time.Duration, condition func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -43,11 +40,11 @@ func Until(ctx context.Context, patience time.Duration, condition func(context.C
 		if err == nil {
 			return nil
 		}
-		if last == nil || ctx.Err() == nil { // what the end of ctx does to the last try tells nothing
+		if last == nil || ctx.Err() == nil { // an error caused by the deadline is not informative
 			last = err
 		}
 		select {
-		case <-time.After(min(max(20*time.Millisecond, 4*time.Since(began)), time.Second)): // whoever asks takes the machine's time, too
+		case <-time.After(min(max(20*time.Millisecond, 4*time.Since(began)), time.Second)): // back off, because polling uses CPU too
 		case <-ctx.Done():
 			return fmt.Errorf("not within %s: %w", patience, last)
 		}

@@ -1,15 +1,9 @@
-// Package events gives realistic events to benchmarks and tests: those of an
-// NDJSON file, or made-up edits of an encyclopedia.
+// Package events provides realistic events for benchmarks and tests, read from an NDJSON file or generated as
+// encyclopedia edits.
 //
-// Guarantees. Events vary as they do in life, so that what compresses them is
-// not flattered: where more are asked for than a file holds, its events come
-// again with other times, amounts and users. The same arguments give the same
-// events.
+// Events vary enough to give realistic compression ratios. If the file has too few, they are repeated with different
+// times, amounts and users. The same arguments always give the same events.
 //
-// Concurrency. Each sequence belongs to the goroutine that ranges over it.
-//
-// Failure. A file that can't be read, or a line of it that is no JSON object,
-// ends the sequence with an error that names file and line.
-//
-// To test against it, range over From("", n).
+// A sequence is not safe for concurrent use. An unreadable file or a line that is not a JSON object ends it with an
+// error that names the file and line.
 package events

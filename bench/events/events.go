@@ -11,21 +11,20 @@ import (
 	"os"
 )
 
-// KeyField is the field of a file's events that is taken as their key.
+// KeyField is the JSON field used as an event's key.
 const KeyField = "page"
 
-// maxLine is the longest line of a file that is taken, in bytes.
+// maxLine is the maximum line length in bytes.
 const maxLine = 8 << 20
 
-// Event is one event and the key by which its producer orders it.
+// Event is a message body and its ordering key.
 type Event struct {
 	Key  string
 	Body []byte
 }
 
-// From returns n events: those of the NDJSON file path, compressed with gzip or
-// not, again with variations where it holds fewer, or made-up ones for an empty
-// path. An error is the last of the sequence.
+// From returns n events from the optionally gzipped NDJSON file path, repeated with variations if it has fewer. If path
+// is empty, it generates them. An error ends the sequence.
 func From(path string, n int) iter.Seq2[Event, error] {
 	rng := rand.New(rand.NewPCG(1, 2))
 	return func(yield func(Event, error) bool) {
@@ -83,7 +82,7 @@ func fromFile(rng *rand.Rand, path string, n int, yield func(Event, error) bool)
 	return nil
 }
 
-// unzipped looks at what f begins with, so that a file's name does not matter.
+// unzipped detects gzip by its magic bytes rather than the file name.
 func unzipped(f io.Reader) (io.Reader, error) {
 	in := bufio.NewReader(f)
 	if magic, _ := in.Peek(2); !bytes.Equal(magic, []byte{0x1f, 0x8b}) {

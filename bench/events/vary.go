@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// parse takes a line as an event; it need not have a key.
+// parse parses a line as an event. The key is optional.
 func parse(line []byte) (Event, error) {
 	var fields map[string]json.RawMessage
 	if err := json.Unmarshal(line, &fields); err != nil {
@@ -18,7 +18,7 @@ func parse(line []byte) (Event, error) {
 	return Event{Key: text(fields[KeyField]), Body: line}, nil
 }
 
-// text is a JSON string's value, or whatever else stands there as it is written.
+// text returns the value of a JSON string, or any other JSON verbatim.
 func text(raw json.RawMessage) string {
 	var s string
 	if json.Unmarshal(raw, &s) == nil {
@@ -27,13 +27,11 @@ func text(raw json.RawMessage) string {
 	return string(raw)
 }
 
-// vary makes another event of one: number i, in the given round through the
-// file. Time goes on, amounts differ, and each round has users of its own who
-// come as often as those of the file. An event without any of these fields is
-// told apart by its round.
+// vary derives event i from e for the given pass through the file. Time advances, amounts change, and each pass has its
+// own users with the same distribution. An event without these fields gets a round field.
 func vary(rng *rand.Rand, e Event, i, round int) Event {
 	var fields map[string]json.RawMessage
-	_ = json.Unmarshal(e.Body, &fields) // parse has done it before
+	_ = json.Unmarshal(e.Body, &fields) // already validated by parse
 	varied := false
 	set := func(name string, other any) {
 		if _, ok := fields[name]; ok {
@@ -50,7 +48,7 @@ func vary(rng *rand.Rand, e Event, i, round int) Event {
 	return Event{Key: e.Key, Body: encoded(fields)}
 }
 
-// encoded is v as JSON; only what always has a JSON form is given.
+// encoded marshals v, which must be encodable.
 func encoded(v any) json.RawMessage {
 	raw, err := json.Marshal(v)
 	if err != nil {
@@ -59,9 +57,9 @@ func encoded(v any) json.RawMessage {
 	return raw
 }
 
-// moment is when event i happened: about two seconds after the one before.
+// timestamp returns the time of event i, about two seconds after the previous one.
 func moment(i int) string {
-	nanos := int64(uint32(i)*2654435761) % 1e9 // no two alike, and no order to them
+	nanos := int64(uint32(i)*2654435761) % 1e9 // distinct and unordered
 	return time.Unix(1_700_000_000+int64(2*i), nanos).UTC().Format("2006-01-02T15:04:05.000Z")
 }
 
@@ -83,7 +81,7 @@ func words(rng *rand.Rand, n int) string {
 	return strings.Join(all, " ")
 }
 
-// madeUp is event i of those that no file gives.
+// generate returns synthetic event i.
 func madeUp(rng *rand.Rand, i int) Event {
 	page := words(rng, 1+rng.IntN(3))
 	return Event{Key: page, Body: encoded(map[string]any{

@@ -6,25 +6,25 @@ import (
 	"time"
 )
 
-// ErrConfig goes to who asks for a measurement that makes no sense; the text names the field.
+// ErrConfig means that the Config is invalid. The message names the field.
 var ErrConfig = errors.New("nothing to measure")
 
-// Size is how large a deployment is. Each region writes every log.
+// Size is the size of a deployment. Each region writes every log.
 type Size struct{ Regions, Logs, Groups int }
 
-// Config says what Measure measures. Program must be given.
+// Config configures Measure. Program is required.
 type Config struct {
-	// Program is the geomq binary that is run.
+	// Program is the path of the geomq binary.
 	Program string
-	// Sizes are measured one after the other.
+	// Sizes are measured in order.
 	Sizes []Size
-	// Brokers is how many each region has. Several are a cluster that keeps three copies of each log.
+	// Brokers is the number per region. Several form a cluster with three copies of each log.
 	Brokers int
-	// Heartbeat is link.heartbeat of all nodes; 0: the default.
+	// Heartbeat sets link.heartbeat. Zero means the default.
 	Heartbeat time.Duration
-	// Dir is the folder for all data, which is left as it was found; empty: a temporary one.
+	// Dir is the parent directory for temporary data. The default is the system's.
 	Dir string
-	// Progress, if set, is told what is going on, a line at a time.
+	// Progress, if set, receives progress lines.
 	Progress func(string)
 }
 
@@ -57,19 +57,18 @@ func (c *Config) say(format string, args ...any) {
 	}
 }
 
-// Point is what was measured of one Size.
+// Point has the results for one Size.
 type Point struct {
 	Size
-	// Start is how long it took from launching all nodes until all was well.
+	// Start is the time from launching all nodes until the deployment is healthy.
 	Start time.Duration
 	// Create is how long it took to create the groups, 16 at a time.
 	Create time.Duration
-	// Restart is the time from the launch of a node that was killed until all was well again.
+	// Restart is the time from relaunching a killed node until the deployment is healthy.
 	Restart time.Duration
-	// Status and Metrics are how long one waits for either: the median of some.
+	// Status and Metrics are median response times.
 	Status, Metrics time.Duration
-	// Memory is what the largest node has resident, in bytes, Idle how much of a core all
-	// nodes take together while nothing happens.
+	// Memory is the largest node's resident size in bytes. Idle is the total CPU use of the idle nodes, in cores.
 	Memory uint64
 	Idle   float64
 }

@@ -26,7 +26,7 @@ type deployment struct {
 	nodes []*children.Node
 }
 
-// lay writes the configurations: the product's defaults but for names, addresses, brokers and the heartbeat.
+// writeConfigs writes default configurations, apart from names, addresses, brokers and the heartbeat.
 func lay(cfg *Config, size Size) (d *deployment, err error) {
 	d = &deployment{cfg: cfg, size: size}
 	if d.dir, err = os.MkdirTemp(cfg.Dir, "geomq-bench-grow-"); err != nil {
@@ -71,13 +71,13 @@ func lay(cfg *Config, size Size) (d *deployment, err error) {
 	return d, nil
 }
 
-// topic is how the subjects of a log begin.
+// topic returns a log's subject prefix.
 func topic(log int) string { return fmt.Sprintf("topic-%d.", log+1) }
 
-// askPause is the longest pause between two looks at whether all is well.
+// maxPollDelay is the longest pause between health checks.
 const askPause = 100 * time.Millisecond
 
-// start launches nodes and returns how long it took until all was well.
+// start launches nodes and returns the time until the deployment is healthy.
 func (d *deployment) start(ctx context.Context, nodes ...*children.Node) (time.Duration, error) {
 	began := time.Now()
 	for _, n := range nodes {
@@ -98,7 +98,7 @@ func (d *deployment) start(ctx context.Context, nodes ...*children.Node) (time.D
 		if err == nil {
 			return time.Since(began), nil
 		}
-		if !sleep.For(patience, min(time.Since(asked), askPause)) { // who only asks keeps the nodes from starting
+		if !sleep.For(patience, min(time.Since(asked), askPause)) { // constant polling would slow down the start
 			if ctx.Err() != nil {
 				return 0, ctx.Err()
 			}
@@ -107,7 +107,7 @@ func (d *deployment) start(ctx context.Context, nodes ...*children.Node) (time.D
 	}
 }
 
-// well returns nil if every log is everywhere, and nobody has to see to anything.
+// healthy returns nil if every link is streaming and there are no critical problems.
 func (d *deployment) well(ctx context.Context) error {
 	client, err := admin.NewClient(d.nodes[0].Admin)
 	if err != nil {
@@ -129,12 +129,12 @@ func (d *deployment) well(ctx context.Context) error {
 	case links < all:
 		return fmt.Errorf("%d of %d links are streaming", links, all)
 	case len(v.Regions) < d.size.Regions || v.Code != 0 || v.Grave():
-		return fmt.Errorf("the verdict is %+v", *v)
+		return fmt.Errorf("the assessment is %+v", *v)
 	}
 	return nil
 }
 
-// createAtOnce is how many groups are being made at a time.
+// createConcurrency is the number of groups created in parallel.
 const createAtOnce = 16
 
 // create makes the groups, spread over the logs.
@@ -159,7 +159,7 @@ func (d *deployment) create(ctx context.Context) (time.Duration, error) {
 		making.Go(func() {
 			defer func() { <-places }()
 			err := children.Within(ctx, "group "+order.Name, func(context.Context) error {
-				_, err := client.Do(ctx, order, nil) // given again, it waits for its consumers again
+				_, err := client.Do(ctx, order, nil) // a retry waits for the consumers again
 				return err
 			})
 			if err != nil {
@@ -179,7 +179,7 @@ func (d *deployment) create(ctx context.Context) (time.Duration, error) {
 	}
 }
 
-// close ends all processes and removes what they wrote.
+// close kills all processes and removes their data.
 func (d *deployment) close() error {
 	for _, n := range d.nodes {
 		if n.Process != nil {

@@ -1,18 +1,10 @@
-// Package grow measures what more logs, regions and consumer groups cost a deployment: how
-// long it takes to start, and to be back after a kill, how long one waits for its status and
-// its metrics, and what its nodes take when they have nothing to do.
+// Package grow measures how a deployment scales with logs, regions and consumer groups: startup time, restart time
+// after a kill, status and metrics latency, and idle resource use.
 //
-// Measure starts the regions of each Size as processes of `geomq server` on loopback, with
-// default settings, and removes them again.
+// Measure runs the regions of each Size as `geomq server` processes on loopback with default settings. A deployment has
+// started when every node is ready, every log is replicated to every other region, and `geomq status` would exit with
+// 0. Nothing is published, so the results show only per-log overhead.
 //
-// Guarantees. A deployment counts as started when every node is ready, every log has its link
-// into every other region, and `geomq status` would end with exit code 0. Nothing is
-// published, so that the figures are those of the logs themselves.
-//
-// Concurrency. Calls share nothing but the machine, so one at a time measures something.
-//
-// Failure. Any error ends the run. Processes and files of the run are gone when Measure
-// returns; a SIGKILL of the caller leaves both behind.
-//
-// To test against it, run Measure with two regions and a few logs.
+// Concurrent runs distort each other's results. Any error ends the run. Measure removes its processes and files before
+// it returns, but not if the caller is killed. For a quick test, use two regions and a few logs.
 package grow

@@ -19,15 +19,14 @@ import (
 )
 
 const (
-	// looks is how often a deployment is asked for its status and its metrics.
+	// samples is the number of status and metrics requests.
 	looks = 5
-	// calm is for how long nothing happens while it is seen what that costs: so long that all
-	// periodic work of a node comes by.
+	// idlePeriod is how long idle cost is measured. It covers all periodic work of a node.
 	calm = 6 * time.Second
 )
 
-// Measure measures every Size. The error is ErrConfig, ErrStuck, ctx's, or the system's;
-// points that were complete by then are returned with it.
+// Measure measures every Size. On error it also returns the completed points. The error is ErrConfig, ErrStuck, ctx's
+// or a system error.
 func Measure(ctx context.Context, cfg Config) ([]Point, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -43,7 +42,7 @@ func Measure(ctx context.Context, cfg Config) ([]Point, error) {
 	return points, nil
 }
 
-// String is as in "2 regions, 100 logs, 0 groups".
+// String formats s like "2 regions, 100 logs, 0 groups".
 func (s Size) String() string {
 	return fmt.Sprintf("%d regions, %d logs, %d groups", s.Regions, s.Logs, s.Groups)
 }
@@ -58,8 +57,8 @@ func measure(ctx context.Context, cfg *Config, size Size) (p Point, err error) {
 	if p.Start, err = d.start(ctx, d.nodes...); err != nil {
 		return p, err
 	}
-	if seconds, err := d.processor(ctx); err == nil { // which hardly depends on what else the machine does
-		cfg.say("%s: all was well %s after the start, with %.1f s of processor time", size, p.Start.Round(time.Millisecond), seconds)
+	if seconds, err := d.processor(ctx); err == nil { // CPU time is barely affected by other load
+		cfg.say("%s: healthy %s after the start, using %.1f s of CPU time", size, p.Start.Round(time.Millisecond), seconds)
 	}
 	if p.Create, err = d.create(ctx); err != nil {
 		return p, err
@@ -72,11 +71,11 @@ func measure(ctx context.Context, cfg *Config, size Size) (p Point, err error) {
 	if p.Restart, err = d.start(ctx, last); err != nil {
 		return p, err
 	}
-	cfg.say("%s: and again %s after a node that was killed was started", size, p.Restart.Round(time.Millisecond))
+	cfg.say("%s: healthy again %s after restarting a killed node", size, p.Restart.Round(time.Millisecond))
 	return p, nil
 }
 
-// look measures a deployment that has nothing to do.
+// measureIdle measures an idle deployment.
 func (d *deployment) look(ctx context.Context, p *Point) error {
 	before, err := d.processor(ctx)
 	if err != nil {
@@ -99,7 +98,7 @@ func (d *deployment) look(ctx context.Context, p *Point) error {
 		p.Memory = max(p.Memory, u.memory)
 	}
 	if p.Status, err = median(func() error {
-		return children.Until(ctx, children.Patience, d.status) // who is told to ask again does, and waits the longer
+		return children.Until(ctx, children.Patience, d.status) // retries count toward the latency
 	}); err != nil {
 		return err
 	}
@@ -110,18 +109,18 @@ func (d *deployment) look(ctx context.Context, p *Point) error {
 	return err
 }
 
-// status fails unless geomq status finds nothing amiss.
+// status returns an error unless geomq status succeeds.
 func (d *deployment) status(ctx context.Context) error {
 	out, err := exec.CommandContext(ctx, d.cfg.Program, "status", "--admin", d.nodes[0].Admin).CombinedOutput()
 	if err != nil {
 		verdict, _, _ := strings.Cut(string(out), "\nREGION ") // a line for each link follows
-		d.cfg.say("%s: geomq status has to be asked again (%v)", d.size, err)
+		d.cfg.say("%s: retrying geomq status (%v)", d.size, err)
 		return fmt.Errorf("geomq status: %w:\n%s", err, verdict)
 	}
 	return nil
 }
 
-// median is that of how long work takes.
+// median returns the median duration of work.
 func median(work func() error) (time.Duration, error) {
 	var took [looks]time.Duration
 	for i := range took {
@@ -135,8 +134,8 @@ func median(work func() error) (time.Duration, error) {
 	return took[looks/2], nil
 }
 
-// processor is how many seconds of it all nodes have taken. Linux tells; elsewhere their metrics do, whose own
-// cost counts then.
+// cpuSeconds returns the total CPU time of all nodes. It reads /proc on Linux. Elsewhere it uses the metrics, which
+// adds the cost of scraping.
 func (d *deployment) processor(ctx context.Context) (seconds float64, err error) {
 	for _, n := range d.nodes {
 		stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", n.Cmd.Process.Pid))
@@ -155,13 +154,13 @@ func (d *deployment) processor(ctx context.Context) (seconds float64, err error)
 	return seconds, nil
 }
 
-// usage is what a node takes of the machine: processor time in seconds, and memory in bytes.
+// usage is a node's CPU time in seconds and memory in bytes.
 type usage struct {
 	processor float64
 	memory    uint64
 }
 
-// usageOf reads it off the node's page of metrics.
+// usageOf reads a node's usage from its metrics.
 func usageOf(ctx context.Context, n *children.Node) (u usage, err error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, n.Admin+"/metrics", nil)
 	if err != nil {
@@ -175,7 +174,7 @@ func usageOf(ctx context.Context, n *children.Node) (u usage, err error) {
 	lines := bufio.NewScanner(answer.Body)
 	for lines.Scan() {
 		name, value, _ := strings.Cut(lines.Text(), " ")
-		number, _ := strconv.ParseFloat(value, 64) // the page has comments, too
+		number, _ := strconv.ParseFloat(value, 64) // comment lines do not parse
 		switch name {
 		case "process_cpu_seconds_total":
 			u.processor = number

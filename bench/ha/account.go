@@ -14,8 +14,8 @@ import (
 	"geomq/bench/children"
 )
 
-// account compares what was acknowledged with what the log holds at the place that was
-// told. lost is what it lacks; kept is how much of that is in the ledger of a node.
+// account checks that each acknowledged message is in the log at its acknowledged position. lost counts those that are
+// not, and kept counts the lost ones that are in a ledger.
 func (r *region) account(ctx context.Context) (lost, kept int, err error) {
 	if err := r.level(ctx); err != nil {
 		return 0, 0, err
@@ -45,7 +45,7 @@ func (r *region) account(ctx context.Context) (lost, kept int, err error) {
 	return lost, lost - len(missing), nil
 }
 
-// strike reads a whole stream and takes out of missing what is there.
+// removeFound reads a whole stream and removes its messages from missing.
 func (c *client) strike(ctx context.Context, stream string, missing map[int]place) error {
 	s, err := c.js.Stream(ctx, stream)
 	if err != nil {
@@ -79,7 +79,7 @@ func (c *client) strike(ctx context.Context, stream string, missing map[int]plac
 	}
 }
 
-// strikeLedger takes out of missing what is in the ledger of n.
+// removeLedgered removes the entries in n's ledger from missing.
 func strikeLedger(ctx context.Context, n *children.Node, missing map[int]place) error {
 	api, err := admin.NewClient(n.Admin)
 	if err != nil {
@@ -108,8 +108,8 @@ func strikeOne(missing map[int]place, number int, at place) {
 	}
 }
 
-// level waits until every node that copies the log by itself holds what had been
-// acknowledged last. What it had to give up on the way is in its ledger then.
+// awaitSlaves waits until every node of a master-slave region has the last acknowledged message. Any entries that it
+// truncated are then in its ledger.
 func (r *region) level(ctx context.Context) error {
 	if !r.setup.elects {
 		return nil
@@ -126,7 +126,7 @@ func (r *region) level(ctx context.Context) error {
 	return nil
 }
 
-// last is the highest offset that was acknowledged.
+// last returns the highest acknowledged position.
 func (c *client) last() (last place) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -138,7 +138,7 @@ func (c *client) last() (last place) {
 	return last
 }
 
-// holds returns nil if the node's own copy has come as far as p.
+// holds returns nil if the node's own copy has reached p.
 func holds(ctx context.Context, n *children.Node, p place) error {
 	conn, err := nats.Connect("nats://" + n.NATS)
 	if err != nil {

@@ -15,14 +15,14 @@ import (
 	"geomq/bench/children"
 )
 
-// bodySize is how long messages are, in bytes.
+// bodySize is the message size in bytes.
 const bodySize = 512
 
-// customers is how many subjects there are, by which a log's queues are picked.
+// customers is the number of subjects, which determine the queue.
 const customers = 100
 
-// client is one plain NATS client with default settings, which publishes messages
-// under numbers, each again until it is acknowledged.
+// client is a plain NATS client with default settings. It publishes numbered messages and retries each until it is
+// acknowledged.
 type client struct {
 	conn *nats.Conn
 	js   jetstream.JetStream
@@ -31,16 +31,16 @@ type client struct {
 	sent  int                     // messages so far; the next one's number
 	acked map[int]place           // by number
 	tries int                     // publishes that failed in spite of the library's own retries
-	heard map[chan<- ack]struct{} // who wants to hear of acks
+	heard map[chan<- ack]struct{} // subscribers to acks
 }
 
-// place is where a message was stored.
+// position is where a message was stored.
 type place struct {
 	stream string
 	offset uint64
 }
 
-// ack is one message's.
+// ack describes one acknowledgement.
 type ack struct {
 	stream    string
 	published time.Time
@@ -50,7 +50,7 @@ type ack struct {
 func connect(ctx context.Context, address string) (*client, error) {
 	c := &client{acked: map[int]place{}, heard: map[chan<- ack]struct{}{}}
 	err := children.Within(ctx, "a client at the gateway", func(context.Context) (err error) {
-		c.conn, err = nats.Connect("nats://"+address, nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // the library's own prints
+		c.conn, err = nats.Connect("nats://"+address, nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // the default handler prints
 		return err
 	})
 	if err != nil {
@@ -62,7 +62,7 @@ func connect(ctx context.Context, address string) (*client, error) {
 	return c, c.publish(ctx)
 }
 
-// publish brings one message home, and returns an error only at ctx's end.
+// publish retries one message until it is acknowledged or ctx is cancelled.
 func (c *client) publish(ctx context.Context) error {
 	c.mu.Lock()
 	number := c.sent
@@ -90,7 +90,7 @@ func (c *client) publish(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// bodyOf tells the number, too, since a copy of an entry has its id in another header.
+// bodyOf puts the number in the body, because a replicated entry has its id in a different header.
 func bodyOf(number int) []byte {
 	return binary.BigEndian.AppendUint64(make([]byte, 0, bodySize), uint64(number))[:bodySize]
 }
@@ -109,12 +109,12 @@ func (c *client) note(number int, offset uint64, a ack) {
 	for to := range c.heard {
 		select {
 		case to <- a:
-		default: // it has heard enough
+		default: // the listener's buffer is full
 		}
 	}
 }
 
-// listen returns a channel of acks from now on, which loses what doesn't fit.
+// listen returns a channel of future acks. Acks are dropped when it is full.
 func (c *client) listen(size int) (acks chan ack, stop func()) {
 	acks = make(chan ack, size)
 	c.mu.Lock()
@@ -127,8 +127,7 @@ func (c *client) listen(size int) (acks chan ack, stop func()) {
 	}
 }
 
-// burst publishes as much as gets through with so many messages under way, and
-// returns how much that is in a second.
+// burst publishes as fast as a fixed number of messages in flight allows, and returns the rate.
 func (c *client) burst(ctx context.Context, last time.Duration) (perSecond float64) {
 	const underWay = 256
 	began := time.Now()
@@ -149,8 +148,8 @@ func (c *client) burst(ctx context.Context, last time.Duration) (perSecond float
 	return float64(sum) / time.Since(began).Seconds()
 }
 
-// steady publishes rate messages a second, whatever becomes of them, until stop is
-// closed, and returns when all of them are acknowledged, or at ctx's end.
+// steady publishes rate messages per second, open loop, until stop is closed. It returns when all are acknowledged or
+// ctx is cancelled.
 func (c *client) steady(ctx context.Context, rate int, stop <-chan struct{}) {
 	const beat = 5 * time.Millisecond
 	ticker := time.NewTicker(beat)
@@ -167,12 +166,12 @@ func (c *client) steady(ctx context.Context, rate int, stop <-chan struct{}) {
 			return
 		}
 		for due := int(time.Since(began).Seconds() * float64(rate)); sent < due; sent++ {
-			each.Go(func() { _ = c.publish(ctx) }) // fails only at ctx's end
+			each.Go(func() { _ = c.publish(ctx) }) // fails only if ctx is cancelled
 		}
 	}
 }
 
-// latencies collects for a while how long acks take.
+// latencies measures ack latency for the given duration.
 func (c *client) latencies(ctx context.Context, rate int, last time.Duration) (p50, p99 time.Duration, err error) {
 	acks, stop := c.listen(2 * rate * int(last/time.Second+1))
 	defer stop()

@@ -10,33 +10,29 @@ import (
 	"geomq/configs"
 )
 
-// ErrConfig goes to who asks for a measurement that makes no sense; the text names
-// the field.
+// ErrConfig means that the Config is invalid. The message names the field.
 var ErrConfig = errors.New("nothing to measure")
 
-// ErrStuck ends a run in which a region does not start, or takes no entries any
-// more. The text says which, and how its nodes' logs end.
+// ErrStuck means that a region did not start or stopped accepting writes. The message includes its nodes' last output.
 var ErrStuck = children.ErrStuck
 
-// Config says what Measure measures. Program must be given.
+// Config configures Measure. Program is required.
 type Config struct {
-	// Program is the geomq binary that is run.
+	// Program is the path of the geomq binary.
 	Program string
-	// Modes are measured, with either flush; none stands for all of Modes.
+	// Modes are each measured with both flush settings. Empty means all.
 	Modes []configs.Mode
-	// Kills is how many masters end for each pair of mode and flush.
+	// Kills is the number of master failures per mode and flush setting.
 	Kills int
-	// Stop ends masters by stopping their process where it stands, with all
-	// connections open, instead of killing it.
+	// Stop suspends masters with SIGSTOP, leaving connections open, instead of killing them.
 	Stop bool
-	// Rate is how many messages a second are published while masters end.
+	// Rate is the messages per second published during failures.
 	Rate int
-	// Burst is for how long as much is published as gets through.
+	// Burst is the duration of the maximum-throughput phase.
 	Burst time.Duration
-	// Dir is the folder for all data, which is left as it was found; empty: a
-	// temporary one.
+	// Dir is the parent directory for temporary data. The default is the system's.
 	Dir string
-	// Progress, if set, is told what is going on, a line at a time.
+	// Progress, if set, receives progress lines.
 	Progress func(string)
 }
 
@@ -49,7 +45,7 @@ func (c *Config) validate() error {
 	case c.Rate < 1 || c.Rate > 20_000:
 		return fmt.Errorf("%w: Rate is %d, must be from 1 to 20,000", ErrConfig, c.Rate)
 	case c.Burst <= 0:
-		return fmt.Errorf("%w: Burst is %s, must be longer than nothing", ErrConfig, c.Burst)
+		return fmt.Errorf("%w: Burst is %s, must be positive", ErrConfig, c.Burst)
 	}
 	for _, m := range c.Modes {
 		if !slices.Contains(Modes(), m) {

@@ -8,10 +8,10 @@ import (
 	"geomq/bench/children"
 )
 
-// death is what one master's end meant to the client.
+// failure is the effect of one master failure on the client.
 type death struct {
 	node string
-	// first and all are one of Row.FirstAcks and of Row.AllQueues.
+	// first and all are samples for Row.FirstAcks and Row.AllQueues.
 	first, all time.Duration
 }
 
@@ -23,8 +23,8 @@ func (d death) String() string {
 	return text
 }
 
-// endMaster ends the master of a queue, measures when others go on, and brings it back:
-// at once where nobody else can go on.
+// failMaster kills or suspends a queue's master, measures the time until writes resume, and revives it. If nothing can
+// take over, it is revived immediately.
 func (r *region) endMaster(ctx context.Context, stream string) (d death, err error) {
 	masters, err := r.masters(ctx)
 	if err != nil {
@@ -66,7 +66,7 @@ func (r *region) endMaster(ctx context.Context, stream string) (d death, err err
 	return d, r.recover(ctx, n)
 }
 
-// revive brings back what endMaster ended.
+// revive undoes failMaster.
 func (r *region) revive(ctx context.Context, n *children.Node, ended time.Time) error {
 	if !r.cfg.Stop {
 		return n.Launch(r.cfg.Program)
@@ -78,7 +78,7 @@ func (r *region) revive(ctx context.Context, n *children.Node, ended time.Time) 
 	return nil
 }
 
-// recover waits until the region can bear the next death.
+// recover waits until the region can tolerate the next failure.
 func (r *region) recover(ctx context.Context, n *children.Node) (err error) {
 	switch {
 	case r.setup.brokers == 1:

@@ -12,38 +12,35 @@ import (
 )
 
 const (
-	// calm is for how long latencies are taken, and how long a region is left alone
-	// between two deaths.
+	// settleTime is the duration of the latency measurement and the pause between failures.
 	calm = 3 * time.Second
-	// hang is how long a stopped master stands still.
+	// pauseTime is how long a master stays suspended.
 	hang = 10 * time.Second
 )
 
-// Row is what was measured of one pair of mode and flush.
+// Row has the results for one mode and flush setting.
 type Row struct {
 	Mode  configs.Mode
 	Flush configs.Flush
-	// PerSecond is how many publishes a second one client got acknowledged at most.
+	// PerSecond is the maximum rate of acknowledged publishes from one client.
 	PerSecond float64
-	// Rate is how many a second it published from then on: Config.Rate, or half of
-	// PerSecond where that is less, so that acks don't wait in a queue.
+	// Rate is the steady publish rate: Config.Rate, capped at half of PerSecond to avoid queueing.
 	Rate int
-	// P50 and P99 are how long an ack took at Rate, while all were well.
+	// P50 and P99 are ack latencies at Rate without failures.
 	P50, P99 time.Duration
-	// FirstAcks say for each master that ended how long it took until something that
-	// had been published after was acknowledged in each queue that doesn't depend on it.
+	// FirstAcks has, for each failure, the time until a new message was acknowledged in every queue that does not
+	// depend on the failed broker.
 	FirstAcks []time.Duration
-	// AllQueues say how long that took until it was so in every queue of the log. Only
-	// where queues wait for their broker are they longer than FirstAcks.
+	// AllQueues is the same for all queues. It is longer only in modes where queues wait for their broker.
 	AllQueues []time.Duration
-	// Failed are publishes that failed although the client library had tried again.
+	// Failed counts publishes that failed despite the client library's retries.
 	Failed int
-	// Acked are all messages acknowledged, Lost those of them that the log lacks, and
-	// Ledger those of Lost that are in a ledger.
+	// Acked counts acknowledged messages, Lost those missing from the log, and Ledger the lost ones that are in a
+	// ledger.
 	Acked, Lost, Ledger int
 }
 
-// Median is that of some durations; 0 if there are none.
+// Median returns the median duration, or 0 for none.
 func Median(of []time.Duration) time.Duration {
 	sorted := slices.Sorted(slices.Values(of))
 	if len(sorted) == 0 {
@@ -52,8 +49,8 @@ func Median(of []time.Duration) time.Duration {
 	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
 }
 
-// Measure measures every mode with either flush. The error is ErrConfig, ErrStuck,
-// ctx's, or the system's; rows that were complete by then are returned with it.
+// Measure measures every mode with both flush settings. On error it also returns the completed rows. The error is
+// ErrConfig, ErrStuck, ctx's or a system error.
 func Measure(ctx context.Context, cfg Config) ([]Row, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -88,7 +85,7 @@ func measure(ctx context.Context, cfg *Config, s setup, flush configs.Flush) (ro
 
 	row.PerSecond = r.client.burst(ctx, cfg.Burst)
 	row.Rate = max(1, min(cfg.Rate, int(row.PerSecond/2)))
-	say("%.0f publishes/s at most, going on with %d", row.PerSecond, row.Rate)
+	say("%.0f publishes/s at most, continuing with %d", row.PerSecond, row.Rate)
 
 	stop, done := make(chan struct{}), make(chan struct{})
 	publishing, quit := context.WithCancel(ctx)
@@ -107,7 +104,7 @@ func measure(ctx context.Context, cfg *Config, s setup, flush configs.Flush) (ro
 			return row, err
 		}
 		row.FirstAcks, row.AllQueues = append(row.FirstAcks, d.first), append(row.AllQueues, d.all)
-		say("master %d of %d, %s, has ended; %s", i+1, cfg.Kills, d.node, d)
+		say("master %d of %d, %s, has failed; %s", i+1, cfg.Kills, d.node, d)
 	}
 	close(stop)
 	select {
@@ -117,7 +114,7 @@ func measure(ctx context.Context, cfg *Config, s setup, flush configs.Flush) (ro
 	}
 	row.Acked, row.Failed = len(r.client.acked), r.client.tries
 	row.Lost, row.Ledger, err = r.account(ctx)
-	say("of %d acknowledged entries the log lacks %d, of which %d are in a ledger", row.Acked, row.Lost, row.Ledger)
+	say("of %d acknowledged messages the log is missing %d, of which %d are in a ledger", row.Acked, row.Lost, row.Ledger)
 	return row, err
 }
 

@@ -11,16 +11,15 @@ import (
 	"geomq/geo"
 )
 
-// setup is how a region of one mode is made.
+// setup describes the region for one mode.
 type setup struct {
 	mode    configs.Mode
 	brokers int
-	// queues of the log; 0 is a log without.
+	// queues is the number of queues, or 0 for an unpartitioned log.
 	queues int
-	// waits tells that nobody takes a dead broker's queues over.
+	// waits means that a failed broker's queues do not fail over.
 	waits bool
-	// elects tells that brokers have stores of their own, and elect a master with the
-	// help of a node elsewhere.
+	// elects means that brokers have separate stores and elect a master with a witness.
 	elects bool
 	// master names the node that accepts a queue's writes.
 	master func(ctx context.Context, r *region, stream string) (node string, err error)
@@ -33,7 +32,7 @@ var setups = []setup{
 	{mode: configs.ModeAsync, brokers: 2, elects: true, master: whoIsReady},
 }
 
-// Modes are those that can be measured, in the order in which they are.
+// Modes returns the supported modes in measurement order.
 func Modes() []configs.Mode {
 	var modes []configs.Mode
 	for _, s := range setups {
@@ -42,18 +41,18 @@ func Modes() []configs.Mode {
 	return modes
 }
 
-// fill says in a broker's configuration how the region's brokers belong together.
+// fill sets the mode-specific parts of a broker's configuration.
 func (s *setup) fill(c *configs.Config, names, routes []string) {
 	c.Logs[0].Mode, c.Logs[0].Queues = s.mode, max(1, s.queues)
 	switch {
 	case s.elects:
 		c.Regions = []geo.Region{regionName, elsewhere}
 		c.Logs[0].Regions = c.Regions[:1]
-		c.Logs[0].SlaveReads = true // to see what they hold
+		c.Logs[0].SlaveReads = true // to inspect their copies
 		if c.Region == regionName {
 			c.Broker.Nodes, c.Broker.Witness = names, witnessName
 		} else {
-			c.Logs[0].Mode = configs.ModeSingle // it has none of the log
+			c.Logs[0].Mode = configs.ModeSingle // it does not hold the log
 		}
 	case s.brokers > 1:
 		c.Broker.Brokers, c.Broker.Routes = s.brokers, routes
@@ -62,7 +61,7 @@ func (s *setup) fill(c *configs.Config, names, routes []string) {
 
 func soleBroker(_ context.Context, r *region, _ string) (string, error) { return r.nodes[0].Name, nil }
 
-// streamLeader is who leads a queue's stream in a JetStream cluster.
+// streamLeader returns the leader of a queue's stream in a JetStream cluster.
 func streamLeader(ctx context.Context, r *region, stream string) (string, error) {
 	s, err := r.client.js.Stream(ctx, stream)
 	if err != nil {
@@ -74,7 +73,7 @@ func streamLeader(ctx context.Context, r *region, stream string) (string, error)
 	return "", errNoMaster
 }
 
-// whoIsReady is the elected master: slaves say that they are not ready.
+// readyNode returns the elected master. Slaves report that they are not ready.
 func whoIsReady(ctx context.Context, r *region, _ string) (string, error) {
 	why := []error{errNoMaster}
 	for _, n := range r.nodes {
@@ -87,7 +86,7 @@ func whoIsReady(ctx context.Context, r *region, _ string) (string, error) {
 	return "", errors.Join(why...)
 }
 
-// masters names who accepts the writes of each queue.
+// masters returns the master of each queue.
 func (r *region) masters(ctx context.Context) (masters map[string]*children.Node, err error) {
 	err = children.Within(ctx, "the log's masters", func(ctx context.Context) error {
 		masters = map[string]*children.Node{}
@@ -98,7 +97,7 @@ func (r *region) masters(ctx context.Context) (masters map[string]*children.Node
 			}
 			at := slices.IndexFunc(r.nodes, func(n *children.Node) bool { return n.Name == name })
 			if at < 0 {
-				return fmt.Errorf("%s is led by %q, which is no broker of the region", stream, name)
+				return fmt.Errorf("%s is led by %q, which is not a broker of the region", stream, name)
 			}
 			masters[stream] = r.nodes[at]
 		}

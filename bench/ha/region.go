@@ -18,7 +18,7 @@ const (
 	regionName geo.Region  = "us-east"
 	logName    geo.LogName = "ORDERS"
 	topics     geo.Topic   = "orders.>"
-	// elsewhere is the region of the node that votes on a master.
+	// witnessRegion is the region of the witness.
 	elsewhere geo.Region = "eu-west"
 )
 
@@ -26,7 +26,7 @@ const witnessName = "eu-west-1"
 
 var errNoMaster = errors.New("the log has no master")
 
-// region is the brokers of one region, a gateway beside them, and a client there.
+// region is one region's brokers, a gateway and a client.
 type region struct {
 	cfg     *Config
 	setup   setup
@@ -38,7 +38,7 @@ type region struct {
 	client  *client
 }
 
-// startRegion returns when the region takes entries by way of its gateway.
+// startRegion starts a region and waits until it accepts writes through its gateway.
 func startRegion(ctx context.Context, cfg *Config, s setup, flush configs.Flush) (r *region, err error) {
 	r = &region{cfg: cfg, setup: s}
 	defer func() {
@@ -75,7 +75,7 @@ func startRegion(ctx context.Context, cfg *Config, s setup, flush configs.Flush)
 	return r, r.level(ctx)
 }
 
-// all are the processes of `geomq server`.
+// all returns all `geomq server` processes.
 func (r *region) all() []*children.Node {
 	if r.witness == nil {
 		return r.nodes
@@ -83,8 +83,7 @@ func (r *region) all() []*children.Node {
 	return append(slices.Clone(r.nodes), r.witness)
 }
 
-// lay writes the configurations: the product's defaults but for names, addresses
-// and the mode.
+// writeConfigs writes default configurations, apart from names, addresses and the mode.
 func (r *region) lay(flush configs.Flush) error {
 	addresses := make([]configs.Listen, r.setup.brokers)
 	var names, routes []string
@@ -141,7 +140,7 @@ func (r *region) openGateway() (address string, err error) {
 	return address, err
 }
 
-// close ends all processes and removes what they wrote.
+// close kills all processes and removes their data.
 func (r *region) close() error {
 	if r.client != nil {
 		r.client.conn.Close()

@@ -18,12 +18,12 @@ import (
 
 const (
 	group = "BILLING"
-	// atOnce is how many entries a member fetches.
+	// batchSize is the fetch size.
 	atOnce = 50
-	// underWay bounds the messages that an application waits for, as nats.go's own publisher
-	// does: where acknowledgements come late it publishes later, not more often.
+	// maxInFlight limits unacknowledged publishes, as nats.go's publisher does, so that slow acknowledgements delay
+	// publishing instead of adding load.
 	underWay = 500
-	// patience is for how long it waits before it sends one again; nats.go's default.
+	// publishTimeout is the time before a retry. It is nats.go's default.
 	patience = 5 * time.Second
 )
 
@@ -33,18 +33,18 @@ type app struct {
 	conn   *nats.Conn
 	js     jetstream.JetStream
 	tally  *tally
-	// held is a stream that the application does not work on for now.
+	// held is a stream that the application temporarily does not consume.
 	held atomic.Pointer[string]
 
 	mu    sync.Mutex
-	heard func(published time.Time, stream string) // of acknowledgements
+	heard func(published time.Time, stream string) // called for each acknowledgement
 	got   func(work)
 }
 
 func newApp(ctx context.Context, region geo.Region, address string, t *tally) (*app, error) {
 	a := &app{region: region, tally: t, heard: func(time.Time, string) {}, got: func(work) {}}
 	err := children.Within(ctx, "a client at the gateway of "+string(region), func(context.Context) (err error) {
-		a.conn, err = nats.Connect("nats://"+address, nats.MaxReconnects(-1), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // the library's own prints
+		a.conn, err = nats.Connect("nats://"+address, nats.MaxReconnects(-1), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // the default handler prints
 		return err
 	})
 	if err != nil {
@@ -54,8 +54,8 @@ func newApp(ctx context.Context, region geo.Region, address string, t *tally) (*
 	return a, err
 }
 
-// publish sends rate messages a second, less where acknowledgements come late, until stop is
-// closed; each again until it is acknowledged. It returns when all are.
+// publish sends up to rate messages per second until stop is closed, retrying each one. It returns when all are
+// acknowledged.
 func (a *app) publish(ctx context.Context, rate int, stop <-chan struct{}) {
 	ticker := time.NewTicker(10 * time.Millisecond)
 	defer ticker.Stop()
@@ -102,7 +102,7 @@ func (a *app) publishOne(ctx context.Context, id string) {
 	}
 }
 
-// work fetches and acknowledges entries of one stream until ctx ends.
+// work consumes one stream until ctx is cancelled.
 func (a *app) work(ctx context.Context, stream string) {
 	for ctx.Err() == nil {
 		if held := a.held.Load(); held != nil && *held == stream {
@@ -156,8 +156,8 @@ func (a *app) workOn(m jetstream.Msg) error {
 	return m.Ack()
 }
 
-// nextAck returns a channel that gets the time at which a message was acknowledged that
-// was published from now on, by a stream whose name ends so.
+// nextAck returns a channel that receives the time when a stream with the given suffix first acknowledges a message
+// published after this call.
 func (a *app) nextAck(suffix string) <-chan time.Time {
 	first, from := make(chan time.Time, 1), time.Now()
 	a.mu.Lock()
@@ -173,7 +173,7 @@ func (a *app) nextAck(suffix string) <-chan time.Time {
 	return first
 }
 
-// onWork has every app tell what it works on.
+// onWork sets the callback for processed messages on all apps.
 func onWork(apps []*app, got func(work)) {
 	for _, a := range apps {
 		a.mu.Lock()

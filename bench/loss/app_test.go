@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// slowRegion acknowledges what it takes after a while, however much there is.
+// slowRegion acknowledges every publish after a fixed delay.
 type slowRegion struct {
 	jetstream.JetStream
 	after          time.Duration
@@ -31,9 +31,8 @@ func (s *slowRegion) PublishMsg(ctx context.Context, _ *nats.Msg, _ ...jetstream
 	}
 }
 
-// TestWhatIsWorkedOnLateIsNotGone: a message every 10 s, for minutes after the last one was
-// published.
-func TestWhatIsWorkedOnLateIsNotGone(t *testing.T) {
+// One message is processed every 10 s, for minutes after the last publish.
+func TestLateMessagesAreNotLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		known := newTally()
 		for n := range 30 {
@@ -50,8 +49,8 @@ func TestWhatIsWorkedOnLateIsNotGone(t *testing.T) {
 	})
 }
 
-// TestAnApplicationIsPatient: where acknowledgements take 3 s it publishes more slowly, and
-// nothing twice. One that sends again what is only late makes a slow region slower still.
+// With a 3 s ack latency, the application slows down and does not retry. Early retries would overload a slow region
+// further.
 func TestAnApplicationIsPatient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		region := &slowRegion{after: 3 * time.Second}
@@ -67,7 +66,7 @@ func TestAnApplicationIsPatient(t *testing.T) {
 			}
 		}
 		if got, most := region.got.Load(), region.most.Load(); got < 4000 || most > underWay {
-			t.Errorf("%d messages in 30 s, up to %d under way", got, most)
+			t.Errorf("%d messages in 30 s, up to %d in flight", got, most)
 		}
 	})
 }

@@ -9,23 +9,22 @@ import (
 	"geomq/geo"
 )
 
-// ErrConfig goes to who asks for a scene that makes no sense; the text names the field.
-var ErrConfig = errors.New("no such scene")
+// ErrConfig means that the Config is invalid. The message names the field.
+var ErrConfig = errors.New("invalid scenario")
 
-// Config says what Run plays. Program must be given.
+// Config configures Run. Program is required.
 type Config struct {
-	// Program is the geomq binary that is run.
+	// Program is the path of the geomq binary.
 	Program string
-	// Regions are the regions, three by default; the first is lost.
+	// Regions defaults to three regions. The first one is killed.
 	Regions []geo.Region
-	// Rate is how many messages a second each application publishes; default 200.
+	// Rate is the messages per second per application. The default is 200.
 	Rate int
-	// Away is for how long the region stays lost; default 15 s.
+	// Away is the duration of the outage. The default is 15 s.
 	Away time.Duration
-	// Dir is the folder for all data, which is left as it was found; empty: a temporary
-	// one.
+	// Dir is the parent directory for temporary data. The default is the system's.
 	Dir string
-	// Progress, if set, is told what is going on, a line at a time.
+	// Progress, if set, receives progress lines.
 	Progress func(string)
 }
 
@@ -44,7 +43,7 @@ func (c *Config) fill() error {
 	case c.Program == "":
 		return fmt.Errorf("%w: Program is empty", ErrConfig)
 	case len(c.Regions) < 3:
-		return fmt.Errorf("%w: it takes three regions, so that two can decide that the third is lost", ErrConfig)
+		return fmt.Errorf("%w: at least three regions are required, so that two can declare the third down", ErrConfig)
 	case c.Rate < 1 || c.Rate > 20_000:
 		return fmt.Errorf("%w: Rate is %d, must be from 1 to 20,000", ErrConfig, c.Rate)
 	case c.Away < time.Second:
@@ -59,34 +58,34 @@ func (c *Config) say(format string, args ...any) {
 	}
 }
 
-// Step is one thing that was waited for.
+// Step is one timed step of the scenario.
 type Step struct {
 	Name string
 	Took time.Duration
-	// Bound is how long it may take; 0 is any time.
+	// Bound is the time limit, or 0 for none.
 	Bound time.Duration
 }
 
-// Missed tells whether the step took longer than it may.
+// Missed reports whether the step exceeded its bound.
 func (s Step) Missed() bool { return s.Bound > 0 && s.Took > s.Bound }
 
-// Report is what Run has seen.
+// Report is the result of Run.
 type Report struct {
 	Lost  geo.Region
 	Steps []Step
-	// Published counts acknowledged messages, Worked those of them that the group got.
+	// Published counts acknowledged messages and Worked those that the group received.
 	Published, Worked int
-	// Gone counts acknowledged messages that nobody got.
+	// Gone counts acknowledged messages that the group never received.
 	Gone int
-	// Twice counts messages that the group got more than once, AllowedTwice how many may
-	// be: what a group of plain clients had under way or acknowledged in the last second.
+	// Twice counts messages received more than once. AllowedTwice is the limit: the group's in-flight messages plus one
+	// second of acknowledgements.
 	Twice, AllowedTwice int
-	// Stored counts messages that stand in two regions' logs, because their first
-	// acknowledgement was lost with the region. They are among Twice.
+	// Stored counts messages stored in two regions' logs because the first acknowledgement was lost. Twice includes
+	// them.
 	Stored int
 }
 
-// Missed says what did not go as it should, or nothing.
+// Missed lists the expectations that were not met.
 func (r *Report) Missed() (missed []string) {
 	for _, s := range r.Steps {
 		if s.Missed() {
@@ -94,10 +93,10 @@ func (r *Report) Missed() (missed []string) {
 		}
 	}
 	if r.Gone > 0 {
-		missed = append(missed, fmt.Sprintf("%d acknowledged messages are gone", r.Gone))
+		missed = append(missed, fmt.Sprintf("%d acknowledged messages were lost", r.Gone))
 	}
 	if r.Twice > r.AllowedTwice {
-		missed = append(missed, fmt.Sprintf("%d messages were worked on twice, more than %d", r.Twice, r.AllowedTwice))
+		missed = append(missed, fmt.Sprintf("%d messages were processed twice, more than %d", r.Twice, r.AllowedTwice))
 	}
 	return missed
 }

@@ -13,22 +13,20 @@ import (
 	"geomq/geo/states"
 )
 
-// How long things may take, by default settings.
+// Time limits with default settings.
 const (
 	publishBound  = 5 * time.Second
 	takeoverBound = 10 * time.Second
-	// backlog is for how long the lost region's log is not worked on before its end, so
-	// that something is left to be taken over.
+	// backlog is how long consumption is paused before the kill, to leave messages for the failover region.
 	backlog = time.Second
-	// ackPending is how many entries a group of plain clients may have under way.
+	// ackPending is the group's limit of messages in flight.
 	ackPending = 1000
-	// ackWait is after how long a group delivers again what was lost on its way to a member,
-	// such as one whose connection was moved.
+	// ackWait is the redelivery timeout, which applies for example when a member's connection moves.
 	ackWait = 30 * time.Second
 )
 
-// Run plays the scene. The error is ErrConfig, children.ErrStuck, or ctx's; what took
-// too long or was lost stands in the report.
+// Run runs the scenario. Missed bounds and losses are in the report. The error is ErrConfig, children.ErrStuck or
+// ctx's.
 func Run(ctx context.Context, cfg Config) (report *Report, err error) {
 	if err := cfg.fill(); err != nil {
 		return nil, err
@@ -73,7 +71,7 @@ func stream(origin geo.Region) string {
 	return geo.CommitLog{Log: logName, Queue: geo.SoleQueue, Origin: origin}.Stream()
 }
 
-// play runs the applications and what happens to them.
+// play runs the applications, the failure and the recovery.
 func (s *scene) play(ctx context.Context) error {
 	working, stopWork := context.WithCancel(ctx)
 	stopPublishing := make(chan struct{})
@@ -88,14 +86,14 @@ func (s *scene) play(ctx context.Context) error {
 	defer members.Wait()
 	defer publishers.Wait()
 	defer stopWork()
-	s.cfg.say("%d regions; each application publishes %d messages a second and works for the group %s", len(s.apps), s.cfg.Rate, group)
+	s.cfg.say("%d regions; each application publishes %d messages per second and consumes in the group %s", len(s.apps), s.cfg.Rate, group)
 	if err := s.settle(ctx); err != nil {
 		return err
 	}
 	if err := s.lose(ctx); err != nil {
 		return err
 	}
-	s.cfg.say("%s stays away for %s", s.lost, s.cfg.Away)
+	s.cfg.say("%s stays down for %s", s.lost, s.cfg.Away)
 	sleep.For(ctx, s.cfg.Away)
 	if err := s.bringBack(ctx); err != nil {
 		return err
@@ -107,8 +105,8 @@ func (s *scene) play(ctx context.Context) error {
 	return s.compare(ctx)
 }
 
-// settle returns when each region has worked on entries of its own, and the one that will be
-// lost takes part: nobody gives up one that has yet to join.
+// settle waits until each region has processed its own messages and the first region has joined. A region that has not
+// joined is never declared down.
 func (s *scene) settle(ctx context.Context) error {
 	var mu sync.Mutex
 	seen := map[geo.Region]bool{}
@@ -117,12 +115,12 @@ func (s *scene) settle(ctx context.Context) error {
 		defer mu.Unlock()
 		seen[w.member] = seen[w.member] || w.at.stream == stream(w.member)
 	})
-	err := children.Within(ctx, "work in all regions", func(context.Context) error {
+	err := children.Within(ctx, "consumption in all regions", func(context.Context) error {
 		mu.Lock()
 		defer mu.Unlock()
 		for _, region := range s.cfg.Regions {
 			if !seen[region] {
-				return fmt.Errorf("nobody works on %s in its own region", stream(region))
+				return fmt.Errorf("%s is not being consumed in its own region", stream(region))
 			}
 		}
 		return nil
@@ -133,7 +131,7 @@ func (s *scene) settle(ctx context.Context) error {
 	return s.awaitUp(ctx)
 }
 
-// awaitUp returns when it is decided that the region which is lost, or will be, is up.
+// awaitUp waits until the first region is declared up.
 func (s *scene) awaitUp(ctx context.Context) error {
 	return children.Within(ctx, fmt.Sprintf("the decision that %s is up", s.lost), func(ctx context.Context) error {
 		standing, err := s.decided(ctx)
@@ -144,7 +142,7 @@ func (s *scene) awaitUp(ctx context.Context) error {
 	})
 }
 
-// lose kills the region and waits until others do its work.
+// lose kills the region and waits for the failover.
 func (s *scene) lose(ctx context.Context) error {
 	left := stream(s.lost)
 	for _, a := range s.apps {
@@ -167,35 +165,35 @@ func (s *scene) lose(ctx context.Context) error {
 			}
 		}
 	})
-	if err := s.step(ctx, fmt.Sprintf("%s's application publishes again, elsewhere", s.lost), killed, publishBound, published); err != nil {
+	if err := s.step(ctx, fmt.Sprintf("%s's application publishes again, in another region", s.lost), killed, publishBound, published); err != nil {
 		return err
 	}
-	return s.step(ctx, fmt.Sprintf("what was left of %s is worked on elsewhere", left), killed, takeoverBound, taken)
+	return s.step(ctx, fmt.Sprintf("another region consumes the backlog of %s", left), killed, takeoverBound, taken)
 }
 
-// bringBack starts the region again and waits until all is as it was.
+// bringBack restarts the region and waits for the failback.
 func (s *scene) bringBack(ctx context.Context) error {
 	home := s.apps[0].nextAck("@" + string(s.lost))
 	began := time.Now()
 	if err := s.nodes[0].Launch(s.cfg.Program); err != nil {
 		return err
 	}
-	s.cfg.say("%s is started again", s.lost)
+	s.cfg.say("%s is restarted", s.lost)
 	if err := s.awaitUp(ctx); err != nil {
 		return err
 	}
-	s.note(Step{Name: fmt.Sprintf("%s has caught up and counts as up", s.lost), Took: time.Since(began)})
-	return s.step(ctx, fmt.Sprintf("%s's application is home", s.lost), began, 0, home)
+	s.note(Step{Name: fmt.Sprintf("%s has caught up and is declared up", s.lost), Took: time.Since(began)})
+	return s.step(ctx, fmt.Sprintf("%s's application has failed back", s.lost), began, 0, home)
 }
 
-// step waits for something that happens once, and notes how long it took.
+// step waits for an event and records how long it took.
 func (s *scene) step(ctx context.Context, name string, since time.Time, bound time.Duration, happened <-chan time.Time) error {
 	select {
 	case at := <-happened:
 		s.note(Step{Name: name, Took: at.Sub(since), Bound: bound})
 		return nil
 	case <-time.After(children.Patience):
-		return fmt.Errorf("%w: %s: not after %s", children.ErrStuck, name, children.Patience)
+		return fmt.Errorf("%w: %s: timed out after %s", children.ErrStuck, name, children.Patience)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -206,12 +204,12 @@ func (s *scene) note(step Step) {
 	s.cfg.say("%s: after %s", step.Name, step.Took.Round(time.Millisecond))
 }
 
-// compare has all regions compare their logs.
+// compare verifies that all regions have equal logs.
 func (s *scene) compare(ctx context.Context) error {
 	began := time.Now()
 	err := children.Within(ctx, "equal logs in all regions", func(context.Context) error { return s.command(ctx, "verify") })
 	if err == nil {
-		s.note(Step{Name: "all regions hold the same, by geomq verify", Took: time.Since(began)})
+		s.note(Step{Name: "geomq verify finds all regions equal", Took: time.Since(began)})
 	}
 	return err
 }

@@ -8,7 +8,7 @@ import (
 	"geomq/geo"
 )
 
-// tally is what became of each message, over all applications.
+// tally tracks each message across all applications.
 type tally struct {
 	mu       sync.Mutex
 	messages map[string]*message // by id
@@ -17,16 +17,16 @@ type tally struct {
 
 type message struct {
 	acked  bool
-	places map[place]int // where it was worked on, and how often
+	places map[place]int // deliveries by position
 }
 
-// place is where an entry stands.
+// position is where a message is stored.
 type place struct {
 	stream string
 	offset uint64
 }
 
-// work is one entry that a member got.
+// work is one delivery to a member.
 type work struct {
 	id     string
 	at     place
@@ -62,8 +62,8 @@ func (t *tally) worked(w work) {
 	t.news()
 }
 
-// idle waits until everything acknowledged has been worked on, or nothing has been for so
-// long: what a slow machine has yet to do is not gone.
+// idle waits until all acknowledged messages are processed or nothing is processed for rest, so that a slow machine
+// does not look like data loss.
 func (t *tally) idle(ctx context.Context, rest time.Duration) {
 	for {
 		t.mu.Lock()
@@ -82,7 +82,7 @@ func (t *tally) idle(ctx context.Context, rest time.Duration) {
 	}
 }
 
-// left counts what is acknowledged and not worked on. Needs mu.
+// left counts acknowledged but unprocessed messages. mu must be held.
 func (t *tally) left() (n int) {
 	for _, m := range t.messages {
 		if m.acked && len(m.places) == 0 {
@@ -92,7 +92,7 @@ func (t *tally) left() (n int) {
 	return n
 }
 
-// count brings the figures into the report.
+// count adds the totals to the report.
 func (t *tally) count(r *Report) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -22,7 +22,7 @@ const (
 	topics  geo.Topic   = "orders.>"
 )
 
-// world is a deployment with a gateway beside each region's application.
+// deployment has a node and a gateway in each region.
 type world struct {
 	cfg      *Config
 	dir      string
@@ -31,7 +31,7 @@ type world struct {
 	clients  []string // addresses of gateways
 }
 
-// openWorld returns when every region takes entries.
+// startDeployment waits until every region accepts writes.
 func openWorld(ctx context.Context, cfg *Config) (w *world, err error) {
 	w = &world{cfg: cfg}
 	if w.dir, err = os.MkdirTemp(cfg.Dir, "geomq-region-loss-"); err != nil {
@@ -53,9 +53,9 @@ func openWorld(ctx context.Context, cfg *Config) (w *world, err error) {
 	return w, w.openGateways()
 }
 
-// lay writes the configurations: the product's defaults but for names and addresses.
+// writeConfigs writes default configurations, apart from names and addresses.
 func (w *world) lay() error {
-	gossip := make([]string, len(w.cfg.Regions)) // all know all: whoever is started again has to find the others
+	gossip := make([]string, len(w.cfg.Regions)) // every node joins all others, so that a restarted one finds them
 	for i := range gossip {
 		if err := ports.Addresses(&gossip[i]); err != nil {
 			return err
@@ -98,7 +98,7 @@ func (w *world) openGateways() error {
 	return nil
 }
 
-// command runs geomq as a person would, at a node that lives.
+// command runs geomq against a surviving node.
 func (w *world) command(ctx context.Context, args ...string) error {
 	cmd := exec.CommandContext(ctx, w.cfg.Program, args...)
 	cmd.Env = append(os.Environ(), "GEOMQ_ADMIN="+w.nodes[1].Admin)
@@ -108,7 +108,7 @@ func (w *world) command(ctx context.Context, args ...string) error {
 	return nil
 }
 
-// decided is what the second region knows to be decided about the first one.
+// decided returns the first region's state as known to the second.
 func (w *world) decided(ctx context.Context) (s states.Standing, err error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, w.nodes[1].Admin+"/api/v1/regions", nil)
 	if err != nil {
@@ -133,7 +133,7 @@ func (w *world) decided(ctx context.Context) (s states.Standing, err error) {
 	return s, fmt.Errorf("%s is not listed", w.cfg.Regions[0])
 }
 
-// close ends all processes and removes what they wrote.
+// close kills all processes and removes their data.
 func (w *world) close() error {
 	for _, n := range w.nodes {
 		if n.Process != nil {

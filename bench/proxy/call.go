@@ -9,27 +9,24 @@ import (
 	"time"
 )
 
-// maxUnderWay is how many reads of one direction may be on their way; then the
-// sender has to wait, as behind a full window.
+// maxInFlight limits buffered reads per direction. Beyond it the sender blocks, as with a full TCP window.
 const maxUnderWay = 1024
 
-// call is one connection through a Proxy: two of TCP.
+// session is one proxied connection: a pair of TCP connections.
 type call struct {
 	proxy *Proxy
-	path  *Path // counts what passes, or is nil
-	// conns are the near and the far one: direction d leads from conns[d] to the
-	// other.
+	path  *Path // counts bytes, or nil
+	// conns are the client and target connections. Direction d reads from conns[d].
 	conns [2]*net.TCPConn
-	// lost tells for each direction whether bytes are missing in it: then nothing
-	// that comes later can arrive, and the end of the stream neither.
+	// lost is set for a direction that has dropped bytes. Nothing later can arrive, including EOF.
 	lost  [2]atomic.Bool
 	ended chan struct{}
 	once  sync.Once
-	// tape keeps what was sent, or is nil.
+	// tape records the traffic, or is nil.
 	tape *Tape
 }
 
-// chunk is what one read brought and when it arrives.
+// chunk is the data of one read and its delivery time.
 type chunk struct {
 	buffer *buffer
 	size   int
@@ -38,10 +35,10 @@ type chunk struct {
 
 type buffer [64 << 10]byte
 
-// buffers are used again, since a benchmark's proxy takes its time from what is measured.
+// buffers are pooled, because the proxy shares CPU with the benchmark.
 var buffers = sync.Pool{New: func() any { return new(buffer) }}
 
-// run passes bytes until both directions have ended, then closes.
+// run proxies until both directions have ended, then closes.
 func (c *call) run() {
 	var both sync.WaitGroup
 	for _, d := range []Direction{Upward, Downward} {
@@ -53,20 +50,19 @@ func (c *call) run() {
 	c.end()
 }
 
-// reset ends both connections by a RST.
+// reset closes both connections with a RST.
 func (c *call) reset() {
 	for _, conn := range c.conns {
-		_ = conn.SetLinger(0) // fails only on a connection that is gone
+		_ = conn.SetLinger(0) // fails only if already closed
 	}
 	c.end()
 }
 
-// forget ends one connection by a RST and leaves the other one silent until its
-// own end closes it.
+// forget resets one connection and leaves the other half-open.
 func (c *call) forget(end int) {
 	c.lost[Upward].Store(true)
 	c.lost[Downward].Store(true)
-	_ = c.conns[end].SetLinger(0) // fails only on a connection that is gone
+	_ = c.conns[end].SetLinger(0) // fails only if already closed
 	c.conns[end].Close()
 }
 
@@ -79,7 +75,7 @@ func (c *call) end() {
 	})
 }
 
-// take reads what one side sends and puts it on its way.
+// receive reads from one side and queues the data.
 func (c *call) take(d Direction, way chan<- chunk) {
 	defer close(way)
 	for {
@@ -100,19 +96,19 @@ func (c *call) take(d Direction, way chan<- chunk) {
 		}
 		if err != nil {
 			if !errors.Is(err, io.EOF) && !c.lost[d].Load() {
-				c.reset() // as the sender did
+				c.reset() // propagate the sender's reset
 			}
 			return
 		}
 	}
 }
 
-// deliver writes what is due to the other side, and then the stream's end.
+// deliver writes queued data to the other side when it is due, and then EOF.
 func (c *call) deliver(d Direction, way <-chan chunk) {
 	to := c.conns[1-d]
 	for next := range way {
 		if !c.wait(time.Until(next.due)) {
-			continue // the call has ended; take closes the way
+			continue // the session has ended; receive closes the queue
 		}
 		if c.lost[d].Load() {
 			continue
@@ -123,12 +119,11 @@ func (c *call) deliver(d Direction, way <-chan chunk) {
 		buffers.Put(next.buffer)
 	}
 	if !c.lost[d].Load() {
-		_ = to.CloseWrite() // fails only on a connection that is gone
+		_ = to.CloseWrite() // fails only if already closed
 	}
 }
 
-// stop ends the call because the receiver is gone, unless the sender can't be
-// told.
+// stop resets the session after the receiver is gone, unless the reverse direction is dropping packets.
 func (c *call) stop(d Direction) {
 	if c.lost[1-d].Load() {
 		c.lost[d].Store(true)
@@ -137,7 +132,7 @@ func (c *call) stop(d Direction) {
 	c.reset()
 }
 
-// write writes data in the slices and at the rate of the day.
+// write writes data with the current slice size and rate limit.
 func (c *call) write(to *net.TCPConn, data []byte) error {
 	for len(data) > 0 {
 		w := c.proxy.now()
@@ -159,7 +154,7 @@ func (c *call) write(to *net.TCPConn, data []byte) error {
 	return nil
 }
 
-// wait waits for d and tells whether the call goes on.
+// wait sleeps for d and reports whether the session is still open.
 func (c *call) wait(d time.Duration) bool {
 	if d <= 0 {
 		return true

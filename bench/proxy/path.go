@@ -5,16 +5,15 @@ import (
 	"time"
 )
 
-// Path is what the connections have in common that were taken between one call
-// of Open and the next.
+// Path has the statistics of the connections accepted between two calls to Open.
 type Path struct {
 	bytes atomic.Uint64
 	at    time.Time     // written before used is closed
 	used  chan struct{} // closed under the proxy's lock
 }
 
-// Open begins a new Path of the given round trip. Connections that exist are still
-// counted on theirs. Connecting is not delayed.
+// Open starts a new Path with the given round-trip time. Existing connections still count toward their old Path.
+// Connecting is not delayed.
 func (p *Proxy) Open(roundTrip time.Duration) *Path {
 	p.change(func(w *weather) { w.delay, w.ready = roundTrip/2, true })
 	p.mu.Lock()
@@ -23,7 +22,7 @@ func (p *Proxy) Open(roundTrip time.Duration) *Path {
 	return p.path
 }
 
-// took returns the path of a connection that has just been taken.
+// accepted returns the Path for a newly accepted connection.
 func (p *Proxy) took() *Path {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -40,10 +39,10 @@ func (p *Path) count(n int) {
 	}
 }
 
-// Used is closed when the first connection has been taken.
+// Used returns a channel that is closed when the first connection is accepted.
 func (p *Path) Used() <-chan struct{} { return p.used }
 
-// Began is when the first connection was taken; zero before Used is closed.
+// Began returns when the first connection was accepted, or zero.
 func (p *Path) Began() time.Time {
 	select {
 	case <-p.used:
@@ -53,5 +52,5 @@ func (p *Path) Began() time.Time {
 	}
 }
 
-// Bytes is how many bytes have come in so far, both directions together.
+// Bytes returns the bytes received in both directions.
 func (p *Path) Bytes() uint64 { return p.bytes.Load() }

@@ -10,7 +10,7 @@ import (
 	"geomq/geo/ports"
 )
 
-// Proxy takes connections on loopback and passes them on to a target.
+// Proxy accepts connections on loopback and forwards them to a target.
 type Proxy struct {
 	listener net.Listener
 	target   string
@@ -18,39 +18,39 @@ type Proxy struct {
 	closed   chan struct{}
 	closing  sync.Once
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	weather weather
 	calls   map[*call]struct{}
 	tapes   *[]*Tape // of the connections since Capture, or nil
 	path    *Path    // of the connections since Open, or nil
 }
 
-// weather is what a Proxy does to the bytes that pass.
+// conditions are the simulated network conditions.
 type weather struct {
 	reset bool
 	lose  [2]bool       // by direction
 	delay time.Duration // in each direction
 	ready bool          // connecting is not delayed
-	slice int           // most bytes per write; 0 sets no limit
-	rate  int           // bytes per second in each direction; 0 sets no limit
+	slice int           // maximum bytes per write; 0 is unlimited
+	rate  int           // bytes per second in each direction; 0 is unlimited
 }
 
-// Direction is that in which bytes pass a Proxy.
+// Direction is a direction of traffic through a Proxy.
 type Direction int
 
 // The directions.
 const (
-	Upward   Direction = iota // from who connected to the target
-	Downward                  // back
+	Upward   Direction = iota // from the client to the target
+	Downward                  // from the target to the client
 )
 
-// The ends of a call: direction d leads from end d to the other one.
+// Indexes into session.conns.
 const (
 	nearEnd = int(Upward)
 	farEnd  = int(Downward)
 )
 
-// Listen opens a proxy in front of target, host:port, which need not listen yet.
+// Listen starts a proxy for target, a host:port that need not be listening yet.
 func Listen(target string) (*Proxy, error) {
 	var address string
 	if err := ports.Addresses(&address); err != nil {
@@ -65,10 +65,10 @@ func Listen(target string) (*Proxy, error) {
 	return p, nil
 }
 
-// Addr is where the proxy listens, host and port.
+// Addr returns the proxy's host:port.
 func (p *Proxy) Addr() string { return p.listener.Addr().String() }
 
-// Reset ends all connections by a RST and goes on doing so until Heal.
+// Reset resets all existing and new connections until Heal.
 func (p *Proxy) Reset() {
 	p.change(func(w *weather) { w.reset = true })
 	for _, c := range p.open() {
@@ -76,9 +76,8 @@ func (p *Proxy) Reset() {
 	}
 }
 
-// HalfOpen ends every connection by a RST towards who opened it, or towards the
-// target, and leaves the other end open and silent. It is done at once: who
-// connects then is served.
+// HalfOpen resets the client side of every connection, or the target side, and leaves the other side open. New
+// connections are not affected.
 func (p *Proxy) HalfOpen(towardsTarget bool) {
 	end := nearEnd
 	if towardsTarget {
@@ -89,7 +88,7 @@ func (p *Proxy) HalfOpen(towardsTarget bool) {
 	}
 }
 
-// Lose swallows all bytes in the given directions until Heal.
+// Lose drops all bytes in the given directions until Heal.
 func (p *Proxy) Lose(directions ...Direction) {
 	p.change(func(w *weather) {
 		for _, d := range directions {
@@ -103,19 +102,18 @@ func (p *Proxy) Lose(directions ...Direction) {
 	}
 }
 
-// Delay lets each byte arrive that much later, in both directions.
+// Delay sets the one-way latency in both directions.
 func (p *Proxy) Delay(d time.Duration) {
 	p.change(func(w *weather) { w.delay, w.ready = d, false })
 }
 
-// Slice cuts the stream into writes of at most n bytes; 0 ends that.
+// Slice splits the stream into writes of at most n bytes. Zero disables it.
 func (p *Proxy) Slice(n int) { p.change(func(w *weather) { w.slice = n }) }
 
-// Rate passes at most n bytes per second in each direction; 0 ends that.
+// Rate limits each direction to n bytes per second. Zero disables it.
 func (p *Proxy) Rate(n int) { p.change(func(w *weather) { w.rate = n }) }
 
-// Heal ends a Reset and every loss. Connections that lost bytes stay as they
-// are: nobody tells their ends.
+// Heal undoes Reset and Lose. Connections that lost bytes stay black-holed.
 func (p *Proxy) Heal() {
 	p.change(func(w *weather) { w.reset, w.lose = false, [2]bool{} })
 }
@@ -153,10 +151,10 @@ func (p *Proxy) accept() {
 	}
 }
 
-// serve takes one connection to its end.
+// serve proxies one connection until it ends.
 func (p *Proxy) serve(near *net.TCPConn, path *Path) {
 	if !p.connects() {
-		_ = near.SetLinger(0) // what the peer gets is a RST
+		_ = near.SetLinger(0) // send a RST
 		near.Close()
 		return
 	}
@@ -178,7 +176,7 @@ func (p *Proxy) serve(near *net.TCPConn, path *Path) {
 	delete(p.calls, c)
 }
 
-// add takes note of c unless the path was cut in the meantime.
+// add registers c. It returns false if the proxy was reset or closed meanwhile.
 func (p *Proxy) add(c *call) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -198,9 +196,8 @@ func (p *Proxy) add(c *call) bool {
 	return !p.weather.reset
 }
 
-// connects waits as the handshake of TCP would and tells whether it succeeds:
-// what is lost is sent again after 1, 3 and 7 seconds, and three one-way delays
-// pass until the far side may speak.
+// connects simulates the TCP handshake and reports whether it succeeds. Lost packets are retransmitted after 1, 3 and 7
+// seconds, and the target can send after three one-way delays.
 func (p *Proxy) connects() bool {
 	for again := time.Second; ; again *= 2 {
 		w := p.now()
@@ -215,7 +212,7 @@ func (p *Proxy) connects() bool {
 	}
 }
 
-// sleep waits for d and tells whether the proxy is still open.
+// sleep waits for d and reports whether the proxy is still open.
 func (p *Proxy) sleep(d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -227,8 +224,7 @@ func (p *Proxy) sleep(d time.Duration) bool {
 	}
 }
 
-// Close ends all connections at once and waits for them. Calling it again does
-// nothing.
+// Close resets all connections and waits for them. It is idempotent.
 func (p *Proxy) Close() error {
 	p.closing.Do(func() {
 		p.mu.Lock()

@@ -55,7 +55,7 @@ func dial(t *testing.T, p *Proxy) net.Conn {
 	return conn
 }
 
-// ask sends text and returns what comes back of it within patience.
+// roundTripText sends text and returns what is echoed within timeout.
 func ask(conn net.Conn, text string, patience time.Duration) (string, error) {
 	if err := conn.SetDeadline(time.Now().Add(patience)); err != nil {
 		return "", err
@@ -96,7 +96,7 @@ func TestAResetTellsBothOldAndNewConnections(t *testing.T) {
 	_, err := ask(conn, "hello", 10*time.Second)
 	told(err)
 	fresh, err := net.Dial("tcp", p.Addr())
-	if err == nil { // else it was told sooner
+	if err == nil { // otherwise the dial was reset
 		defer fresh.Close()
 		_, err = ask(fresh, "hello", 10*time.Second)
 	}
@@ -122,7 +122,7 @@ func TestABlackHoleTellsNobodyEvenAfterTheHeal(t *testing.T) {
 	}
 	late := make([]byte, len("anybody?"))
 	if _, err := io.ReadFull(during, late); err != nil || string(late) != "anybody?" {
-		t.Errorf("who connected in the hole and waited was not connected after the heal: %q, %v", late, err)
+		t.Errorf("a connection attempted during the outage did not complete after Heal: %q, %v", late, err)
 	}
 }
 
@@ -189,7 +189,7 @@ func TestHalfOpenConnectionsHearNothingMore(t *testing.T) {
 			told, silent = silent, told
 		}
 		if _, err := ask(told, "hello", 10*time.Second); !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
-			t.Errorf("the end that was forgotten got %v, not a reset", err)
+			t.Errorf("the reset side got %v, want a reset", err)
 		}
 		mustBeSilent(t, silent)
 		meet()
@@ -231,7 +231,7 @@ func TestTheEndOfAStreamPasses(t *testing.T) {
 	}
 }
 
-// TestALongPathIsNoNarrowOne: everything under way waits at the same time.
+// Latency must not limit bandwidth.
 func TestALongPathIsNoNarrowOne(t *testing.T) {
 	const size, roundTrip, bound = 8 << 20, 50 * time.Millisecond, 10 * time.Second
 	p := listen(t, echo(t))
@@ -241,7 +241,7 @@ func TestALongPathIsNoNarrowOne(t *testing.T) {
 	_, _ = rand.NewChaCha8([32]byte{1}).Read(sent) // never fails
 	began := time.Now()
 	go func() {
-		_, _ = conn.Write(sent) // what is missing shows below
+		_, _ = conn.Write(sent) // an error shows as missing data below
 		_ = conn.(*net.TCPConn).CloseWrite()
 	}()
 	got, err := io.ReadAll(conn)

@@ -6,8 +6,7 @@ import (
 	"sync"
 )
 
-// Tape is what one connection through a Proxy carried, as somebody on the path
-// could have recorded it. It is safe for concurrent use.
+// Tape is a capture of one connection's traffic. It is safe for concurrent use.
 type Tape struct {
 	mu   sync.Mutex
 	sent [2]bytes.Buffer // by direction
@@ -22,10 +21,10 @@ func (t *Tape) keep(d Direction, data []byte) {
 	t.sent[d].Write(data)
 }
 
-// Up is what the one who connected has sent so far, Down what came back.
+// Up returns the bytes that the client has sent.
 func (t *Tape) Up() []byte { return t.copy(Upward) }
 
-// Down is what the one who connected has been sent so far.
+// Down returns the bytes sent to the client.
 func (t *Tape) Down() []byte { return t.copy(Downward) }
 
 func (t *Tape) copy(d Direction) []byte {
@@ -34,8 +33,7 @@ func (t *Tape) copy(d Direction) []byte {
 	return bytes.Clone(t.sent[d].Bytes())
 }
 
-// Capture keeps what all connections from now on carry. The function that it
-// returns ends that, and gives one Tape for each of them.
+// Capture records all new connections. The returned function stops recording and returns one Tape per connection.
 func (p *Proxy) Capture() (end func() []*Tape) {
 	tapes := new([]*Tape)
 	p.mu.Lock()

@@ -8,9 +8,9 @@ import (
 	"geomq/broker/datafolder"
 )
 
-// Accounts is the part of the server's configuration that keeps clients and links apart: what
-// travels between regions is neither seen by clients nor can its users touch a stream. Teams have accounts of
-// these names, and geomq is in each as a user of the same name. Leaf nodes without credentials are let in as Client.
+// Accounts returns the accounts section of the server configuration. It isolates clients from links: clients cannot see
+// inter-region traffic, and link users cannot access streams. Each team gets an account of its name, in which geomq is
+// a user of the same name. Leaf nodes without credentials connect as Client.
 func Accounts(secret []byte, domain string, teams []string) string {
 	user := func(name string) string {
 		return fmt.Sprintf("{user: %q, password: %q}", name, Password(secret, name))
@@ -36,7 +36,7 @@ func Accounts(secret []byte, domain string, teams []string) string {
 	return b.String()
 }
 
-// Quoted is a list in the server's configuration.
+// Quoted formats texts as a list in server configuration syntax.
 func Quoted(texts []string) string {
 	each := make([]string, len(texts))
 	for i, text := range texts {

@@ -1,9 +1,9 @@
-// Package access says who may do what at a broker: its accounts, users and passwords, what clients may
-// not publish and hear, and what they are told of streams.
+// Package access defines a broker's access control: accounts, users, passwords, the subjects that are denied to
+// clients, and the redaction of stream info.
 //
 //	config += access.Accounts(secret, region, teams)
-//	answer = infos.For(endpoint, answer) // what clients may know of it
+//	response = infos.For(endpoint, response) // redacted for clients
 //
-// Everything follows from the deployment's secret. A stream of geomq's own is written at a subject with a Token,
-// which nothing that clients can read or listen to names; Infos leaves it out of what it tells.
+// All credentials are derived from the deployment's secret. An internal stream is written at a subject that contains a
+// Token. Nothing that clients can read or subscribe to reveals it, and Infos redacts it from responses.
 package access

@@ -17,24 +17,23 @@ import (
 	"geomq/geo/group"
 )
 
-// Ordinary clients ask for stream infos all the time, and a stream info names the subjects that the
-// stream captures: for a replica, the subject at which it can be written. So clients get these answers
-// from the agents, with the tokens left out.
+// A stream info lists the stream's subjects, which for a replica include the subject at which it can be written. The
+// agents therefore answer clients' stream info requests, with the tokens redacted.
 
-// publicAPI is where the agents serve clients. Permissions are checked behind a mapping, so clients
-// can't publish there by themselves.
+// publicAPI is the prefix at which the agents serve clients. Permissions are checked after mapping, so clients cannot
+// publish to it directly.
 const publicAPI = "GEOMQ.API."
 
-// ConfirmSubject is where clients' requests to confirm.Subject arrive, followed by a
-// stream's name. Whoever answers them does so by Conn.
+// ConfirmSubject, followed by a stream name, receives client requests to confirm.Subject. Responders must reply on
+// Conn.
 const (
 	ConfirmSubject = publicAPI + "CONFIRM."
-	// FetchSubject is where requests for entries with a condition arrive, followed by a group's name.
+	// FetchSubject, followed by a group name, receives filtered fetch requests.
 	FetchSubject = publicAPI + "FETCH."
 )
 
-// appMappings are pairs of the subject that is published to and the one meant. They
-// are few because the server tries each of them for every message that comes in.
+// appMappings returns the subject mappings of account APP as (source, destination) pairs. Keep the list short: the
+// server tries each mapping for every incoming message.
 func appMappings() [][2]string {
 	return [][2]string{
 		{jsapi.RawPrefix + ">", jsapi.Prefix + ">"},
@@ -44,26 +43,26 @@ func appMappings() [][2]string {
 	}
 }
 
-// tokens are Tokens as they stand in captured subjects.
+// tokens matches Tokens in stream subjects.
 var tokens = regexp.MustCompile(`(geomq\.(?:r|seal|j|q)|GEOMQ\.Q)\.[0-9a-f]{32}`)
 
 func withoutTokens(answer []byte) []byte {
 	return tokens.ReplaceAll(answer, []byte("$1.hidden"))
 }
 
-// Infos makes of JetStream's answers about streams what clients may know.
+// Infos rewrites JetStream's stream info responses for clients.
 type Infos struct {
 	about atomic.Pointer[func(stream string) map[string]string]
 }
 
-// Tells is whether an endpoint is one of those that tell of streams.
+// IsInfoEndpoint reports whether endpoint returns stream info.
 func Tells(endpoint string) bool {
 	return endpoint == "STREAM.LIST" || strings.HasPrefix(endpoint, infoEndpoint)
 }
 
 const infoEndpoint = "STREAM.INFO."
 
-// For is what a client gets of an endpoint's answer.
+// For returns the response of endpoint as clients may see it.
 func (i *Infos) For(endpoint string, answer []byte) []byte {
 	answer = withAnEnd(withoutMirrors(withoutTokens(answer)))
 	if about := i.about.Load(); about != nil {
@@ -72,8 +71,8 @@ func (i *Infos) For(endpoint string, answer []byte) []byte {
 	return answer
 }
 
-// withAnEnd takes streams for which nobody answers out of the total of a list's last page. Clients ask until they have
-// counted that many: for ever, while a broker stands still that keeps the last one.
+// withReachableTotal excludes unresponsive streams from the total on the last page of a list. Clients request pages
+// until they reach the total, so they would loop forever while the broker that hosts the last stream is stalled.
 func withAnEnd(answer []byte) []byte {
 	var page struct {
 		server.ApiPaged
@@ -85,12 +84,12 @@ func withAnEnd(answer []byte) []byte {
 		return answer
 	}
 	list["total"] = strconv.AppendInt(nil, int64(page.Offset+len(page.Streams)), 10)
-	answer, _ = json.Marshal(list) // it was JSON: can't fail
+	answer, _ = json.Marshal(list) // cannot fail: it was parsed from JSON
 	return answer
 }
 
-// withoutMirrors leaves out that a bucket which all regions have mirrors its log: clients would put into a
-// bucket of the log's name.
+// withoutMirrors hides that a multi-region bucket mirrors its log. Otherwise clients would send puts to a bucket named
+// after the log.
 func withoutMirrors(answer []byte) []byte {
 	var info, config map[string]json.RawMessage
 	if !bytes.Contains(answer, []byte(jsapi.MetaBucket)) || json.Unmarshal(answer, &info) != nil {
@@ -101,7 +100,7 @@ func withoutMirrors(answer []byte) []byte {
 		for i := range streams {
 			streams[i] = withoutMirrors(streams[i])
 		}
-		info["streams"], _ = json.Marshal(streams) // here and below, what was JSON: can't fail
+		info["streams"], _ = json.Marshal(streams) // cannot fail, here and below: it was parsed from JSON
 	} else if json.Unmarshal(info["config"], &config) == nil {
 		delete(info, "mirror")
 		delete(config, "mirror")
@@ -111,20 +110,19 @@ func withoutMirrors(answer []byte) []byte {
 	return answer
 }
 
-// About has clients that ask for a stream's info find in its metadata what of says of the
-// stream by then; nothing is added where that is nothing.
+// SetMetadataFunc sets a function whose result is added to the metadata in each stream info response.
 func (i *Infos) About(of func(stream string) map[string]string) { i.about.Store(&of) }
 
-// withMore is a stream's info with more metadata.
+// withMetadata adds metadata to a stream info response.
 func withMore(answer []byte, more map[string]string) []byte {
 	var info, config map[string]json.RawMessage
 	metadata := map[string]string{}
 	if len(more) == 0 || json.Unmarshal(answer, &info) != nil || json.Unmarshal(info["config"], &config) != nil {
-		return answer // an error's
+		return answer // an error response
 	}
-	_ = json.Unmarshal(config["metadata"], &metadata) // there may be none
+	_ = json.Unmarshal(config["metadata"], &metadata) // may be absent
 	maps.Copy(metadata, more)
-	config["metadata"], _ = json.Marshal(metadata) // strings and what was JSON: can't fail
+	config["metadata"], _ = json.Marshal(metadata) // cannot fail: only strings and parsed JSON
 	info["config"], _ = json.Marshal(config)
 	answer, _ = json.Marshal(info)
 	return answer

@@ -7,14 +7,14 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// page is one of NATS's own monitoring, with the questions that may be put to it: none that lists
-// subscriptions or the configurations of streams, which name Tokens.
+// page is a NATS monitoring endpoint and its allowed query parameters. Parameters that list subscriptions or stream
+// configurations are not allowed, because those contain Tokens.
 type page struct {
 	serve func(*server.Server, http.ResponseWriter, *http.Request)
 	may   []string
 }
 
-// Monitoring answers as the monitoring port of the server that runs would, but for what nobody is to know.
+// Monitoring serves the monitoring endpoints of the running server, with secrets redacted.
 func Monitoring(running func() *server.Server) http.Handler {
 	// Not at package level: the linker would keep the whole server in programs that start none.
 	pages := map[string]page{
@@ -42,7 +42,7 @@ func Monitoring(running func() *server.Server) http.Handler {
 	return mux
 }
 
-// discreet leaves Tokens out of answers, each of which is written at once.
+// redactingWriter removes Tokens from responses. It relies on each response being written in one call.
 type discreet struct{ http.ResponseWriter }
 
 // Write implements io.Writer.

@@ -6,31 +6,28 @@ import (
 	"geomq/broker/members"
 )
 
-// Clients without credentials may publish and subscribe everywhere, read every
-// stream and have consumers. What they may not do is below: write into streams
-// of ours, move a group's consumer, or listen to our own requests, which name subjects
-// that must stay unknown.
+// Clients without credentials may publish and subscribe to any subject, read every stream and create consumers. They
+// may not write to internal streams, reset a group's consumer, or subscribe to geomq's own requests, which contain
+// secret subjects.
 
-// resetsConsumers is an endpoint that each consumer serves itself, in account APP. A
-// group's position is every region's, so that it is reset by an order to geomq.
+// resetsConsumers is an endpoint that each consumer serves itself, in account APP. A group's position is shared by all
+// regions, so it must be reset through geomq.
 const resetsConsumers = "CONSUMER.RESET.>"
 
-// Permissions alone don't keep clients from these endpoints. JetStream publishes
-// stored messages and its answers to whatever reply subject a request names, as
-// itself and without asking for anybody's permissions: a client that asks for a
-// message with the reply $JS.API.STREAM.PURGE.ORDERS@us-east would purge the
-// log. Every request of account APP reaches the endpoints through the system
-// account, whose mappings lead some to JudgedAPI; ours come in there under another
-// subject, as the system user on APP's behalf.
+// Permissions alone cannot protect these endpoints. JetStream publishes stored messages and responses to any reply
+// subject without a permission check, so a client that requests a message with the reply subject
+// $JS.API.STREAM.PURGE.ORDERS@us-east would purge the log. All requests of account APP reach the endpoints through the
+// system account, whose mappings redirect some of them to InterceptAPI. geomq sends its own requests under a different
+// subject, as the system user on behalf of APP.
 
-// JudgedAPI is where requests for jsapi.Judged end. Package own answers them there.
+// InterceptAPI is the prefix to which requests for jsapi.Intercepted are redirected. Package own serves them.
 const JudgedAPI = "geomq.judged."
 
-// TeamsAPI is where all requests of teams' accounts end but those for entries. Package teams answers them there.
+// TeamsAPI is the prefix to which all requests of team accounts are redirected, except those that fetch messages.
+// Package teams serves them.
 const TeamsAPI = "geomq.teams."
 
-// systemMappings are the system account's, as pairs of the subject that is
-// published to and the one meant.
+// systemMappings returns the subject mappings of the system account as (source, destination) pairs.
 func systemMappings() [][2]string {
 	mappings := [][2]string{{jsapi.RawPrefix + ">", jsapi.Prefix + ">"}}
 	for _, endpoint := range jsapi.Judged {
@@ -44,12 +41,12 @@ const ownSubjects = "geomq.>"
 
 func clientNeverPublishes() []string {
 	deny := []string{ownSubjects, "$JS.SNAPSHOT.>",
-		// They tell of subscriptions, and so of tokens (see infos.go).
+		// These list subscriptions, which contain tokens (see infos.go).
 		"$SYS.REQ.ACCOUNT.>", "$SYS.REQ.SERVER.>"}
 	return append(deny, jsapi.Prefix+resetsConsumers, "$JS.*.API."+resetsConsumers)
 }
 
-// clientNeverSubscribes leaves out the JetStream of other domains: those of leaf nodes are asked there.
+// clientNeverSubscribes does not cover other JetStream domains, because leaf nodes receive their API requests there.
 func clientNeverSubscribes(domain string) []string {
 	return []string{ownSubjects, publicAPI + ">", members.Subject + ">", gate.ShutSubject + ">", gate.QueueSubject + ">", "$JS.API.>", "$JS." + domain + ".API.>", "$JS.EVENT.ADVISORY.API", "$JS.SNAPSHOT.>"}
 }

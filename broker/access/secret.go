@@ -6,33 +6,31 @@ import (
 	"encoding/hex"
 )
 
-// SystemAccount is where all accounts' requests to JetStream come together.
+// SystemAccount receives the JetStream requests of all accounts.
 const SystemAccount = "SYS"
 
-// LinkAccount carries what travels between regions.
+// LinkAccount carries inter-region traffic.
 const LinkAccount = "LINK"
 
 // Users of the embedded server.
 const (
-	Agent  = "geomq"  // ourselves, in account APP with full rights
-	Client = "client" // everybody without credentials, in account APP
+	Agent  = "geomq"  // geomq itself, in account APP with full permissions
+	Client = "client" // all clients without credentials, in account APP
 	Link   = "link"   // sinks of other regions, in account LinkAccount
 	System = "sys"    // the system account
-	Route  = "route"  // the cluster's servers among each other
+	Route  = "route"  // routes between the servers of a cluster
 )
 
-// Password is what a user of a deployment with that secret connects with.
+// Password derives a user's password from the deployment's secret.
 func Password(secret []byte, user string) string { return Derive(secret, "password of "+user) }
 
-// Token makes the subjects at which a stream of ours is written
-// unknowable: JetStream publishes on a client's behalf without asking for its
-// permissions (to a request's reply subject, to a consumer's deliver subject),
-// so a subject that can be guessed can be written.
+// Token returns the secret part of the subjects at which an internal stream is written. JetStream publishes to reply
+// and deliver subjects without checking the client's permissions, so any subject that can be guessed can be written.
 func Token(secret []byte, stream string) string {
 	return Derive(secret, "ingest of "+stream)[:32]
 }
 
-// Derive is what a secret gives for a purpose, as 64 hexadecimal digits.
+// Derive derives a key for purpose from secret, as 64 hexadecimal digits.
 func Derive(secret []byte, purpose string) string {
 	mac := hmac.New(sha256.New, secret)
 	mac.Write([]byte("geomq 1: " + purpose))

@@ -9,8 +9,7 @@ import (
 	"geomq/geo"
 )
 
-// onAnswer is called on the connection's read goroutine with everything the
-// server says about batches, in its order.
+// onResponse handles the server's responses to batches, in order, on the connection's read goroutine.
 func (a *Appender) onAnswer(m *wire.Msg) {
 	if code, description := m.Status(); code == http.StatusServiceUnavailable {
 		a.fail(a.unheard(code, description))
@@ -22,7 +21,7 @@ func (a *Appender) onAnswer(m *wire.Msg) {
 	}
 	said, err := parseAnswer(m.Body)
 	switch {
-	case err != nil || said.Type == "ack": // nothing is applied by its word
+	case err != nil || said.Type == "ack": // a progress report applies nothing
 	case probed:
 		err = a.flush(^geo.Offset(0))
 	default:
@@ -46,8 +45,8 @@ func (a *Appender) onAnswer(m *wire.Msg) {
 	}
 }
 
-// announce tells of the newest applied offset. Acks are read on one goroutine, and who
-// writes without acks tells on another: no offset is told behind a later one.
+// announce passes the newest applied offset to OnApplied. Acks and direct writes call it from different goroutines, so
+// it drops offsets that are out of order.
 func (a *Appender) announce(applied geo.Offset) {
 	a.telling.Lock()
 	defer a.telling.Unlock()
@@ -57,11 +56,11 @@ func (a *Appender) announce(applied geo.Offset) {
 	}
 }
 
-// unheard is why nobody took what was published. A chained Appender's subject is
-// gone when another one was opened.
+// noResponders returns the error for a publish that had no responders. A chained Appender loses its subject when
+// another one is opened.
 func (a *Appender) unheard(code int, description string) error {
 	if a.transport == chained {
-		return fmt.Errorf("%w: another Appender took its subject over, or the stream is gone: %d %s", jsapi.ErrFenced, code, description)
+		return fmt.Errorf("%w: another Appender took over the subject, or the stream was deleted: %d %s", jsapi.ErrFenced, code, description)
 	}
-	return fmt.Errorf("%w: no server leads the stream: %d %s", jsapi.ErrRefused, code, description)
+	return fmt.Errorf("%w: the stream has no leader: %d %s", jsapi.ErrRefused, code, description)
 }

@@ -19,58 +19,52 @@ import (
 )
 
 const (
-	// ackPatience is how long an Appender waits for any sign of progress.
+	// ackTimeout is how long an Appender waits for any progress.
 	ackPatience = 5 * time.Second
-	// lingerFor is how long a batch stays open for entries that were promised.
-	// The server forgets a batch after 10 s.
+	// lingerDelay is how long a batch stays open for further entries. The server discards a batch after 10 s.
 	lingerFor = 20 * time.Millisecond
-	// beginPatience is how long an Appender may take from its first entry until
-	// it can send it: a server that opens many at once does so one by one.
+	// beginTimeout limits the setup before the first entry is sent. A server opens concurrent Appenders one at a time.
 	beginPatience = 60 * time.Second
 )
 
-// Log is what has to be known of a CommitLog to write it.
+// Log holds the dependencies for writing a CommitLog.
 type Log struct {
 	*ingest.Log
-	// Dial opens a connection for an Appender of its own.
+	// Dial opens a dedicated connection for an Appender.
 	Dial func(ctx context.Context, name string) (*wire.Conn, error)
-	// Server is the one that runs now, by whose own functions entries are written where they can
-	// be; nil has all go over connections.
+	// Server returns the running server, which is called directly where possible. If it returns nil, all entries are
+	// sent over a connection.
 	Server func() *server.Server
-	// Owner is the log's, the same for all its Appenders.
+	// Owner is shared by all Appenders of the log.
 	Owner *Owner
-	// Alone says that it is a replica of a single copy on a server that stands alone, FastIngest
-	// that its stream takes fast-ingest batches.
+	// Alone is set for a single-copy replica on a standalone server. FastIngest is set if the stream accepts
+	// fast-ingest batches.
 	Alone, FastIngest bool
-	// MaxMessage is how many bytes a message counts at most.
+	// MaxMessage is the maximum message size in bytes.
 	MaxMessage int
-	// Flusher brings entries to the disk together; nil where that is not the Appender's to do.
+	// Flusher returns the group-commit flusher, or nil if the Appender need not flush.
 	Flusher func() *private.Flusher
-	// RemoveFillers makes holes of the fillers that the log has.
+	// RemoveFillers purges the log's fillers, leaving holes.
 	RemoveFillers func(context.Context) error
-	// Plain tells whether all who read the log know the plain form of entries; nil: they do.
+	// Plain reports whether all readers of the log support the plain entry format. A nil function means that they do.
 	Plain func(empty bool) bool
 }
 
 // Config describes an Appender.
 type Config struct {
-	// Last is the replica's end: the first entry gets Last + 1.
+	// Last is the replica's last offset. The first entry gets Last + 1.
 	Last geo.Offset
-	// Window is how many bytes may be handed over and not applied; default 4 MiB,
-	// at least four of the server's largest messages.
+	// Window limits the bytes in flight. The default is 4 MiB, and the minimum is four times the maximum message size.
 	Window int
-	// OnApplied is told the newest applied offset, in order, from the goroutine
-	// that reads the acks or from that of an Append: it must not block, nor call
-	// the Appender.
+	// OnApplied is called with the newest applied offset, in order, from the ack reader's goroutine or from Append. It
+	// must not block or call the Appender.
 	OnApplied func(geo.Offset)
-	// Plain asks for the ack of every entry by itself, as is done for streams of
-	// several copies that take no fast-ingest batches.
+	// Plain requests an ack for every entry, as for replicated streams that do not accept fast-ingest batches.
 	Plain bool
 }
 
-// Appender writes a replica, or an origin behind its fence. Every entry carries the offset before it as a
-// fence, so nothing but the next offset ever enters, whatever is lost, repeated
-// or written by others.
+// Appender writes a replica or a fenced origin. Every entry carries the expected previous offset, so only the next
+// offset can be stored, even if entries are lost, duplicated or written by others.
 type Appender struct {
 	log    *Log
 	inbox  string
@@ -78,16 +72,16 @@ type Appender struct {
 	window int
 	tell   func(geo.Offset)
 
-	sending sync.Mutex // one Append or Settle sends at a time; guards what follows
-	conn    *wire.Conn // nil before the first entry; set under mu, too
-	ingest  string     // what stands in front of subjects
+	sending sync.Mutex // serializes Append and Settle; guards the fields below
+	conn    *wire.Conn // nil before the first entry; written with mu also held
+	ingest  string     // subject prefix
 	next    geo.Offset
-	through geo.Offset       // behind it, entries would be of another form than announced
-	open    *batch           // takes more entries; nil if the next entry starts one
-	opened  uint64           // batches so far
-	writer  *private.Writer  // once it has begun; nil where all goes over the connection
-	plain   bool             // entries are stored in the plain form
-	sync    *private.Flusher // set once, when it begins; nil where the server sees to that
+	through geo.Offset       // last offset for which the stored format was announced
+	open    *batch           // the batch being filled; nil if the next entry starts one
+	opened  uint64           // number of batches started
+	writer  *private.Writer  // set by begin; nil if entries are sent over the connection
+	plain   bool             // entries are stored in the plain format
+	sync    *private.Flusher // set once by begin; nil if the server flushes
 	subject []byte           // scratch
 	header  []byte
 	reply   []byte
@@ -95,19 +89,17 @@ type Appender struct {
 
 	underWay
 
-	telling sync.Mutex // held while OnApplied runs; guards told
+	telling sync.Mutex // held while OnApplied runs; guards notified
 	told    geo.Offset
 
 	watcher sync.WaitGroup
 	closing sync.Once
 }
 
-// Open opens an Appender of a replica, or for a fenced origin where
-// BeginRestore has announced what it is going to write. The log ends at
-// cfg.Last; a wrong Last is noticed with the first entry (jsapi.ErrFenced), and an
-// Appender of the same replica that is still open may end with that too. Fillers
-// that a crash has left in the log become the holes they were written for. Until
-// its first entry an Appender holds no connection.
+// Open opens an Appender for a replica, or for a fenced origin whose offsets BeginRestore has announced. The log must
+// end at cfg.Last. If it does not, the first entry fails with jsapi.ErrFenced. Another open Appender of the same
+// replica may also fail with that error. Open removes fillers left by a crash. The Appender connects only when it has
+// an entry to write.
 func Open(ctx context.Context, l *Log, cfg Config) (*Appender, error) {
 	through, err := l.writable(ctx, cfg.Last)
 	if err == nil {
@@ -121,16 +113,15 @@ func Open(ctx context.Context, l *Log, cfg Config) (*Appender, error) {
 	return a, nil
 }
 
-// begin connects and learns where to write. It waits for the first entry: most
-// links have nothing to write most of the time, and taking over a subject writes
-// to the disk. Needs sending.
+// begin connects and resolves the ingest subject. It is deferred until the first entry because most links are usually
+// idle, and taking over a subject writes to disk. The caller must hold a.sending.
 func (a *Appender) begin(ctx context.Context) error {
 	if err := a.Err(); a.conn != nil || err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, beginPatience)
 	defer cancel()
-	a.watcher.Go(func() { // Close does not wait for a server
+	a.watcher.Go(func() { // Close must not wait for the server
 		select {
 		case <-a.done:
 			cancel()
@@ -145,7 +136,7 @@ func (a *Appender) begin(ctx context.Context) error {
 		a.sync = a.log.Flusher()
 		_, err = conn.Subscribe(a.inbox+".>", a.onAnswer)
 	}
-	if err == nil && a.transport == proposed { // its entries don't come behind the subscription: an ack could be too early for it
+	if err == nil && a.transport == proposed { // proposals bypass the connection, so an ack could precede the subscription
 		err = conn.Ping(ctx)
 	}
 	if err == nil {
@@ -157,7 +148,7 @@ func (a *Appender) begin(ctx context.Context) error {
 	return err
 }
 
-// use makes conn the Appender's unless that has ended. Needs sending.
+// use adopts conn unless the Appender has failed. The caller must hold a.sending.
 func (a *Appender) use(conn *wire.Conn) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -172,8 +163,7 @@ func (a *Appender) use(conn *wire.Conn) error {
 	return nil
 }
 
-// findIngest learns where the Appender writes. A chain's end must be known before
-// it begins.
+// findIngest resolves the ingest subject. For the chained transport it also verifies the log's last offset.
 func (a *Appender) findIngest(ctx context.Context) (err error) {
 	a.log.Owner.take(a)
 	if a.writer = a.log.writer(); a.writer != nil && a.writer.Led() {
@@ -191,7 +181,7 @@ func (a *Appender) findIngest(ctx context.Context) (err error) {
 	return err
 }
 
-// writable is how far an Appender may write behind last.
+// writable returns the last offset that an Appender may write after last.
 func (l *Log) writable(ctx context.Context, last geo.Offset) (through geo.Offset, err error) {
 	if l.Replica {
 		return ^geo.Offset(0), nil
@@ -201,7 +191,7 @@ func (l *Log) writable(ctx context.Context, last geo.Offset) (through geo.Offset
 		return 0, err
 	}
 	if !streams.IsFenced(&info.Config) {
-		return 0, fmt.Errorf("%w: producers write an origin that isn't fenced", streams.ErrRole)
+		return 0, fmt.Errorf("%w: the origin is not fenced, so producers write it", streams.ErrRole)
 	}
 	escaped, err := streams.Escaped(&info.Config)
 	if err != nil {
@@ -228,7 +218,7 @@ func newAppender(l *Log, cfg Config) *Appender {
 		underWay: underWay{id: l.ID, transport: l.transport(cfg.Plain), applied: cfg.Last, done: make(chan struct{})},
 	}
 	a.changed.L = &a.mu
-	// Both timers are made here and only ever reset, so that nobody meets nil.
+	// Both timers are created here and only reset later, so they are never nil.
 	a.linger = time.AfterFunc(time.Hour, a.endLingering)
 	a.linger.Stop()
 	a.watchdog = time.AfterFunc(time.Hour, a.watch)
@@ -236,14 +226,13 @@ func newAppender(l *Log, cfg Config) *Appender {
 	return a
 }
 
-// Append hands entries over, which may be used again when it returns; it blocks
-// while the window is full, or until they are applied. Their offsets must follow each other and the last
-// one handed over, else nothing is sent (*SequenceError); nor is, of a fenced
-// origin, what was not announced (streams.ErrRole). more says that another
-// Append follows at once; without it the entries' acks are asked for now.
+// Append sends entries, which the caller may reuse after it returns. It blocks while the window is full or, for direct
+// writes, until the entries are applied. Nothing is sent if the offsets do not continue the previous ones consecutively
+// (*SequenceError) or, for a fenced origin, were not announced (streams.ErrRole). Set more if another Append follows
+// immediately; otherwise acks are requested now.
 //
-// Every other error ends the Appender, that of ctx included, and some entries
-// may have been written: resynchronise from Extent.
+// Any other error, including that of ctx, is fatal to the Appender. Some entries may have been written, so
+// resynchronise from Extent.
 func (a *Appender) Append(ctx context.Context, entries []entry.Entry, more bool) error {
 	a.sending.Lock()
 	defer a.sending.Unlock()
@@ -281,8 +270,8 @@ func (a *Appender) Append(ctx context.Context, entries []entry.Entry, more bool)
 	return nil
 }
 
-// Settle ends an open batch and waits until everything handed over is applied.
-// The error of ctx leaves the Appender alive, all others end it.
+// Settle ends the open batch and waits until all entries are applied. Any error other than that of ctx is fatal to the
+// Appender.
 func (a *Appender) Settle(ctx context.Context) error {
 	if err := a.endBatch(); err != nil {
 		return err
@@ -296,14 +285,14 @@ func (a *Appender) Settle(ctx context.Context) error {
 	return a.quiet(ctx)
 }
 
-// Close ends the Appender at once and waits; what is under way may or may not be
-// applied: Settle first. OnApplied isn't called after Close.
+// Close stops the Appender and waits for its goroutines. Entries in flight may or may not be applied, so call Settle
+// first. OnApplied is not called after Close.
 func (a *Appender) Close() error {
 	a.closing.Do(func() {
 		a.fail(jsapi.ErrClosed)
 		a.linger.Stop()
-		a.disconnect()   // who sends is freed
-		a.sending.Lock() // and who begins
+		a.disconnect()   // unblocks a sender
+		a.sending.Lock() // waits for begin
 		defer a.sending.Unlock()
 		a.watcher.Wait()
 		a.sync.End()

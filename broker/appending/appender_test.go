@@ -22,8 +22,7 @@ import (
 
 var orders = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
 
-// logOf is an empty replica on a plain server that takes messages of some size, written over
-// connections.
+// logOf returns an empty replica on a plain server, written over connections.
 func logOf(t *testing.T, maxPayload int32) *Log {
 	t.Helper()
 	s, err := server.NewServer(&server.Options{DontListen: true, NoLog: true, NoSigs: true, JetStream: true, StoreDir: t.TempDir(), MaxPayload: maxPayload})
@@ -86,7 +85,7 @@ func logOf(t *testing.T, maxPayload int32) *Log {
 	}
 }
 
-// opened is an Appender of the log behind last.
+// openAppender opens an Appender that is closed when the test ends.
 func opened(t *testing.T, l *Log, cfg Config) *Appender {
 	t.Helper()
 	a, err := Open(t.Context(), l, cfg)
@@ -104,7 +103,7 @@ func made(first, last geo.Offset) (entries []entry.Entry) {
 	return entries
 }
 
-// endsAt waits until the log does.
+// awaitEnd waits until the log ends at want.
 func endsAt(t *testing.T, l *Log, want geo.Offset) {
 	t.Helper()
 	for began := time.Now(); ; time.Sleep(time.Millisecond) {
@@ -118,7 +117,6 @@ func endsAt(t *testing.T, l *Log, want geo.Offset) {
 	}
 }
 
-// TestASecondWriterWithinABatch breaks the sequence in the middle of a batch.
 func TestASecondWriterWithinABatch(t *testing.T) {
 	l := logOf(t, 1<<20)
 	l.Alone = false
@@ -140,8 +138,6 @@ func TestASecondWriterWithinABatch(t *testing.T) {
 	endsAt(t, l, 12)
 }
 
-// TestAppendBlocksWhileItsWindowIsUnderWay hands over far more than the window
-// and looks how much is ever under way.
 func TestAppendBlocksWhileItsWindowIsUnderWay(t *testing.T) {
 	l := logOf(t, 32<<10)
 	a := opened(t, l, Config{Window: 1 << 19})
@@ -162,7 +158,7 @@ func TestAppendBlocksWhileItsWindowIsUnderWay(t *testing.T) {
 		t.Fatal(err)
 	}
 	if most > a.window || most == 0 {
-		t.Fatalf("%d bytes were under way in a window of %d", most, a.window)
+		t.Fatalf("%d bytes were in flight in a window of %d", most, a.window)
 	}
 }
 
@@ -178,8 +174,7 @@ func TestAppenderNoticesSilence(t *testing.T) {
 	}
 }
 
-// TestAnAckOfAnotherSequenceEndsTheAppender: offsets that drifted are worse than
-// a link that stands still.
+// A stalled link is better than diverging offsets.
 func TestAnAckOfAnotherSequenceEndsTheAppender(t *testing.T) {
 	for name, said := range map[string]answer{
 		"other sequence":  {Seq: 12, Count: 10},
@@ -195,8 +190,7 @@ func TestAnAckOfAnotherSequenceEndsTheAppender(t *testing.T) {
 	}
 }
 
-// TestALostAckIsMadeGoodByAProbe: a chain's first entry waits alone for its ack. If
-// that never comes the end is asked for, and the Appender goes on.
+// The first entry of a chain has its own ack. If that is lost, the Appender probes the end and continues.
 func TestALostAckIsMadeGoodByAProbe(t *testing.T) {
 	t.Parallel()
 	l := logOf(t, 1<<20)
@@ -224,7 +218,7 @@ func TestALostAckIsMadeGoodByAProbe(t *testing.T) {
 	endsAt(t, l, 300)
 }
 
-// TestAProbeFindsALostEntry cuts one entry out of a chain that is still open.
+// One entry is dropped from an open chain.
 func TestAProbeFindsALostEntry(t *testing.T) {
 	a := opened(t, logOf(t, 1<<20), Config{})
 	if err := a.Append(t.Context(), made(1, 10), true); err != nil {

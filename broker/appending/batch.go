@@ -19,30 +19,28 @@ const (
 	opAppend    = 1
 	opCommit    = 2 // stores the message and ends the batch
 	opCommitEnd = 3 // ends the batch without storing anything
-	opPing      = 4 // asks how far the batch is
+	opPing      = 4 // queries the batch's progress
 )
 
 const (
-	// batchShare is the part of the window after which a batch ends.
+	// A batch ends when it reaches 1/batchShare of the window.
 	batchShare = 4
-	// batchFlow asks for a sign of progress every 100 entries: a disk that takes
-	// milliseconds for each is slow, not silent.
+	// batchFlow requests a progress report every 100 entries, so that a slow disk does not cause a timeout.
 	batchFlow = ".100.fail."
 	batchEnd  = ".$FI"
 )
 
-// batch is what one ack is awaited for: a fast-ingest batch, a stretch of a
-// chain, or a single entry.
+// batch is the unit that one ack covers: a fast-ingest batch, a segment of a chain, or a single entry.
 type batch struct {
 	number      uint64
 	first, last geo.Offset
 	bytes       int
-	ended       bool // nothing is going to be added
+	ended       bool // no more entries will be added
 }
 
 func (b *batch) count() uint64 { return uint64(b.last-b.first) + 1 }
 
-// appendReply writes the reply subject of message sequence of the batch.
+// appendReply appends the reply subject for the batch's message with the given sequence.
 func appendReply(dst []byte, inbox, id string, number, sequence uint64, op int) []byte {
 	dst = append(dst, inbox...)
 	dst = append(dst, '.')
@@ -65,8 +63,8 @@ func appendPlainReply(dst []byte, inbox, id string, number uint64) []byte {
 	return strconv.AppendUint(dst, number, 10)
 }
 
-// batchNumber reads the batch from an ack's subject, and whether a probe asked
-// for it; rest is what stands behind the inbox.
+// batchNumber parses the batch number from an ack's subject and reports whether the ack is for a probe. rest is the
+// subject after the inbox.
 func batchNumber(rest []byte) (n uint64, probed, ok bool) {
 	rest, probed = bytes.CutSuffix(rest, []byte(probeToken))
 	token, _, _ := bytes.Cut(rest, []byte("."))
@@ -78,10 +76,9 @@ func batchNumber(rest []byte) (n uint64, probed, ok bool) {
 	return n, probed, ok
 }
 
-// answer is anything the server says about a batch.
+// response is a server response about a batch.
 type answer struct {
-	// Type is "ack" for progress, "gap" and "err" for what ends a batch, empty
-	// for the ack of a whole batch.
+	// Type is "ack" for progress, "gap" or "err" for a failed batch, and empty for the ack of a complete batch.
 	Type      string           `json:"type"`
 	Stream    string           `json:"stream"`
 	Seq       uint64           `json:"seq"`
@@ -90,15 +87,14 @@ type answer struct {
 	Error     *server.ApiError `json:"error"`
 }
 
-// parseAnswer reads an answer. Acks of single entries, of which there is one per
-// entry, are read by hand.
+// parseResponse decodes a response. Acks of single entries are frequent, so they bypass encoding/json.
 func parseAnswer(body []byte) (answer, error) {
 	if a, ok := parsePlainAck(body); ok {
 		return a, nil
 	}
 	var a answer
 	if err := json.Unmarshal(body, &a); err != nil {
-		return a, fmt.Errorf("%w: the server answered %q", jsapi.ErrRefused, jsapi.Shortened(body))
+		return a, fmt.Errorf("%w: unexpected response %q", jsapi.ErrRefused, jsapi.Shortened(body))
 	}
 	return a, nil
 }

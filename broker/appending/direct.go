@@ -17,30 +17,30 @@ import (
 	"geomq/geo/sleep"
 )
 
-// Owner says which Appender may write a stream without a connection. A subject can be
-// taken from an Appender on the server's side, the server's own functions can't.
+// Owner records which Appender may write a stream directly. The server can revoke an Appender's subject, but not its
+// direct calls.
 type Owner struct {
 	mu    sync.Mutex // held while the owner writes
 	owner *Appender
 }
 
-// Owners are those of a broker's logs.
+// Owners holds the Owner of each of a broker's logs.
 type Owners struct{ all sync.Map }
 
-// Of is the Owner of a log's stream, the same one each time.
+// Of returns the stream's Owner, creating it on first use.
 func (o *Owners) Of(stream string) *Owner {
 	owner, _ := o.all.LoadOrStore(stream, &Owner{})
 	return owner.(*Owner)
 }
 
-// take makes a the one who may write, once what the one before is writing is written.
+// take makes a the owner, after the previous owner's current write has finished.
 func (o *Owner) take(a *Appender) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.owner = a
 }
 
-// writer is the way into the log's stream without a connection, or nil where there is none.
+// writer returns a direct writer for the log's stream, or nil if none is available.
 func (l *Log) writer() *private.Writer {
 	s := l.Server()
 	if s == nil {
@@ -48,18 +48,18 @@ func (l *Log) writer() *private.Writer {
 	}
 	w, err := private.WriterOf(s, datafolder.AppAccount, l.ID.Stream())
 	if err != nil {
-		l.API.Log.Debug("a log is written over a connection", "log", l.ID.String(), "err", err)
+		l.API.Log.Debug("direct writes are unavailable; writing the log over a connection", "log", l.ID.String(), "err", err)
 		return nil
 	}
-	if l.Replica { // it has no limits that remove entries
+	if l.Replica { // a replica has no limits that remove entries
 		if err := w.Together(streams.Reserve); err != nil {
-			l.API.Log.Debug("a log's entries are written one by one", "log", l.ID.String(), "err", err)
+			l.API.Log.Debug("batched writes are unavailable; writing entries individually", "log", l.ID.String(), "err", err)
 		}
 	}
 	return w
 }
 
-// unwritten is what an Appender says of an error of the server's own functions.
+// writeError converts the error of a direct write.
 func (l *Log) unwritten(err error) error {
 	if end := new(private.EndError); errors.As(err, &end) {
 		return &jsapi.FencedError{Stream: l.ID.Stream(), Offset: end.Offset, Last: end.End}
@@ -67,7 +67,7 @@ func (l *Log) unwritten(err error) error {
 	return fmt.Errorf("%w: %w", jsapi.ErrRefused, err)
 }
 
-// appended is how the log's stream keeps what an Appender writes.
+// appended adapts an Appender to private.Form.
 type appended Appender
 
 // Stored implements private.Form.
@@ -75,8 +75,8 @@ func (a *appended) Stored(e *entry.Entry) (subject, header, body []byte) {
 	return (*Appender)(a).stored(e)
 }
 
-// TakenAt implements private.Form. A replica stores any under the subject behind the ingest
-// prefix, and leaves those as they are that don't have one.
+// TakenAt implements private.Form. A replica strips the ingest prefix from a subject, and stores subjects without one
+// unchanged.
 func (a *appended) TakenAt(subject []byte) string {
 	if !a.log.Replica || bytes.HasPrefix(subject, []byte(streams.IngestStart)) {
 		return a.ingest + string(subject)
@@ -84,9 +84,8 @@ func (a *appended) TakenAt(subject []byte) string {
 	return string(subject)
 }
 
-// leaveOut leaves out offsets, in front of which the log must end, with one record, however many
-// they are. It does nothing where another broker leads the stream, or the server is made
-// otherwise than expected. A log that ends elsewhere is a *jsapi.FencedError.
+// skipRange skips any number of offsets with a single record. The log must end just before r, or the error is a
+// *jsapi.FencedError. It does nothing if another broker leads the stream or the nats-server version is unsupported.
 func (l *Log) leaveOut(ctx context.Context, r geo.Range) (done bool, err error) {
 	s := l.Server()
 	if s == nil {
@@ -101,7 +100,7 @@ func (l *Log) leaveOut(ctx context.Context, r geo.Range) (done bool, err error) 
 	}
 	done, err = stream.Skip(r)
 	if errors.Is(err, private.ErrOther) {
-		l.API.Log.Debug("offsets are left out one by one", "log", l.ID.String(), "err", err)
+		l.API.Log.Debug("range skip is unavailable; skipping offsets individually", "log", l.ID.String(), "err", err)
 		return false, nil
 	}
 	if err != nil {
@@ -110,7 +109,7 @@ func (l *Log) leaveOut(ctx context.Context, r geo.Range) (done bool, err error) 
 	return done, nil
 }
 
-// leaveOutTogether has every broker that keeps the stream do so, and returns when this one has.
+// skipReplicated proposes the skip to all copies of the stream and waits until the local copy has applied it.
 func (l *Log) leaveOutTogether(ctx context.Context, w *private.Writer, r geo.Range) error {
 	leads, err := w.Skip(r)
 	if err != nil {

@@ -1,13 +1,13 @@
-// Package appending writes replicas of CommitLogs, and origins behind their fences.
+// Package appending writes CommitLog replicas and fenced origins.
 //
 //	a, err := appending.Open(ctx, log, appending.Config{Last: end})
-//	err = a.Append(ctx, entries, false)  // they get the offsets behind end
-//	err = a.Skip(ctx, through)           // leaves offsets empty
-//	err = a.Settle(ctx)                  // all of it is applied
+//	err = a.Append(ctx, entries, false) // stored at the offsets after end
+//	err = a.Skip(ctx, through) // leaves offsets empty
+//	err = a.Settle(ctx) // waits until everything is applied
 //
-// Nothing enters a log but its next offset. Where an Appender ends with an error, some of what was handed over may
-// have been written and some not, but there is neither a gap nor a double: ask the log where it ends, and open
-// another. An Appender blocks while its window is under way, and holds no more than that.
+// A log accepts only its next offset. If an Appender fails, some entries may have been written, but there are no gaps
+// or duplicates: query the log's last offset and open a new Appender. An Appender blocks while its window is full, and
+// buffers no more than that.
 //
-// An Appender's calls may come from any goroutine; OnApplied is called by one at a time and must not wait.
+// An Appender is safe for concurrent use. Calls of OnApplied are serialized and must not block.
 package appending

@@ -7,8 +7,8 @@ import (
 	"geomq/geo"
 )
 
-// ErrSequence goes to callers of Append whose entries don't follow the last
-// one (*SequenceError); nothing was sent and the Appender lives on.
+// ErrSequence is returned by Append, as a *SequenceError, if the offsets are not consecutive. Nothing was sent, and the
+// Appender remains usable.
 var ErrSequence = errors.New("entries are not consecutive")
 
 // SequenceError is ErrSequence with the offsets.

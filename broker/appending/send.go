@@ -10,7 +10,7 @@ import (
 	"geomq/geo/entry"
 )
 
-// send hands over one entry; last ends its batch. Needs sending.
+// send sends one entry, and ends its batch if last is set. The caller must hold a.sending.
 func (a *Appender) send(e *entry.Entry, last bool) error {
 	if a.transport == proposed {
 		return a.propose(e, last)
@@ -19,7 +19,7 @@ func (a *Appender) send(e *entry.Entry, last bool) error {
 	return a.store(e.Offset, wire.Pub{Subject: subject, Header: header, Body: body}, last)
 }
 
-// propose hands one entry to the brokers that keep the stream. Needs sending.
+// propose proposes one entry to the stream's Raft group. The caller must hold a.sending.
 func (a *Appender) propose(e *entry.Entry, last bool) error {
 	b, err := a.enter(e.Offset, e.Size(), last)
 	if err != nil {
@@ -36,7 +36,7 @@ func (a *Appender) propose(e *entry.Entry, last bool) error {
 	return nil
 }
 
-// store hands over what the stream is going to hold at an offset. Needs sending.
+// store publishes the stored form of the entry at offset. The caller must hold a.sending.
 func (a *Appender) store(offset geo.Offset, p wire.Pub, last bool) error {
 	p.Subject = append(a.subject[:len(a.ingest)], p.Subject...)
 	a.subject = p.Subject[:len(a.ingest)]
@@ -57,7 +57,7 @@ func (a *Appender) store(offset geo.Offset, p wire.Pub, last bool) error {
 	return a.conn.PublishParts(p)
 }
 
-// operation is what the newest entry of b is to the server.
+// operation returns the fast-ingest operation for the newest entry of b.
 func operation(b *batch) int {
 	switch {
 	case b.ended:
@@ -68,9 +68,8 @@ func operation(b *batch) int {
 	return opAppend
 }
 
-// enter waits for room in the window and counts an offset into a batch, which is
-// ended if it is full. An open batch is always far smaller than the window, so
-// waiting for the ended ones is enough. Needs sending.
+// enter waits for space in the window and adds offset to a batch, which it ends if full. An open batch is much smaller
+// than the window, so waiting for ended batches cannot deadlock. The caller must hold a.sending.
 func (a *Appender) enter(offset geo.Offset, size int, last bool) (*batch, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -99,7 +98,7 @@ func (a *Appender) enter(offset geo.Offset, size int, last bool) (*batch, error)
 	return b, nil
 }
 
-// endBatch asks for the ack of a batch that is still open.
+// endBatch ends the open batch and requests its ack.
 func (a *Appender) endBatch() error {
 	a.sending.Lock()
 	defer a.sending.Unlock()
@@ -126,14 +125,13 @@ func (a *Appender) endBatch() error {
 	return nil
 }
 
-// endLingering runs when the entries that were promised didn't come.
+// endLingering ends the open batch when the announced entries did not arrive.
 func (a *Appender) endLingering() {
-	// An error is the Appender's and kept there.
+	// The Appender records the error.
 	_ = a.endBatch()
 }
 
-// watch ends an Appender that waits in vain, and rests where nothing is under
-// way.
+// watch fails the Appender after ackTimeout without progress. The timer stops while nothing is in flight.
 func (a *Appender) watch() {
 	a.mu.Lock()
 	idle, silence := len(a.batches) == 0, time.Since(a.progress)
@@ -151,8 +149,8 @@ func (a *Appender) watch() {
 	}
 }
 
-// ping asks for the oldest batch. A leader that was elected meanwhile may not
-// know it, or have missed the end of it, and tells so only when asked.
+// ping queries the oldest batch. A newly elected leader may have missed the batch or its end, and reports that only on
+// request.
 func (a *Appender) ping() {
 	quiet := a.sending.TryLock()
 	if quiet {
@@ -160,7 +158,7 @@ func (a *Appender) ping() {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	// The ping must stand behind everything it asks for.
+	// The ping must be sent after all entries that it covers.
 	if (!quiet && !a.blocked) || len(a.batches) == 0 || !a.batches[0].ended {
 		return
 	}
@@ -170,14 +168,14 @@ func (a *Appender) ping() {
 		return
 	}
 	reply := appendReply(nil, a.inbox, a.token, b.number, b.count(), opPing)
-	// An error is the connection's end, which is noticed by itself.
+	// An error means that the connection is closed, which is detected elsewhere.
 	_ = a.conn.PublishParts(wire.Pub{Subject: []byte(a.ingest + "ping"), Reply: reply})
 }
 
-// probe asks where a chain ends, with an entry that can't enter: the refusal
-// names the stream's end behind everything that was sent before.
+// probe finds the end of a chain by sending an entry that must be rejected. The rejection reports the stream's last
+// offset after all earlier entries.
 func (a *Appender) probe(b *batch) error {
-	// Not in the scratch buffers: a blocked sender has begun to fill them.
+	// Avoid the scratch buffers, which a blocked sender may be using.
 	reply := append(appendPlainReply(nil, a.inbox, a.token, b.number), probeToken...)
 	return a.conn.PublishParts(wire.Pub{Subject: []byte(a.ingest + "probe"), Reply: reply, Header: impossibleHeader})
 }

@@ -11,25 +11,22 @@ import (
 	"geomq/geo"
 )
 
-// fillersAtOnce is how many fillers a log holds at most: each takes 95 bytes of
-// disk until it is purged. A purge that follows another in the same log may be
-// forgotten by a server that is killed, and the fillers come back, to be purged
-// again by whoever opens the log; so it is rather one purge than many.
+// maxFillers limits the fillers in a log. Each takes 95 bytes of disk until it is purged. The limit is high because a
+// killed server may lose a purge that follows another one in the same log. The fillers then reappear until the log is
+// next opened.
 const fillersAtOnce = 2_000_000
 
 // maxFilled limits the offsets that are skipped with fillers. Filling the gap after a restore would take hours.
 const maxFilled = 25 * fillersAtOnce
 
-// Skip makes holes of the offsets behind the last entry, up to through: it
-// settles what is under way, fills the offsets and removes the fillers. It
-// returns, and tells OnApplied, when the holes are made; nothing happens where
-// through is no later than the last entry. A crash on the way leaves a log that
-// ends somewhere before through, with fillers that the next Appender removes:
-// Skip again. What was skipped stays skipped if the server is killed, though
-// fillers may show again until the log is opened. After a power cut the log may end earlier than it did, as after
-// any write.
+// Skip turns the offsets after the last entry, up to through, into holes. It waits for entries in flight, writes
+// fillers and purges them, and then calls OnApplied. It does nothing if through is not after the last entry.
 //
-// No Append may run meanwhile. An error ends the Appender, as with Append.
+// After a crash during Skip, the log ends somewhere before through, with fillers that the next Appender removes; call
+// Skip again. A completed skip survives a killed server, although fillers may reappear until the log is opened. As with
+// any write, a power failure may truncate the log.
+//
+// Skip must not run concurrently with Append. An error is fatal to the Appender.
 func (a *Appender) Skip(ctx context.Context, through geo.Offset) error {
 	if err := a.Settle(ctx); err != nil {
 		return err
@@ -60,7 +57,7 @@ func (a *Appender) Skip(ctx context.Context, through geo.Offset) error {
 	return nil
 }
 
-// skipTo makes holes of a stretch that is short enough to be filled.
+// skipTo skips a range of at most maxFillers offsets.
 func (a *Appender) skipTo(ctx context.Context, through geo.Offset) error {
 	if err := a.sendFillers(ctx, through); err != nil {
 		return err
@@ -89,8 +86,7 @@ func (a *Appender) sendFillers(ctx context.Context, through geo.Offset) error {
 	return nil
 }
 
-// skipAtOnce makes holes of all offsets up to through at once, where that can be done.
-// Nothing may be under way.
+// skipDirect skips all offsets up to through with one record, if possible. No entries may be in flight.
 func (a *Appender) skipAtOnce(ctx context.Context, through geo.Offset) (done bool, err error) {
 	a.sending.Lock()
 	defer a.sending.Unlock()

@@ -6,32 +6,28 @@ import (
 	"geomq/broker/ingest"
 )
 
-// transport is how an Appender's entries go to the server.
+// transport is the method by which an Appender sends entries to the server.
 type transport int
 
 const (
-	// batched: fast-ingest batches (ADR-50), for streams of several copies, and
-	// for origins behind their fences.
+	// batched uses fast-ingest batches (ADR-50), for replicated streams and fenced origins.
 	batched transport = iota
-	// chained: ordinary publishes of which only the last of each stretch asks for
-	// an ack, for replicas of a server that stands alone. Each entry expects the
-	// one before, so behind one that is lost or refused nothing enters, and one
-	// ack proves all in front of it. That needs two things. The server must check
-	// the expectation where it stores; only a stream of a single copy does. And
-	// nobody else may write: an entry of somebody else's would take the place of
-	// one of ours, whose refusal nobody hears of, and the next of ours would fit
-	// behind it. So a chained Appender has a subject of its own (ingest.Log.TakeOver).
-	// Where it can, it takes the server's own functions instead of a connection (direct.go).
+	// chained uses ordinary publishes and requests an ack only for the last of each segment. It is for replicas on a
+	// standalone server. Each entry expects its predecessor, so nothing is stored after a lost or rejected entry, and
+	// one ack covers all earlier entries.
+	//
+	// This has two preconditions. The server must check the expectation when it stores the entry, which only
+	// single-copy streams do. And there must be no other writer: a foreign entry would take the offset of one of ours,
+	// whose rejection is not reported, and our next entry would be accepted after it. A chained Appender therefore has
+	// its own subject (ingest.Log.TakeOver). Where possible, it calls the server directly (direct.go).
 	chained
-	// proposed: by the broker that leads a stream of several copies, to the others. As with
-	// a chain, one ack proves all in front of it.
+	// proposed submits Raft proposals on the leader of a replicated stream. One ack covers all earlier entries.
 	proposed
-	// single: ordinary publishes with an ack for each, for streams that take no
-	// batches.
+	// single uses ordinary publishes with one ack each, for streams that do not accept batches.
 	single
 )
 
-// transport is the cheapest one that is safe for the log.
+// transport returns the cheapest transport that is safe for the log.
 func (l *Log) transport(plain bool) transport {
 	switch {
 	case plain:
@@ -45,17 +41,15 @@ func (l *Log) transport(plain bool) transport {
 }
 
 const (
-	// batchEntries is how many entries a fast-ingest batch has at most: only the
-	// ack of a whole batch names the sequence in the stream, so batches are short.
+	// batchEntries limits a fast-ingest batch. Batches are short because only the final ack reports the stream
+	// sequence.
 	batchEntries = 500
-	// chainEntries is the same for a stretch of a chain, which nothing but its ack
-	// tells of.
+	// chainEntries limits a segment of a chain, whose ack is the only sign of progress.
 	chainEntries = 100
 )
 
-// most is how many entries batch number has at most. A chain's first entry goes
-// alone: a refusal that no ack told of is met there again by the next Appender,
-// and named.
+// maxEntries returns the size limit of the batch with the given number. The first entry of a chain is sent alone, so
+// that the next Appender reproduces and reports a rejection that had no ack.
 func (w transport) most(number uint64) uint64 {
 	switch {
 	case w == batched:
@@ -66,7 +60,7 @@ func (w transport) most(number uint64) uint64 {
 	return 1
 }
 
-// acked is how many entries the ack of b speaks of.
+// acked returns the entry count expected in the ack of b.
 func (w transport) acked(b *batch) uint64 {
 	if w == batched {
 		return b.count()

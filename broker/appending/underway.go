@@ -11,46 +11,44 @@ import (
 	"geomq/geo"
 )
 
-// underWay is what an Appender has handed to the server and doesn't know to be applied, and why
-// nothing more is going to be.
+// inFlight tracks the entries that an Appender has sent but not seen applied, and its fatal error.
 type underWay struct {
 	id        geo.CommitLog
-	transport transport // set before anything is under way
+	transport transport // set before the first entry is sent
 
-	mu       sync.Mutex // guards what follows, and all batches
+	mu       sync.Mutex // guards the fields below and all batches
 	changed  sync.Cond  // applied, bytes or err changed
 	batches  []*batch   // oldest first
-	bytes    int        // of the batches
+	bytes    int        // total size of batches
 	applied  geo.Offset
-	skipping bool        // what is applied are fillers, of which nobody is told
-	blocked  bool        // a sender waits for the window, with nothing half sent
+	skipping bool        // fillers are being applied, which are not reported
+	blocked  bool        // a sender waits for the window, with nothing partly sent
 	reported [2]uint64   // batch and sequence of the server's last report
-	progress time.Time   // last sign of it
-	watchdog *time.Timer // runs while something is under way
+	progress time.Time   // time of the last progress
+	watchdog *time.Timer // runs while entries are in flight
 	watching bool
 	err      error
-	done     chan struct{} // closed with err
+	done     chan struct{} // closed when err is set
 }
 
-// Applied is the newest offset that is known to be in the stream, so that a
-// Reader finds it.
+// Applied returns the newest offset that is known to be stored and visible to Readers.
 func (u *underWay) Applied() geo.Offset {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.applied
 }
 
-// Done is closed when the Appender has ended; Err tells why.
+// Done returns a channel that is closed when the Appender has stopped. Err returns the reason.
 func (u *underWay) Done() <-chan struct{} { return u.done }
 
-// Err is nil while the Appender lives.
+// Err returns the error that stopped the Appender, or nil.
 func (u *underWay) Err() error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.err
 }
 
-// fail ends the Appender with its first error and returns that.
+// fail stops the Appender and returns its first error.
 func (u *underWay) fail(err error) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -63,7 +61,7 @@ func (u *underWay) fail(err error) error {
 	return u.err
 }
 
-// quiet waits until nothing is under way. The error of ctx ends nothing.
+// drain waits until nothing is in flight. An error of ctx does not stop the Appender.
 func (u *underWay) quiet(ctx context.Context) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -82,14 +80,14 @@ func (u *underWay) fill(on bool) {
 	u.skipping = on
 }
 
-// fills tells whether what is applied now are fillers.
+// isSkipping reports whether fillers are being applied.
 func (u *underWay) fills() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.skipping
 }
 
-// watchOver starts the watchdog with the first thing under way. Needs mu.
+// startWatchdog starts the watchdog unless it is running. The caller must hold u.mu.
 func (u *underWay) watchOver() {
 	if !u.watching {
 		u.watching = true
@@ -98,10 +96,8 @@ func (u *underWay) watchOver() {
 	}
 }
 
-// judge checks an answer against the oldest batch under way and returns the
-// offset up to which everything is applied, 0 if that is not news. An ack that
-// names another sequence than ours means that offsets are no longer the
-// origin's: nothing may follow.
+// check validates a response against the oldest batch in flight. It returns the newest applied offset, or 0 if that is
+// unchanged. An ack with an unexpected sequence is fatal, because the offsets no longer match the origin's.
 func (u *underWay) judge(number uint64, said answer) (geo.Offset, error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -114,7 +110,7 @@ func (u *underWay) judge(number uint64, said answer) (geo.Offset, error) {
 		return 0, nil
 	}
 	if number < b.number {
-		return 0, nil // the farewell of a batch that is done
+		return 0, nil // a late response for a completed batch
 	}
 	stream := u.id.Stream()
 	switch {
@@ -123,7 +119,7 @@ func (u *underWay) judge(number uint64, said answer) (geo.Offset, error) {
 	case said.Error != nil:
 		return 0, jsapi.Refusal(stream, b.first, said.Error)
 	case said.Type != "":
-		return 0, fmt.Errorf("%w: the server misses entries of the batch from %d on", jsapi.ErrRefused, b.first)
+		return 0, fmt.Errorf("%w: the server is missing entries of the batch that starts at %d", jsapi.ErrRefused, b.first)
 	case number != b.number || !b.ended || said.Count != u.transport.acked(b) || said.Seq != uint64(b.last) || said.Duplicate:
 		return 0, fmt.Errorf("%w: offsets %d to %d (batch %d) were acknowledged as %d entries to sequence %d (batch %d)",
 			jsapi.ErrRefused, b.first, b.last, b.number, said.Count, said.Seq, number)
@@ -131,7 +127,7 @@ func (u *underWay) judge(number uint64, said answer) (geo.Offset, error) {
 	return u.pop(b), nil
 }
 
-// pop takes note that the oldest batch is applied. Needs mu.
+// pop records that the oldest batch is applied. The caller must hold u.mu.
 func (u *underWay) pop(b *batch) geo.Offset {
 	u.progress = time.Now()
 	u.batches[0] = nil
@@ -142,8 +138,8 @@ func (u *underWay) pop(b *batch) geo.Offset {
 	return b.last
 }
 
-// judgeProbe takes the answer to a probe behind batch number: everything up to
-// the end that it names is applied, and everything handed over must be.
+// checkProbe handles the response to a probe sent after batch number. The reported last offset must cover all entries
+// sent before the probe.
 func (u *underWay) judgeProbe(number uint64, said answer) (applied geo.Offset, err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -169,8 +165,8 @@ func (u *underWay) judgeProbe(number uint64, said answer) (applied geo.Offset, e
 	return applied, nil
 }
 
-// report takes a report of how far a batch is. One that says what was known is
-// no progress: pings are answered by a leader that stores nothing, too. Needs mu.
+// report records a progress report. A repeated report does not count as progress, because a leader that stores nothing
+// still answers pings. The caller must hold u.mu.
 func (u *underWay) report(number, sequence uint64) {
 	if now := [2]uint64{number, sequence}; now != u.reported {
 		u.reported, u.progress = now, time.Now()

@@ -13,12 +13,10 @@ import (
 	"geomq/geo/producers"
 )
 
-// writeAtOnce is how many entries are written before it is looked whether the Appender
-// shall go on.
+// writeBatch is the number of entries written between checks that the Appender may continue.
 const writeAtOnce = 128
 
-// write writes entries without the connection. They are applied when it returns. Needs
-// sending.
+// write stores entries directly. They are applied when it returns. The caller must hold a.sending.
 func (a *Appender) write(entries []entry.Entry) error {
 	if err := a.quiet(context.Background()); err != nil {
 		return err
@@ -57,8 +55,7 @@ func (a *Appender) writeSome(entries []entry.Entry) error {
 	return a.err
 }
 
-// flush returns when all that was applied up to an offset is on the disk, where that is for
-// the Appender to see to.
+// flush syncs all entries up to through to disk, if the Appender is responsible for that.
 func (a *Appender) flush(through geo.Offset) error {
 	if err := a.sync.Flush(through); err != nil {
 		return fmt.Errorf("%w: flush: %w", jsapi.ErrRefused, err)
@@ -66,7 +63,7 @@ func (a *Appender) flush(through geo.Offset) error {
 	return nil
 }
 
-// stored is what the stream is going to hold of an entry. It is good until the next one.
+// stored returns the stored form of e, which is valid until the next call.
 func (a *Appender) stored(e *entry.Entry) (subject, header, body []byte) {
 	if a.plain {
 		subject, header, body = e.Stored(a.header[:0])
@@ -77,8 +74,8 @@ func (a *Appender) stored(e *entry.Entry) (subject, header, body []byte) {
 	return subject, header, body
 }
 
-// choose settles in which form entries are stored from now on: in the newer one once all
-// who read them know it, which they do where the last entry is of that form. Needs sending.
+// chooseFormat switches to the plain format once all readers support it, which is implied if the last entry already
+// uses it. The caller must hold a.sending.
 func (a *Appender) choose() {
 	if a.writer == nil || a.plain {
 		return

@@ -1,22 +1,21 @@
-// Package archives takes streams out of one embedded server as they lie there, and puts them back into
-// another one.
+// Package archives exports streams verbatim from an embedded server and restores them into another.
 //
-//	all, err := a.Streams(ctx)                     // what lies at this server
-//	whole, err := a.Stream(ctx, "", "ORDERS@us-east")
-//	err = a.Messages(ctx, "", "ORDERS@us-east", whole.Range(), each)
-//	err = other.Restore(ctx, whole, messages)
+//	all, err := a.Streams(ctx) // the streams on this server
+//	stream, err := a.Stream(ctx, "", "ORDERS@us-east")
+//	err = a.Messages(ctx, "", "ORDERS@us-east", stream.Range(), each)
+//	err = other.Restore(ctx, stream, messages)
 //
 // # Guarantees
 //
-// Messages keep their numbers, times and bytes, and consumers their positions. What follows from the
-// deployment's secret is left out, and made anew from that of whoever restores: subjects at which geomq writes.
-// A log that producers write comes back behind its fence, so that it is opened before anybody writes to it.
+// Messages keep their sequences, timestamps and bytes, and consumers keep their positions. Ingest subjects depend on
+// the deployment's secret, so they are omitted and derived again on restore. An origin is restored fenced, so that
+// recovery runs before producers write to it.
 //
 // # Concurrency and failure
 //
-// Streams may be written while they are read: what comes behind the range asked for is left out. Of a
-// cluster's stream a server reads its own copy, once that has come as far as the leader was when it was asked.
-// A stream that was restored in part is to be removed with its folder.
+// Streams may be written during an export; messages after the requested range are omitted. For a clustered stream, the
+// server reads its local copy once that has reached the leader's position at the time of the request. A partly restored
+// stream must be removed together with its directory.
 package archives
 
 import (
@@ -40,22 +39,22 @@ import (
 	"geomq/geo/saved"
 )
 
-// ErrNoStream goes to who names a stream that doesn't lie at this server.
-var ErrNoStream = errors.New("no such stream lies at this broker")
+// ErrNoStream is returned for a stream that this server does not store.
+var ErrNoStream = errors.New("stream not found on this broker")
 
 const (
-	// levelPause is how often a cluster's copy is looked at that has yet to come as far as its leader.
+	// catchUpInterval is how often a lagging copy of a clustered stream is polled.
 	levelPause = 20 * time.Millisecond
-	// levelWait is for how long.
+	// catchUpTimeout limits the wait for that copy.
 	levelWait = 10 * time.Second
 )
 
-// Archives are those of one server.
+// Archives exports and restores the streams of one server.
 type Archives struct {
 	API    *jsapi.Client
-	Server func() *server.Server // the one that runs now
+	Server func() *server.Server // returns the running server
 	Teams  func() []string
-	// Connect opens a connection as a user of geomq's own, which is called like the account of a team.
+	// Connect opens a connection as the internal user that is named after a team's account.
 	Connect func(user string) (*nats.Conn, error)
 	Secret  []byte
 }
@@ -74,7 +73,7 @@ func (a *Archives) api(team string) *jsapi.Client {
 	return a.API.In(account(team))
 }
 
-// store is where a stream's messages lie, and what the store says of it.
+// store returns a stream's store and the info that the store reports.
 func (a *Archives) store(team, name string) (server.StreamStore, *server.StreamInfo, error) {
 	store, err := private.StoreOf(a.Server(), account(team), name)
 	if errors.Is(err, private.ErrOther) {
@@ -91,8 +90,8 @@ func (a *Archives) store(team, name string) (server.StreamStore, *server.StreamI
 	return store, info, nil
 }
 
-// Streams are all that lie at this server, without their Gaps and Consumers. Buckets that only show a log are
-// left out: nodes make them.
+// Streams lists the streams on this server, without Gaps and Consumers. It omits buckets that mirror a log, which nodes
+// recreate.
 func (a *Archives) Streams(ctx context.Context) (all []saved.Stream, err error) {
 	for _, team := range append([]string{""}, a.Teams()...) {
 		names, err := a.api(team).Names(ctx)
@@ -114,7 +113,7 @@ func (a *Archives) Streams(ctx context.Context) (all []saved.Stream, err error) 
 	return all, nil
 }
 
-var errShown = errors.New("it only shows a log")
+var errShown = errors.New("the stream only mirrors a log")
 
 func (a *Archives) brief(ctx context.Context, team, name string) (s saved.Stream, err error) {
 	_, look, err := a.store(team, name)
@@ -126,7 +125,7 @@ func (a *Archives) brief(ctx context.Context, team, name string) (s saved.Stream
 	case jsapi.HasCode(err, jsapi.CodeStreamNotFound):
 		return s, fmt.Errorf("%w: %s", ErrNoStream, name)
 	case err != nil:
-		return s, fmt.Errorf("ask about stream %s: %w", name, err)
+		return s, fmt.Errorf("get info of stream %s: %w", name, err)
 	case info.Config.Metadata[jsapi.MetaBucket] != "":
 		return s, errShown
 	}
@@ -145,7 +144,7 @@ func (a *Archives) brief(ctx context.Context, team, name string) (s saved.Stream
 	return s, err
 }
 
-// Stream is all that is known of one now.
+// Stream returns the full current description of a stream.
 func (a *Archives) Stream(ctx context.Context, team, name string) (saved.Stream, error) {
 	store, _, err := a.store(team, name)
 	if err != nil {
@@ -170,7 +169,7 @@ func (a *Archives) Stream(ctx context.Context, team, name string) (saved.Stream,
 	return s, err
 }
 
-// level returns when this server's copy has come to through.
+// awaitOffset waits until the local copy has reached through.
 func (a *Archives) level(ctx context.Context, team, name string, through geo.Offset) (server.StreamStore, error) {
 	for began := time.Now(); ; {
 		store, info, err := a.store(team, name)
@@ -178,7 +177,7 @@ func (a *Archives) level(ctx context.Context, team, name string, through geo.Off
 			return store, err
 		}
 		if time.Since(began) > levelWait {
-			return nil, fmt.Errorf("this broker's copy of %s ends at %d, and that of its leader at %d", name, info.State.LastSeq, through)
+			return nil, fmt.Errorf("this broker's copy of %s ends at %d, but the leader's ends at %d", name, info.State.LastSeq, through)
 		}
 		select {
 		case <-ctx.Done():
@@ -188,7 +187,7 @@ func (a *Archives) level(ctx context.Context, team, name string, through geo.Off
 	}
 }
 
-// Messages gives what a stream has in r. Each message is good until the next one.
+// Messages calls each for the stream's messages in r. A message is valid only during the call.
 func (a *Archives) Messages(ctx context.Context, team, name string, r geo.Range, each func(*entry.Entry) error) error {
 	store, err := a.level(ctx, team, name, r.Last)
 	if err != nil {
@@ -219,7 +218,7 @@ func (a *Archives) Messages(ctx context.Context, team, name string, r geo.Range,
 	return nil
 }
 
-// consumers are those that outlive their clients.
+// consumers returns the consumers that outlive their clients.
 func (a *Archives) consumers(ctx context.Context, store server.StreamStore, team, name string) (all []json.RawMessage, err error) {
 	states := a.states
 	if !a.API.Alone {
@@ -242,7 +241,7 @@ func (a *Archives) consumers(ctx context.Context, store server.StreamStore, team
 	return all, nil
 }
 
-// states has them exactly, as a server that stands alone knows them.
+// localStates returns the exact consumer states on a standalone server.
 func (a *Archives) states(_ context.Context, store server.StreamStore, _, _ string) (all []server.SnapshotConsumerState, err error) {
 	for c := range store.Consumers() {
 		state, err := c.State()
@@ -254,7 +253,8 @@ func (a *Archives) states(_ context.Context, store server.StreamStore, _, _ stri
 	return all, nil
 }
 
-// told has them as their leaders tell: what was finished behind the first unfinished message comes again.
+// reportedStates returns the states that the consumers' leaders report. Messages acknowledged after the first
+// unacknowledged one will be redelivered.
 func (a *Archives) told(ctx context.Context, _ server.StreamStore, team, name string) (all []server.SnapshotConsumerState, err error) {
 	for offset := 0; ; {
 		var page server.JSApiConsumerListResponse

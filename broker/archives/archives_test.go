@@ -37,12 +37,12 @@ func must[T any](value T, err error) func(*testing.T) T {
 	}
 }
 
-// messages are those of one broker on their way into another one.
+// messages iterates over a stream's messages for Restore.
 func messages(ctx context.Context, b *broker.Broker, s saved.Stream) iter.Seq2[*entry.Entry, error] {
 	return func(yield func(*entry.Entry, error) bool) {
 		err := b.Archives().Messages(ctx, s.Team, s.Name, s.Range(), func(e *entry.Entry) error {
 			if !yield(e, nil) {
-				return fmt.Errorf("nobody reads on")
+				return fmt.Errorf("iteration stopped")
 			}
 			return nil
 		})
@@ -52,8 +52,8 @@ func messages(ctx context.Context, b *broker.Broker, s saved.Stream) iter.Seq2[*
 	}
 }
 
-// TestABrokerIsRebuilt: what lies at a broker comes into another one that has another secret: a log, a
-// replica with a hole, a client's bucket, and a consumer that had finished some out of order.
+// The target has a different secret. The data is a log with holes, a client's bucket, and a consumer with out-of-order
+// acks.
 func TestABrokerIsRebuilt(t *testing.T) {
 	t.Parallel()
 	from, to := open(t, "one"), open(t, "another")
@@ -95,7 +95,7 @@ func TestABrokerIsRebuilt(t *testing.T) {
 
 	again := must(to.OpenOrigin(t.Context(), broker.LogConfig{ID: id, Topics: topics}))(t)
 	if fenced := must(again.Fenced(t.Context()))(t); !fenced {
-		t.Error("the log takes messages before it was opened")
+		t.Error("the restored log is not fenced")
 	}
 	if err := again.Unfence(t.Context(), topics); err != nil {
 		t.Fatal(err)
@@ -115,10 +115,10 @@ func TestABrokerIsRebuilt(t *testing.T) {
 		}
 	}
 	if ack := must(copied.Publish(t.Context(), "orders.x", nil))(t); ack.Sequence != 11 {
-		t.Errorf("the log goes on at %d", ack.Sequence)
+		t.Errorf("the log continues at %d", ack.Sequence)
 	}
 	if ack := must(copied.Publish(t.Context(), "orders.3", nil, jetstream.WithMsgID("3")))(t); !ack.Duplicate {
-		t.Error("a message that is sent again is not recognised")
+		t.Error("a retried message is not deduplicated")
 	}
 	info := must(must(copied.Consumer(t.Context(), id.Stream(), "reader"))(t).Info(t.Context()))(t)
 	if info.AckFloor.Stream != 1 || info.NumAckPending != 1 || info.Delivered.Stream != 5 {

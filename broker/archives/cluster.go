@@ -16,10 +16,10 @@ import (
 	"geomq/geo/sleep"
 )
 
-// chunk is how much of a stream is sent at once.
+// chunk is the size of one restore message.
 const chunk = 48 << 10
 
-// send has a cluster restore a stream, and returns when all copies of it and its consumers are whole.
+// send restores a stream in a cluster, and waits until all copies of it and its consumers are current.
 func (a *Archives) send(ctx context.Context, s saved.Stream, cfg server.StreamConfig, from io.Reader) error {
 	conn := a.API.Conn
 	if s.Team != "" { // the server listens for the stream in its account
@@ -56,10 +56,11 @@ func (a *Archives) send(ctx context.Context, s saved.Stream, cfg server.StreamCo
 	return a.whole(ctx, s)
 }
 
-// hand gives the server a piece, nothing at the end. It answers with an error, if there is one.
+// sendChunk sends one chunk and returns the server's error, if any. An empty chunk ends the restore.
 func hand(ctx context.Context, conn *nats.Conn, to string, piece []byte) error {
 	answer, err := conn.RequestWithContext(ctx, to, piece)
-	// That the server listens comes here on another way than its answer: nobody has the piece yet.
+	// The server's subscription can propagate later than its response. Retrying is safe, because the chunk was not
+	// delivered.
 	for began := time.Now(); errors.Is(err, nats.ErrNoResponders) && time.Since(began) < jsapi.Timeout && sleep.For(ctx, levelPause); {
 		answer, err = conn.RequestWithContext(ctx, to, piece)
 	}
@@ -76,8 +77,8 @@ func hand(ctx context.Context, conn *nats.Conn, to string, piece []byte) error {
 	return err
 }
 
-// whole returns when every broker that keeps a copy has all of it: the next start may make any of them lead. The
-// cluster is told of a stream's consumers behind that.
+// awaitCopies waits until every copy is complete, because any of them may become leader after a restart. The cluster
+// learns of the consumers after the stream.
 func (a *Archives) whole(ctx context.Context, s saved.Stream) error {
 	copies := 0
 	err := settled(ctx, func() (bool, error) {
@@ -103,14 +104,14 @@ func (a *Archives) consumerWhole(ctx context.Context, of saved.Stream, text []by
 	return settled(ctx, func() (bool, error) {
 		var info server.JSApiConsumerInfoResponse
 		err := a.api(of.Team).Read(ctx, "CONSUMER.INFO."+of.Name+"."+nameOf(c), nil, &info)
-		if jsapi.HasCode(err, jsapi.CodeConsumerNotFound) { // not yet, or again: one that nobody uses may go
+		if jsapi.HasCode(err, jsapi.CodeConsumerNotFound) { // not created yet, or already removed as inactive
 			return c.InactiveThreshold > 0 && time.Since(began) > c.InactiveThreshold, nil
 		}
 		return err == nil && level(info.Cluster, copies), err
 	})
 }
 
-// settled asks until is says yes.
+// poll calls is until it returns true.
 func settled(ctx context.Context, is func() (bool, error)) error {
 	for {
 		yes, err := is()
@@ -123,7 +124,7 @@ func settled(ctx context.Context, is func() (bool, error)) error {
 	}
 }
 
-// level tells whether so many brokers are there and have the same.
+// allCurrent reports whether all copies are present and current.
 func level(c *server.ClusterInfo, copies int) bool {
 	if copies <= 1 {
 		return true

@@ -19,20 +19,20 @@ import (
 	"geomq/geo/saved"
 )
 
-// Form says what the messages of a log's stream mean, without any broker.
+// Form decodes the messages of a saved log without a broker.
 type Form struct {
 	Extent geo.Extent
-	// Gaps were given up for this copy.
+	// Gaps are the offsets that this copy is recorded to have skipped.
 	Gaps geo.Ranges
 	log  reading.Log
 }
 
-// FormOf is that of a saved log.
+// FormOf returns the Form of a saved log.
 func FormOf(s saved.Stream) (*Form, error) {
 	var cfg server.StreamConfig
 	log, is := s.Log()
 	if !is {
-		return nil, fmt.Errorf("%s is no log", s.String())
+		return nil, fmt.Errorf("%s is not a log", s.String())
 	}
 	if err := json.Unmarshal(s.Config, &cfg); err != nil {
 		return nil, fmt.Errorf("the configuration of %s: %w", s.String(), err)
@@ -56,7 +56,7 @@ func FormOf(s saved.Stream) (*Form, error) {
 	}, nil
 }
 
-// Entry is what a message means; is says that it is none that only takes an offset.
+// Entry returns the canonical entry of m. The bool is false for a filler.
 func (f *Form) Entry(m *entry.Entry) (e entry.Entry, is bool, err error) {
 	if bytes.HasPrefix(m.Subject, []byte(reading.FillerPrefix)) {
 		return e, false, nil
@@ -65,13 +65,13 @@ func (f *Form) Entry(m *entry.Entry) (e entry.Entry, is bool, err error) {
 	return e, true, err
 }
 
-// SealsOf is the name of the stream with a log's seals, Seal what one of its messages says.
+// SealsOf returns the name of the stream that stores a log's seals.
 func SealsOf(log geo.CommitLog) string { return seals.Stream(log) }
 
-// Seal reads a message of such a stream.
+// Seal decodes a message of a seal stream.
 func Seal(m *entry.Entry) (geo.Seal, error) { return seals.Decode(m.Body) }
 
-// Record reads a message of a journal.
+// Record decodes a message of a journal.
 func Record(m *entry.Entry) (journals.Record, error) {
 	return journals.RecordFrom(uint64(m.Offset), string(m.Subject), m.Body, time.Unix(0, m.Time))
 }

@@ -108,7 +108,7 @@ func (a *Archives) load(ctx context.Context, s saved.Stream, cfg server.StreamCo
 	return err
 }
 
-// give has the server in this process restore a stream.
+// restoreLocal restores a stream on the in-process server.
 func (a *Archives) give(s saved.Stream, cfg server.StreamConfig, from io.Reader) error {
 	to, err := a.Server().LookupAccount(account(s.Team))
 	if err != nil {
@@ -118,7 +118,7 @@ func (a *Archives) give(s saved.Stream, cfg server.StreamConfig, from io.Reader)
 	return err
 }
 
-// config is what the stream is like here, with this deployment's secret.
+// config adapts a saved configuration to this deployment and its secret.
 func (a *Archives) config(s saved.Stream) (cfg server.StreamConfig, err error) {
 	if err := json.Unmarshal(s.Config, &cfg); err != nil {
 		return cfg, fmt.Errorf("its configuration: %w", err)
@@ -136,7 +136,7 @@ func (a *Archives) config(s saved.Stream) (cfg server.StreamConfig, err error) {
 	}
 	switch {
 	case s.Role == "":
-	case !is: // a journal, or seals: they get their subjects when they are opened
+	case !is: // journals and seal streams get their subjects when they are opened
 		cfg.Subjects = []string{"geomq.restored." + s.Name}
 	case s.Role == saved.Replica:
 		like := streams.OfReplica(streams.ReplicaConfig{ID: log}, a.Secret)
@@ -147,7 +147,7 @@ func (a *Archives) config(s saved.Stream) (cfg server.StreamConfig, err error) {
 	return cfg, nil
 }
 
-// write writes the stream as the server reads it.
+// write encodes the stream in the server's archive format.
 func write(to io.Writer, s saved.Stream, messages iter.Seq2[*entry.Entry, error]) error {
 	packed := s2.NewWriter(to, s2.WriterUncompressed(), s2.WriterConcurrency(1))
 	out := archive.NewWriter(packed)
@@ -171,7 +171,7 @@ func write(to io.Writer, s saved.Stream, messages iter.Seq2[*entry.Entry, error]
 			return err
 		}
 	}
-	if err := out.WriteHeader(&archive.Header{}); err != nil { // the end
+	if err := out.WriteHeader(&archive.Header{}); err != nil { // end of archive
 		return err
 	}
 	return packed.Close()
@@ -193,7 +193,7 @@ func put(out *archive.Writer, h archive.Header, header, body []byte) error {
 	return err
 }
 
-// putConsumer writes a consumer that may have read on while its stream was saved up to last.
+// putConsumer writes a consumer, clamping its state to last because it may have advanced during the backup.
 func putConsumer(out *archive.Writer, text []byte, last geo.Offset) error {
 	c, err := consumerOf(text)
 	if err != nil {
@@ -202,7 +202,7 @@ func putConsumer(out *archive.Writer, text []byte, last geo.Offset) error {
 	c.Delivered.Stream, c.AckFloor.Stream = min(c.Delivered.Stream, uint64(last)), min(c.AckFloor.Stream, uint64(last))
 	maps.DeleteFunc(c.Pending, func(number uint64, _ *server.Pending) bool { return number > uint64(last) })
 	maps.DeleteFunc(c.Redelivered, func(number, _ uint64) bool { return number > uint64(last) })
-	c.ConsumerConfig.Replicas = 0 // as many as its stream has
+	c.ConsumerConfig.Replicas = 0 // inherit from the stream
 	c.MemoryStorage = false
 	if text, err = json.Marshal(c); err != nil {
 		return err
@@ -212,7 +212,7 @@ func putConsumer(out *archive.Writer, text []byte, last geo.Offset) error {
 
 func consumerOf(text []byte) (c server.SnapshotConsumerState, err error) {
 	if err = json.Unmarshal(text, &c); err != nil || c.ConsumerConfig == nil || c.ConsumerState == nil {
-		err = fmt.Errorf("a consumer of it can't be read: %w", cmp.Or(err, errors.New("it has no configuration, or no state")))
+		err = fmt.Errorf("decode a consumer: %w", cmp.Or(err, errors.New("configuration or state is missing")))
 	}
 	return c, err
 }

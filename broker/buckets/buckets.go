@@ -15,31 +15,31 @@ import (
 	"geomq/geo/sleep"
 )
 
-// Buckets are those of one region.
+// Buckets manages the bucket streams of one region.
 type Buckets struct {
 	API *jsapi.Client
-	// Remove returns when nothing is left of a stream.
+	// Remove deletes a stream and waits until its files are gone.
 	Remove func(ctx context.Context, stream string) error
 }
 
-// completePause is how often it is looked whether a new bucket has caught up.
+// catchUpInterval is how often a new bucket is polled until it has caught up.
 const completePause = 10 * time.Millisecond
 
 // metaSource is the metadata key for the creation time of the log's stream, which distinguishes it from a later
 // one of the same name.
 const metaSource = "geomq.source-created"
 
-// State is what a bucket shows here.
+// State is the local state of a bucket.
 type State struct {
-	// Log is the stream that it shows; empty: there is no such bucket. Whole says that clients may read it: it has
-	// caught up since it was made.
+	// Log is the mirrored stream, or empty if the bucket does not exist. Whole is set once the bucket has caught up and
+	// clients may read it.
 	Log   string
 	Whole bool
-	// Revision is the newest one, Revisions how many there are.
+	// Revision is the newest revision, and Revisions the number stored.
 	Revision, Revisions, Bytes uint64
 }
 
-// stream shows clients what lies in a log.
+// stream returns the configuration of the bucket's mirror of a log.
 func stream(b geo.Bucket, log *server.StreamConfig, created time.Time) server.StreamConfig {
 	return server.StreamConfig{
 		Name: b.Stream(), Storage: server.FileStorage, Replicas: log.Replicas, Placement: log.Placement,
@@ -51,12 +51,12 @@ func stream(b geo.Bucket, log *server.StreamConfig, created time.Time) server.St
 	}
 }
 
-// Open has the bucket show a log that is here. The error is a *jsapi.ConflictError where a client has
-// made a bucket of that name.
+// Open makes the bucket mirror a local log. If a client has created a bucket of that name, the error is a
+// *jsapi.ConflictError.
 func (b Buckets) Open(ctx context.Context, log geo.CommitLog) error {
 	bucket, _, is := log.Log.Bucket()
 	if !is {
-		return fmt.Errorf("%w: %s is no bucket's log", geo.ErrBucket, log)
+		return fmt.Errorf("%w: %s is not the log of a bucket", geo.ErrBucket, log)
 	}
 	source, err := b.API.Seen(ctx, log.Stream())
 	if err != nil {
@@ -73,15 +73,15 @@ func (b Buckets) Open(ctx context.Context, log geo.CommitLog) error {
 			return err
 		}
 	}
-	unfenced := streams.Unfence(source.Config) // a log that has just got here discards nothing yet
+	unfenced := streams.Unfence(source.Config) // a newly arrived log is fenced, which suspends its limits
 	if err := b.API.Create(ctx, stream(bucket, &unfenced, source.Created)); err != nil {
 		return err
 	}
 	return b.complete(ctx, bucket, log)
 }
 
-// complete lets clients read the bucket when it has what the log has: until then a key would seem not to be
-// there. They read by direct gets, which nobody answers before.
+// enableReads waits until the bucket has caught up with the log, and then enables the direct gets with which clients
+// read. Before that, existing keys would appear to be missing.
 func (b Buckets) complete(ctx context.Context, bucket geo.Bucket, log geo.CommitLog) error {
 	last := uint64(0)
 	newest, err := b.API.NewestAt(ctx, log.Stream(), string(bucket.Topic()))
@@ -109,7 +109,7 @@ func (b Buckets) complete(ctx context.Context, bucket geo.Bucket, log geo.Commit
 	}
 }
 
-// State tells how far a bucket is here. The error is as Open's.
+// State returns a bucket's local state. The errors are those of Open.
 func (b Buckets) State(ctx context.Context, bucket geo.Bucket) (State, error) {
 	info, err := b.API.Seen(ctx, bucket.Stream())
 	switch {
@@ -119,7 +119,7 @@ func (b Buckets) State(ctx context.Context, bucket geo.Bucket) (State, error) {
 		return State{}, err
 	case info.Config.Metadata[jsapi.MetaBucket] == "" || info.Config.Mirror == nil:
 		return State{}, &jsapi.ConflictError{Stream: bucket.Stream(), Differences: []string{
-			fmt.Sprintf("a client has made a bucket %s in this region alone, which is in the way of the one that all regions have: copy what is needed, and delete it (nats kv del %s)", bucket, bucket)}}
+			fmt.Sprintf("a client has created a regional bucket %s, which conflicts with the multi-region bucket; copy the data that you need, then delete it (nats kv del %s)", bucket, bucket)}}
 	}
 	return State{Log: info.Config.Mirror.Name, Whole: info.Config.AllowDirect, Revision: info.State.LastSeq, Revisions: info.State.Msgs, Bytes: info.State.Bytes}, nil
 }
@@ -158,17 +158,17 @@ func (b Buckets) Stale(ctx context.Context, log geo.CommitLog, truncated geo.Ran
 	return false, nil
 }
 
-// Close takes a bucket away from clients. One that a client has made stays.
+// Close removes a bucket's stream, unless a client created it.
 func (b Buckets) Close(ctx context.Context, bucket geo.Bucket) error {
 	have, err := b.State(ctx, bucket)
 	if err != nil || have.Log == "" {
-		return nil // nothing of ours is there
+		return nil // geomq has no stream of that name
 	}
 	return b.Remove(ctx, bucket.Stream())
 }
 
-// Refusal is what a client gets for a put that is stored nowhere, or of which nobody knows.
+// Refusal returns the error response for a put that was not stored or whose outcome is unknown.
 func Refusal(why string) []byte {
-	answer, _ := json.Marshal(server.JSPubAckResponse{Error: &server.ApiError{Code: 503, ErrCode: jsapi.CodeRefused, Description: why}}) // numbers and text: can't fail
+	answer, _ := json.Marshal(server.JSPubAckResponse{Error: &server.ApiError{Code: 503, ErrCode: jsapi.CodeRefused, Description: why}}) // cannot fail: only numbers and strings
 	return answer
 }

@@ -10,13 +10,13 @@ import (
 	"geomq/geo"
 )
 
-// AckedStamp changes when Acked does. It costs next to nothing.
+// AckedStamp returns a cheap value that changes whenever the result of Acked does.
 func (l *Log) AckedStamp(name string) private.Stamp {
 	return private.AckedStamp(datafolder.Stream(l.api.Data, l.id.Stream()), name)
 }
 
-// Acked reads how far a consumer is. One to which nothing has happened yet has done
-// nothing. In a cluster this server must have a copy of the log.
+// Acked reads a consumer's acknowledgement state, which is empty for an unused consumer. In a cluster, this server must
+// have a copy of the log.
 func (l *Log) Acked(name string) (private.Acked, error) {
 	acked, err := private.ReadAcked(datafolder.Stream(l.api.Data, l.id.Stream()), name)
 	if err != nil {
@@ -25,7 +25,7 @@ func (l *Log) Acked(name string) (private.Acked, error) {
 	return acked, nil
 }
 
-// AckGivenUp has a consumer forget an entry that it has given up.
+// AckGivenUp acknowledges a dead-lettered entry, so that the consumer stops tracking it.
 func (l *Log) AckGivenUp(ctx context.Context, name string, o geo.Offset) error {
 	ctx, cancel := context.WithTimeout(ctx, jsapi.Timeout)
 	defer cancel()

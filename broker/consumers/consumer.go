@@ -18,9 +18,9 @@ import (
 	"geomq/geo"
 )
 
-// ErrNoConsumer goes to callers that name a group's consumer which is not there, or
-// is somebody else's. Create it, or look at Consumers again.
-var ErrNoConsumer = errors.New("no such consumer of a group")
+// ErrNoConsumer is returned if a consumer does not exist or does not belong to a group. Create it, or list Consumers
+// again.
+var ErrNoConsumer = errors.New("no such group consumer")
 
 // Keys in a consumer's metadata.
 const (
@@ -28,11 +28,10 @@ const (
 	metaTurn = "geomq.turn"
 )
 
-// pauseYears is for how long a consumer is paused that is to rest until further
-// notice.
+// pauseYears is the duration of an indefinite pause.
 const pauseYears = 100
 
-// Log is a CommitLog whose consumers are looked after.
+// Log manages the group consumers of a CommitLog.
 type Log struct {
 	id      geo.CommitLog
 	api     *jsapi.Client
@@ -40,7 +39,7 @@ type Log struct {
 	end     func(context.Context) (geo.Offset, error)
 }
 
-// Of is a log in a broker where members of groups wait; end tells its newest offset.
+// Of returns the Log for id. waiting holds back group members, and end returns the log's newest offset.
 func Of(id geo.CommitLog, api *jsapi.Client, waiting *members.Waiting, end func(context.Context) (geo.Offset, error)) Log {
 	return Log{id, api, waiting, end}
 }
@@ -49,13 +48,13 @@ func Of(id geo.CommitLog, api *jsapi.Client, waiting *members.Waiting, end func(
 // its name and acknowledge each entry.
 type Config struct {
 	Name string
-	// Topic is what it delivers of the log. It must be part of the log's topics: what
-	// geomq itself puts into a stream is nothing for clients.
+	// Topic filters the log. It must be within the log's topics, so that clients do not receive geomq's internal
+	// entries.
 	Topic geo.Topic
 	// Topics replaces Topic if it is not empty.
 	Topics geo.Topics
-	// AckWait, Backoff and MaxDeliver say when an entry that is not acknowledged is
-	// delivered again, and how often at most; 0 is without limit.
+	// AckWait, Backoff and MaxDeliver control when and how often an unacknowledged entry is redelivered. A MaxDeliver
+	// of 0 is unlimited.
 	AckWait    time.Duration
 	Backoff    []time.Duration
 	MaxDeliver int
@@ -63,33 +62,32 @@ type Config struct {
 	MaxAckPending int
 }
 
-// Marks are kept with a consumer; they mean something to who sets them.
+// Marks are opaque values that the caller stores in a consumer's metadata.
 type Marks struct{ Life, Turn uint64 }
 
-// Consumer is what JetStream says of a group's consumer.
+// Consumer is the state of a group's consumer as JetStream reports it.
 type Consumer struct {
 	Name   string
 	Marks  Marks
 	Paused bool
-	// Shut says that its members are kept waiting, as at a paused one. Where it isn't, pausing it or
-	// letting it go on was broken off half way.
+	// Shut is set while the members' requests are held back. If it differs from Paused, a pause or resume was
+	// interrupted.
 	Shut bool
-	// New ones have delivered nothing since they were made or given a position.
+	// New is set if nothing has been delivered since the consumer was created or reset.
 	New bool
 	// Deliveries counts the deliveries since then, including repeated ones.
 	Deliveries uint64
-	// Open is how many entries are delivered and not acknowledged, Waiting how many
-	// requests of members wait for some, Pending how many entries are still to come.
+	// Open counts unacknowledged entries, Waiting the members' pending requests, and Pending the undelivered entries.
 	Open, Waiting int
 	Pending       uint64
-	// Inside is how many of those requests are with the consumer itself: they get its next
-	// entries, whoever asks for some.
+	// Inside counts the requests that wait at the consumer itself. They receive its next entries, ahead of any later
+	// request.
 	Inside int
-	// Active is when an entry was delivered or acknowledged last, if ever.
+	// Active is the time of the last delivery or acknowledgement, if any.
 	Active time.Time
 }
 
-// Consumers lists the consumers of groups on the log, by their names.
+// Consumers returns the log's group consumers by name.
 func (l *Log) Consumers(ctx context.Context) (map[string]Consumer, error) {
 	found := map[string]Consumer{}
 	for offset := 0; ; {
@@ -109,7 +107,7 @@ func (l *Log) Consumers(ctx context.Context) (map[string]Consumer, error) {
 	}
 }
 
-// Consumer is one of them, with ErrNoConsumer where there is none of a group.
+// Consumer returns the named group consumer, or ErrNoConsumer.
 func (l *Log) Consumer(ctx context.Context, name string) (Consumer, error) {
 	info, err := l.consumerInfo(ctx, name)
 	if err != nil {
@@ -117,7 +115,7 @@ func (l *Log) Consumer(ctx context.Context, name string) (Consumer, error) {
 	}
 	c, ok := l.groupConsumer(info)
 	if !ok {
-		err = fmt.Errorf("%w: somebody else has made %s on %s", ErrNoConsumer, name, l.id)
+		err = fmt.Errorf("%w: %s on %s was not created by geomq", ErrNoConsumer, name, l.id)
 	}
 	return c, err
 }
@@ -134,7 +132,7 @@ func (l *Log) groupConsumer(info *server.ConsumerInfo) (c Consumer, ok bool) {
 		Open: info.NumAckPending, Inside: info.NumWaiting, Pending: info.NumPending, Deliveries: info.Delivered.Consumer,
 		Waiting: info.NumWaiting + l.members.Present(members.Consumer{Stream: l.id.Stream(), Name: info.Name}),
 	}
-	// Unreadable marks are those of nobody, and are set again.
+	// Unparsable marks read as zero and will be set again.
 	c.Marks.Life, _ = strconv.ParseUint(info.Config.Metadata[metaLife], 10, 64)
 	c.Marks.Turn, _ = strconv.ParseUint(info.Config.Metadata[metaTurn], 10, 64)
 	for _, last := range []*time.Time{info.Delivered.Last, info.AckFloor.Last} {
@@ -145,9 +143,8 @@ func (l *Log) groupConsumer(info *server.ConsumerInfo) (c Consumer, ok bool) {
 	return c, true
 }
 
-// MakeConsumer creates a consumer, paused and without marks, or gives the one that
-// exists the settings of cfg. One of that name that is no group's is refused with
-// ErrConflict.
+// MakeConsumer creates a paused consumer without marks, or updates the existing one to cfg. It returns ErrConflict if a
+// consumer of that name does not belong to a group.
 func (l *Log) MakeConsumer(ctx context.Context, cfg Config) (Consumer, error) {
 	info, err := l.consumerInfo(ctx, cfg.Name)
 	switch {
@@ -158,7 +155,7 @@ func (l *Log) MakeConsumer(ctx context.Context, cfg Config) (Consumer, error) {
 		info, err = l.putConsumer(ctx, cfg.in(fresh), server.ActionCreate)
 	case err != nil:
 	case info.Config.Metadata[metaLife] == "":
-		l.members.Admit(l.consumer(cfg.Name)) // its clients must not wait for the group's turn
+		l.members.Admit(l.consumer(cfg.Name)) // its clients must not wait for the group's assignment
 		err = fmt.Errorf("%w: %s has a consumer %s that a client has created; convert it with: geomq group adopt %[3]s --log %s", jsapi.ErrConflict, l.id, cfg.Name, l.id.Log)
 	default:
 		if want := cfg.in(*info.Config); !reflect.DeepEqual(want, *info.Config) {
@@ -166,16 +163,16 @@ func (l *Log) MakeConsumer(ctx context.Context, cfg Config) (Consumer, error) {
 		}
 	}
 	if err != nil {
-		return Consumer{}, fmt.Errorf("make the consumer %s of %s: %w", cfg.Name, l.id, err)
+		return Consumer{}, fmt.Errorf("create the consumer %s of %s: %w", cfg.Name, l.id, err)
 	}
 	c, _ := l.groupConsumer(info)
 	return c, nil
 }
 
-// in is c with these settings.
+// applyTo returns c with the settings of cfg.
 func (cfg *Config) in(c server.ConsumerConfig) server.ConsumerConfig {
 	c.Name, c.Durable, c.Description = cfg.Name, cfg.Name, "geomq group "+cfg.Name
-	// From the first offset on, so that it can be reset to any.
+	// Deliver from the first offset, so that the consumer can be reset to any.
 	c.DeliverPolicy, c.ReplayPolicy = server.DeliverAll, server.ReplayInstant
 	c.AckPolicy, c.AckWait, c.BackOff = server.AckExplicit, cfg.AckWait, cfg.Backoff
 	c.MaxDeliver, c.MaxAckPending = cmp.Or(max(cfg.MaxDeliver, 0), jsapi.Unlimited), cfg.MaxAckPending
@@ -186,7 +183,7 @@ func (cfg *Config) in(c server.ConsumerConfig) server.ConsumerConfig {
 		c.FilterSubject, c.FilterSubjects = "", cfg.Topics.Strings()
 	}
 	if len(c.BackOff) > 0 {
-		c.AckWait = c.BackOff[0] // JetStream has it so
+		c.AckWait = c.BackOff[0] // as JetStream does
 	}
 	return c
 }
@@ -207,14 +204,13 @@ func (l *Log) consumerInfo(ctx context.Context, name string) (*server.ConsumerIn
 	return response.ConsumerInfo, err
 }
 
-// PauseConsumer has a consumer deliver nothing more until ResumeConsumer, and its
-// members wait. Acknowledgements of what was delivered still count.
+// PauseConsumer stops deliveries and holds back the members until ResumeConsumer. Acknowledgements are still accepted.
 func (l *Log) PauseConsumer(ctx context.Context, name string) error {
 	l.members.Shut(l.consumer(name))
 	return l.pauseConsumer(ctx, name, time.Now().AddDate(pauseYears, 0, 0))
 }
 
-// ResumeConsumer lets it deliver, and its members in.
+// ResumeConsumer resumes deliveries and admits the members.
 func (l *Log) ResumeConsumer(ctx context.Context, name string) error {
 	err := l.pauseConsumer(ctx, name, time.Time{})
 	if err == nil {
@@ -235,7 +231,7 @@ func (l *Log) pauseConsumer(ctx context.Context, name string, until time.Time) e
 	return nil
 }
 
-// MarkConsumer keeps marks with a consumer.
+// MarkConsumer stores marks in a consumer's metadata.
 func (l *Log) MarkConsumer(ctx context.Context, name string, marks Marks) error {
 	info, err := l.consumerInfo(ctx, name)
 	if err == nil {
@@ -250,21 +246,19 @@ func (l *Log) MarkConsumer(ctx context.Context, name string, marks Marks) error 
 	return nil
 }
 
-// RemoveConsumer takes a consumer away; that there is none is no error. Members that
-// wait are told.
+// RemoveConsumer deletes a consumer, if it exists, and notifies waiting members.
 func (l *Log) RemoveConsumer(ctx context.Context, name string) error {
 	err := l.api.Call(ctx, "CONSUMER.DELETE."+l.id.Stream()+"."+name, nil, nil)
 	if err != nil && !jsapi.HasCode(err, jsapi.CodeConsumerNotFound) {
 		return fmt.Errorf("remove the consumer %s of %s: %w", name, l.id, err)
 	}
-	l.members.Admit(l.consumer(name)) // where nobody answers any more
+	l.members.Admit(l.consumer(name)) // their requests now find no responders
 	return nil
 }
 
-// ResetConsumer has a paused consumer go on behind floor as if everything up to it
-// had been acknowledged and nothing else. It returns when Acked says so, too. A floor
-// beyond the log's end is refused with ErrBeyondEnd: the consumer would miss what is
-// still to come.
+// ResetConsumer sets a paused consumer's state so that exactly the offsets up to floor are acknowledged, and waits
+// until Acked reflects that. A floor beyond the log's end is rejected with ErrBeyondEnd, because the consumer would
+// skip future entries.
 func (l *Log) ResetConsumer(ctx context.Context, name string, floor geo.Offset) error {
 	end, err := l.end(ctx)
 	if err == nil && floor > end {
@@ -279,8 +273,8 @@ func (l *Log) ResetConsumer(ctx context.Context, name string, floor geo.Offset) 
 	return nil
 }
 
-// resetConsumer repeats the order until its outcome is on file: while the server
-// writes an older state it forgets to write this one.
+// resetConsumer repeats the reset until the state file reflects it. The server drops the write of a new state while it
+// is writing an older one.
 func (l *Log) resetConsumer(ctx context.Context, name string, floor geo.Offset) error {
 	ctx, cancel := context.WithTimeout(ctx, jsapi.Timeout)
 	defer cancel()
@@ -290,7 +284,7 @@ func (l *Log) resetConsumer(ctx context.Context, name string, floor geo.Offset) 
 		}
 		acked, err := l.Acked(name)
 		if err == nil && (acked.Last != floor || len(acked.Open) > 0) {
-			err = fmt.Errorf("%w: its consumer %s stands at %d", jsapi.ErrNotYet, name, acked.Last)
+			err = fmt.Errorf("%w: consumer %s is at offset %d", jsapi.ErrNotYet, name, acked.Last)
 		}
 		return err
 	})

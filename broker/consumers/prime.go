@@ -14,23 +14,20 @@ import (
 )
 
 const (
-	// primeAtOnce is how many entries are asked for at a time.
+	// primeBatch is the number of entries per fetch.
 	primeAtOnce = 500
-	// primePatience is how long the next of them may take. There are none where all that
-	// follows is of other topics.
+	// primeFetchTimeout limits one fetch, which returns nothing if all remaining entries have other topics.
 	primePatience = 500 * time.Millisecond
-	// primeAtMost bounds the whole, since members wait meanwhile.
+	// primeTimeout limits the whole operation, during which members wait.
 	primeAtMost = 5 * time.Second
-	// leavePatience is how long members that wait at the consumer itself, from before it
-	// took turns, may stay.
+	// drainTimeout limits the wait for requests that reached the consumer before its members were held back.
 	leavePatience = time.Second
 )
 
-// PrimeConsumer gives a paused consumer a position: done, and nothing else, counts as
-// acknowledged. It returns how many offsets of done will be delivered again: none, unless
-// somebody waits at the consumer itself, the way is too long, JetStream would take
-// what is open for delivered too often, or it delivers one entry after the other. A floor beyond the log's end is refused with
-// ErrBeyondEnd. Broken off anywhere, it is done again.
+// PrimeConsumer sets a paused consumer's state so that exactly the offsets in done are acknowledged. It returns the
+// number of those offsets that will be redelivered. That is 0 unless a member waits at the consumer itself, the
+// operation times out, or MaxDeliver or MaxAckPending is 1. A floor beyond the log's end is rejected with ErrBeyondEnd.
+// An interrupted call can be repeated.
 func (l *Log) PrimeConsumer(ctx context.Context, name string, done geo.Ranges) (again uint64, err error) {
 	floor := geo.Offset(0)
 	if len(done) > 0 && done[0].First == 1 {
@@ -42,13 +39,13 @@ func (l *Log) PrimeConsumer(ctx context.Context, name string, done geo.Ranges) (
 	if alone, err := l.aloneAt(ctx, name); err != nil || !alone {
 		return done.Len(), err
 	}
-	// Members are kept out of it (package members).
+	// Members are still held back (package members).
 	if err := l.pauseConsumer(ctx, name, time.Time{}); err != nil {
 		return 0, err
 	}
 	through, err := l.ackAll(ctx, name, floor, done)
 	if err != nil {
-		err = fmt.Errorf("give the consumer %s of %s its position: %w", name, l.id, err)
+		err = fmt.Errorf("set the position of the consumer %s of %s: %w", name, l.id, err)
 	}
 	if paused := l.pauseConsumer(ctx, name, time.Now().AddDate(pauseYears, 0, 0)); err == nil {
 		err = paused
@@ -56,7 +53,7 @@ func (l *Log) PrimeConsumer(ctx context.Context, name string, done geo.Ranges) (
 	return done.Len() - done.Intersect(geo.Range{First: 1, Last: through}).Len(), err
 }
 
-// aloneAt tells whether what the consumer delivers comes to nobody but us.
+// canPrime reports whether the consumer would deliver only to this process, and its limits allow priming.
 func (l *Log) aloneAt(ctx context.Context, name string) (bool, error) {
 	if !l.members.Keeps(l.consumer(name)) {
 		return false, nil
@@ -79,8 +76,8 @@ func (l *Log) aloneAt(ctx context.Context, name string) (bool, error) {
 	}
 }
 
-// ackAll takes entries behind floor until all of done have come, acknowledges those and
-// gives the others back. It returns through which offset that is done.
+// ackAll fetches the entries after floor up to the end of done, acknowledges those in done and naks the others. It
+// returns the last offset handled.
 func (l *Log) ackAll(ctx context.Context, name string, floor geo.Offset, done geo.Ranges) (through geo.Offset, err error) {
 	ctx, cancel := context.WithTimeout(ctx, primeAtMost)
 	defer cancel()
@@ -100,7 +97,7 @@ func (l *Log) ackAll(ctx context.Context, name string, floor geo.Offset, done ge
 	return p.through, err
 }
 
-// priming is the work of ackAll.
+// priming is the state of one ackAll call.
 type priming struct {
 	log     *Log
 	name    string
@@ -108,28 +105,28 @@ type priming struct {
 	inbox   string
 	sub     *nats.Subscription
 	through geo.Offset
-	acked   string   // where the last entry was acknowledged
-	open    []string // where entries are given back
+	acked   string   // ack subject of the last acknowledged entry
+	open    []string // ack subjects of the entries to nak
 }
 
-// some takes the next entries; it is false where no more are wanted, or come.
+// fetch handles one batch and reports whether to continue.
 func (p *priming) some(ctx context.Context) (more bool, err error) {
 	conn, last := p.log.api.Conn, p.done[len(p.done)-1].Last
 	if p.through >= last {
 		return false, nil
 	}
 	n := int(min(last-p.through, primeAtOnce))
-	request, _ := json.Marshal(server.JSApiConsumerGetNextRequest{Batch: n, Expires: primePatience}) // numbers: can't fail
+	request, _ := json.Marshal(server.JSApiConsumerGetNextRequest{Batch: n, Expires: primePatience}) // cannot fail: only numbers
 	if err := conn.PublishRequest(jsapi.RawPrefix+jsapi.NextEndpoint+p.log.id.Stream()+"."+p.name, p.inbox, request); err != nil {
 		return false, err
 	}
 	for range n {
 		m, err := p.sub.NextMsgWithContext(ctx)
 		if err != nil {
-			return false, nil // it takes too long: the rest is delivered again
+			return false, nil // timed out: the rest will be redelivered
 		}
 		d, ok := jsapi.ParseDelivery([]byte(m.Reply))
-		if !ok { // nothing came for a while
+		if !ok { // the request expired
 			return false, nil
 		}
 		if err := p.take(geo.Offset(d.Stream), m.Reply); err != nil {
@@ -149,7 +146,7 @@ func (p *priming) take(o geo.Offset, reply string) error {
 	return p.log.api.Conn.Publish(reply, nil)
 }
 
-// settle gives back what is open, and returns when the consumer has heard everything.
+// settle naks the open entries and waits until the consumer has processed all acks.
 func (p *priming) settle(ctx context.Context) error {
 	conn := p.log.api.Conn
 	for _, reply := range p.open {

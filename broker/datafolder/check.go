@@ -9,21 +9,20 @@ import (
 	"syscall"
 )
 
-// UnopenableError names a file of the store that this process may not use, as after one
-// start by another user. JetStream passes over a stream that has such a file, as if its log
-// weren't there.
+// UnopenableError reports a store file that this process cannot open, for example after a start as another user.
+// JetStream silently skips a stream with such a file.
 type UnopenableError struct {
 	File string
-	// Reason is why, a clause for people.
+	// Reason is a human-readable clause.
 	Reason string
 }
 
 func (e *UnopenableError) Error() string {
-	return fmt.Sprintf("%s can't be opened: %s", e.File, e.Reason)
+	return fmt.Sprintf("%s cannot be opened: %s", e.File, e.Reason)
 }
 
-// Check looks before Open whether this process may use every file of the store in a
-// data folder. The error is an *UnopenableError that names the first one which it may not.
+// Check verifies that this process can open every store file in a data directory. It returns an *UnopenableError for
+// the first one that it cannot.
 func Check(data string) error { return checkFiles(filepath.Join(data, "jetstream")) }
 
 func checkFiles(folder string) error {
@@ -46,8 +45,7 @@ func openable(path string) error {
 	return file.Close()
 }
 
-// whyNotOpened leaves the path out of an error about it, and says whose the file is where
-// that is the reason.
+// openFailure describes err without its path, and names the file's owner if that is the cause.
 func whyNotOpened(path string, err error) string {
 	if at := new(fs.PathError); errors.As(err, &at) {
 		err = at.Err

@@ -12,20 +12,17 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// The server writes a stream's configuration over the one before. Power that goes
-// in that moment leaves neither, so a copy of what it has acknowledged is kept
-// beside, replaced as a whole. It is at most the one change older that was never
-// acknowledged to anybody.
+// The server overwrites a stream's configuration in place, so a power failure can destroy both versions. geomq keeps an
+// atomically replaced copy of the acknowledged configuration. The copy lags by at most one unacknowledged change.
 
-// copies is where the copies of a data folder's streams are.
+// copies returns the directory of the configuration copies.
 func copies(data string) string { return filepath.Join(data, "stream-configurations") }
 
-// CopyConfiguration keeps a copy of a stream's configuration as the server has it now. One of a
-// stream is written at a time.
+// CopyConfiguration saves a copy of a stream's current configuration. Calls for one stream must not overlap.
 func CopyConfiguration(data, stream string) error {
 	meta, err := os.ReadFile(filepath.Join(Stream(data, stream), server.JetStreamMetaFile))
 	if errors.Is(err, fs.ErrNotExist) || unreadable(stream, meta) != "" {
-		return nil // it is being written, or removed: whoever does so comes here next
+		return nil // a concurrent update or removal is responsible for the copy
 	}
 	if err != nil {
 		return err
@@ -40,7 +37,7 @@ func CopyConfiguration(data, stream string) error {
 	return files.ReplaceSafely(path, meta)
 }
 
-// HasCopy tells whether the copy of a stream's configuration is as the server has it now.
+// HasCopy reports whether the copy of a stream's configuration is current.
 func HasCopy(data, stream string) bool {
 	there, err := os.ReadFile(filepath.Join(copies(data), stream))
 	if err != nil {
@@ -50,8 +47,8 @@ func HasCopy(data, stream string) bool {
 	return err == nil && bytes.Equal(there, meta)
 }
 
-// restoreMeta puts the copy in place of a configuration that can't be read, with
-// its checksum; it is false where there is no good copy.
+// restoreMeta replaces an unreadable configuration and its checksum from the copy. It returns false if there is no
+// valid copy.
 func restoreMeta(data, stream, folder string) (bool, error) {
 	meta, err := os.ReadFile(filepath.Join(copies(data), stream))
 	if errors.Is(err, fs.ErrNotExist) || err == nil && unreadable(stream, meta) != "" {
@@ -64,8 +61,8 @@ func restoreMeta(data, stream, folder string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	// The configuration comes first: a checksum alone that fits nothing is mended at
-	// the next start, one that fits an empty file would not be.
+	// Write the configuration first. The next start repairs a mismatched checksum, but not one that matches an empty
+	// file.
 	if err := files.ReplaceSafely(filepath.Join(folder, server.JetStreamMetaFile), meta); err != nil {
 		return false, err
 	}

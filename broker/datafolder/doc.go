@@ -1,19 +1,18 @@
-// Package datafolder knows what lies in a broker's data folder: the streams' files as nats-server
-// writes them, and beside them what geomq notes so that power cuts and kills take nothing.
+// Package datafolder manages a broker's data directory: the stream files that nats-server writes, and the files that
+// geomq adds to survive crashes and power failures.
 //
-//	lock, err := datafolder.Lock(data)             // one process at a time
-//	mended, unloaded, err := datafolder.Mend(data) // before the server starts
+//	lock, err := datafolder.Lock(data) // one process at a time
+//	repaired, unloaded, err := datafolder.Repair(data) // before the server starts
 //
 // # Rules
 //
-// What a server of the folder may have open is read, brought to the disk (Sync, Flusher), and copied
-// (CopyConfiguration), never written. Everything else runs before a server starts, or when it has let
-// go of a stream. In a cluster, configurations and removals are the cluster's knowledge: its callers
-// neither copy nor mend nor note any.
+// Files that a running server may have open are only read, synced (Flusher) or copied (CopyConfiguration). All other
+// operations run before the server starts or after it has released the stream. In a cluster, the meta group records
+// configurations and removals, so callers do not copy, repair or record them.
 //
 // # Failure
 //
-// Each step leaves a folder from which the next start finds its way: a removal is noted first and
-// completed then (CompleteRemovals), a file is replaced as a whole. What can't be mended is named
-// (Unloaded, *UnopenableError) and left as it is.
+// The next start can recover from an interruption at any step. A removal is recorded first and finished by
+// CompleteRemovals, and files are replaced atomically. Damage that cannot be repaired is reported (Unloaded,
+// *UnopenableError) and left unchanged.
 package datafolder

@@ -17,10 +17,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// The server has written a message into its files when it acknowledges it: a
-// single copy into the stream's, one of several into the log of its Raft group.
-// That they reach the disk is our doing, through files of our own: fsync is the
-// file's, not the descriptor's.
+// The server writes a message to a file before it acknowledges it: to the stream's for a single copy, and to the Raft
+// log's for a replicated stream. geomq syncs these files through its own descriptors, which works because fsync applies
+// to the file.
 
 const blockSuffix = ".blk"
 
@@ -32,20 +31,19 @@ const (
 	swapTimeout = 30 * time.Second
 )
 
-// Flusher brings a stream's files to the disk.
+// Flusher syncs a stream's files to disk.
 type Flusher struct {
-	folders []string // that hold blocks; of those some may not exist here
-	top     string   // the data folder
-	// elsewhere says that a majority of other servers keeps what this one may have
-	// no copy of, or none yet.
+	folders []string // block directories; some may not exist on this server
+	top     string   // the data directory
+	// replicated is set if a quorum of other servers stores the stream, so this one may have no copy.
 	elsewhere bool
 	Sync      func(path string) error
 
 	acked atomic.Uint64 // newest sequence that the server acknowledged
 
-	mu     sync.Mutex     // guards what follows; held while syncing
-	done   uint64         // everything up to it is on the disk
-	closed map[string]int // block of each folder up to which none grows any more
+	mu     sync.Mutex     // guards the fields below; held while syncing
+	done   uint64         // newest sequence that is synced
+	closed map[string]int // by directory, the oldest block that may still grow
 }
 
 func NewFlusher(data string, info *server.StreamInfo) *Flusher {
@@ -60,8 +58,8 @@ func NewFlusher(data string, info *server.StreamInfo) *Flusher {
 	return f
 }
 
-// Created brings the stream itself to the disk, from its blocks up to the data
-// folder: a file that no folder names is lost with the power.
+// Created syncs the whole stream and its parent directories up to the data directory. A file whose directory entry is
+// not synced is lost in a power failure.
 func (f *Flusher) Created() error {
 	if err := f.All(); err != nil {
 		return err
@@ -86,7 +84,7 @@ func (f *Flusher) Created() error {
 	return nil
 }
 
-// files syncs a folder's own files.
+// files syncs the regular files in a directory.
 func (f *Flusher) files(folder string) error {
 	entries, err := os.ReadDir(folder)
 	if err != nil {
@@ -103,8 +101,7 @@ func (f *Flusher) files(folder string) error {
 	return nil
 }
 
-// present syncs a file unless it is gone: the server removes blocks that are
-// empty, and writes others anew.
+// syncIfExists syncs a file unless it is gone. The server removes empty blocks and rewrites others.
 func (f *Flusher) present(path string) error {
 	err := f.Sync(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -113,8 +110,7 @@ func (f *Flusher) present(path string) error {
 	return err
 }
 
-// To returns when everything up to seq, which was acknowledged, is on the disk.
-// Whoever waits for the lock meanwhile is served by one sync.
+// To syncs everything up to the acknowledged sequence seq. Concurrent callers share one sync.
 func (f *Flusher) To(seq uint64) error {
 	for known := f.acked.Load(); known < seq && !f.acked.CompareAndSwap(known, seq); known = f.acked.Load() {
 	}
@@ -131,7 +127,7 @@ func (f *Flusher) To(seq uint64) error {
 	return nil
 }
 
-// All syncs every block, whether it grows or not.
+// All syncs every block, including completed ones.
 func (f *Flusher) All() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -139,7 +135,7 @@ func (f *Flusher) All() error {
 	return f.blocks()
 }
 
-// blocks syncs what may have changed since the last time. Needs mu.
+// blocks syncs the blocks that may have changed since the last call. The caller must hold f.mu.
 func (f *Flusher) blocks() error {
 	found := false
 	for _, folder := range f.folders {
@@ -162,7 +158,7 @@ var ErrNoCopy = errors.New("this server has no copy")
 func (f *Flusher) directory(dir string) (exists bool, err error) {
 	deadline := time.Now().Add(swapTimeout)
 	for swapped := false; ; swapped = true {
-		err := f.folder(dir)
+		err := f.syncBlocks(dir)
 		if err == nil && swapped {
 			err = f.Sync(filepath.Dir(dir)) // makes the renames durable
 		}
@@ -186,9 +182,9 @@ func absent(path string) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// folder syncs the blocks of one folder and the folder. While a block is the
-// newest it grows; behind the newest that was there at the last time, none does.
-func (f *Flusher) folder(folder string) error {
+// syncBlocks syncs a directory and its blocks. Only the newest block grows, so blocks older than the newest at the
+// previous call are skipped.
+func (f *Flusher) syncBlocks(folder string) error {
 	names, err := os.ReadDir(folder)
 	if err != nil {
 		return err

@@ -13,7 +13,7 @@ import (
 	"geomq/geo/files"
 )
 
-// TestAStreamWithoutACopyHere: another server of the cluster has it.
+// Another server of the cluster has the stream.
 func TestAStreamWithoutACopyHere(t *testing.T) {
 	f := &Flusher{folders: []string{filepath.Join(t.TempDir(), "msgs")}, Sync: files.Sync, closed: map[string]int{}}
 	if err := f.To(1); !errors.Is(err, ErrNoCopy) {
@@ -21,7 +21,7 @@ func TestAStreamWithoutACopyHere(t *testing.T) {
 	}
 	f.elsewhere = true
 	if err := f.To(1); err != nil {
-		t.Errorf("of a copy that a majority of others keeps: %v", err)
+		t.Errorf("for a replicated stream: %v", err)
 	}
 }
 

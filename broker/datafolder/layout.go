@@ -13,24 +13,24 @@ import (
 const (
 	// AppAccount holds the streams.
 	AppAccount = "APP"
-	// SystemAccount keeps the Raft groups' files.
+	// SystemAccount holds the files of Raft groups.
 	SystemAccount = "SYS"
 )
 
-// Streams is where the streams lie in a data folder.
+// Streams returns the directory of all streams in a data directory.
 func Streams(data string) string {
 	return filepath.Join(data, server.JetStreamStoreDir, AppAccount, "streams")
 }
 
-// Stream is where one of them does.
+// Stream returns a stream's directory.
 func Stream(data, stream string) string { return filepath.Join(Streams(data), stream) }
 
-// Group is where a Raft group's files are.
+// Group returns a Raft group's directory.
 func Group(data, group string) string {
 	return filepath.Join(data, server.JetStreamStoreDir, SystemAccount, "_js_", group)
 }
 
-// SyncConfiguration brings a stream's configuration to the disk, if there is one.
+// SyncConfiguration syncs a stream's configuration files, if they exist.
 func SyncConfiguration(data, stream string) error {
 	folder := Stream(data, stream)
 	for _, path := range []string{filepath.Join(folder, server.JetStreamMetaFile), filepath.Join(folder, server.JetStreamMetaFileSum), folder} {

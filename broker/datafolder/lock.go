@@ -11,44 +11,40 @@ import (
 )
 
 const (
-	// LockFile is what a process has locked that uses the data folder.
+	// LockFile is locked by the process that uses the data directory.
 	LockFile = "LOCK"
-	// lockPatience is for how long Lock waits for a process that ends, or that only looks (Hold).
+	// lockTimeout is how long Lock waits for a process that is exiting or has called Hold.
 	lockPatience = 3 * time.Second
 )
 
-// ErrDataInUse goes to whoever takes a data folder: a live process holds the data
-// folder named in the *DataInUseError. Stop it, or choose another folder.
-var ErrDataInUse = errors.New("data folder is in use")
+// ErrDataInUse is returned, as a *DataInUseError, if a running process has locked the data directory.
+var ErrDataInUse = errors.New("data directory is in use")
 
-// DataInUseError is ErrDataInUse with the folder.
+// DataInUseError is ErrDataInUse with the directory.
 type DataInUseError struct{ Folder string }
 
 func (e *DataInUseError) Error() string {
-	return fmt.Sprintf("data folder is in use: a live process holds %s; stop it or choose another folder", e.Folder)
+	return fmt.Sprintf("data directory is in use: a running process has locked %s; stop it or choose another directory", e.Folder)
 }
 
 // Is matches ErrDataInUse.
 func (e *DataInUseError) Is(target error) bool { return target == ErrDataInUse }
 
-// Lock takes a data folder, which is created if missing, for this process
-// until the result is closed. The kernel gives it back when the process dies,
-// however it dies; that takes it a moment, so a folder in use is waited for, 3 s at
-// most. The error is a *DataInUseError where another process keeps it.
+// Lock creates a data directory if necessary and locks it until the result is closed. The kernel releases the lock
+// shortly after the process dies, so Lock waits up to 3 s before it returns a *DataInUseError.
 func Lock(folder string) (io.Closer, error) {
 	if err := os.MkdirAll(folder, 0o700); err != nil {
-		return nil, fmt.Errorf("create the data folder: %w", err)
+		return nil, fmt.Errorf("create the data directory: %w", err)
 	}
 	file, err := os.OpenFile(filepath.Join(folder, LockFile), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("lock the data folder: %w", err)
+		return nil, fmt.Errorf("lock the data directory: %w", err)
 	}
 	return take(file, folder, lockPatience)
 }
 
-// Hold takes a data folder as Lock does, for a moment and without writing: a process that starts
-// meanwhile waits. The error is a *DataInUseError where a process has it, and wraps
-// fs.ErrNotExist where none ever had.
+// Hold locks a data directory briefly, without writing or waiting. A process that starts meanwhile waits for it. The
+// error is a *DataInUseError if the directory is locked, and wraps fs.ErrNotExist if it has never been used.
 func Hold(folder string) (io.Closer, error) {
 	file, err := os.Open(filepath.Join(folder, LockFile))
 	if err != nil {
@@ -57,7 +53,7 @@ func Hold(folder string) (io.Closer, error) {
 	return take(file, folder, 0)
 }
 
-// take locks an open file, or closes it.
+// lockOrClose locks an open file, and closes it on failure.
 func take(file *os.File, folder string, patience time.Duration) (io.Closer, error) {
 	const pause = 50 * time.Millisecond
 	var err error

@@ -17,50 +17,44 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// A stream's configuration stands in one file and the checksum over it in another,
-// written one after the other and without fsync. A power cut, or a kill at the
-// wrong moment, leaves two that don't belong together, and JetStream passes over
-// such a stream when it starts: its messages lie there and nobody shows them.
+// The server writes a stream's configuration and its checksum to two files, without fsync. A power failure or kill can
+// leave them mismatched. JetStream then skips the stream at startup, although its messages are still on disk.
 
-// Unloaded is a stream with messages that JetStream will not load, and that can't
-// be mended.
+// Unloaded is a stream with messages that JetStream will not load and that cannot be repaired.
 type Unloaded struct {
 	Stream string
-	// Folder is where it lies, File the one in there that is damaged.
+	// Folder is the stream's directory, and File the damaged file in it.
 	Folder string
 	File   string
-	// Reason is what is wrong with it, a clause for people.
+	// Reason is a human-readable clause.
 	Reason string
-	// Barred is set where the file may be whole, but this process can't open it.
+	// Barred is set if the file may be intact but this process cannot open it.
 	Barred error
 }
 
-// Present tells whether the stream still lies there.
+// Present reports whether the stream's directory still exists.
 func (u Unloaded) Present() bool {
 	_, err := os.Stat(u.Folder)
 	return err == nil
 }
 
-// Mend makes streams in a data folder loadable again whose configuration is
-// whole, or has a copy, and whose checksum isn't; it is called before Open, and names
-// them. Streams with messages whose configuration can't be read, and of which there
-// is no copy, are returned as unloaded: to make
-// them anew would lose what their configuration said, a log's epochs among it, so
-// the caller must leave them alone until a person has put the file back, or has
-// taken the folder away. So are those of which a file can't be opened. A stream without
-// messages is nothing that could be lost, one without the file and without a copy is one
-// that was being removed.
+// Repair fixes the streams whose checksum is wrong and whose configuration is intact or has a copy, and returns their
+// names. Call it before the server starts.
 //
-// The folder must be that of a broker that stands alone; in a cluster
-// configurations are the cluster's knowledge. Errors: ErrDataInUse, or what could
-// not be read or written.
+// A stream with messages is returned as unloaded if one of its files cannot be opened, or if its configuration is
+// corrupt and has no copy. Recreating it would lose its metadata, including the log's epochs, so the caller must leave
+// it until an operator has restored the file or removed the directory. Streams without messages are ignored. So are
+// those with neither a configuration file nor a copy, which were being removed.
+//
+// The directory must belong to a standalone broker, because a cluster keeps configurations in its meta group. The error
+// is ErrDataInUse or an I/O error.
 func Mend(data string) (mended []string, unloaded []Unloaded, err error) {
 	streams, err := os.ReadDir(Streams(data))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil, nil
 	}
 	if err != nil {
-		return nil, nil, fmt.Errorf("look for streams that can't be loaded: %w", err)
+		return nil, nil, fmt.Errorf("look for unloadable streams: %w", err)
 	}
 	lock, err := Lock(data)
 	if err != nil {
@@ -74,7 +68,7 @@ func Mend(data string) (mended []string, unloaded []Unloaded, err error) {
 		torn, done, err := mendStream(data, entry.Name())
 		switch {
 		case err != nil:
-			return mended, unloaded, fmt.Errorf("make stream %s loadable: %w", entry.Name(), err)
+			return mended, unloaded, fmt.Errorf("repair stream %s: %w", entry.Name(), err)
 		case torn != nil:
 			unloaded = append(unloaded, *torn)
 		case done:
@@ -84,7 +78,7 @@ func Mend(data string) (mended []string, unloaded []Unloaded, err error) {
 	return mended, unloaded, nil
 }
 
-// mendStream looks at one stream: it is either fine, mended, or torn.
+// repairStream checks one stream and repairs it if possible.
 func mendStream(data, stream string) (torn *Unloaded, mended bool, err error) {
 	folder := filepath.Join(Streams(data), stream)
 	if barred := new(UnopenableError); errors.As(checkFiles(folder), &barred) {
@@ -93,7 +87,7 @@ func mendStream(data, stream string) (torn *Unloaded, mended bool, err error) {
 	metaFile := filepath.Join(folder, server.JetStreamMetaFile)
 	meta, err := os.ReadFile(metaFile)
 	if errors.Is(err, fs.ErrNotExist) {
-		if holdsMessages(folder) { // else there is nothing to be shown
+		if holdsMessages(folder) { // otherwise there is nothing to recover
 			mended, err = restoreMeta(data, stream, folder)
 			return nil, mended, err
 		}
@@ -113,7 +107,7 @@ func mendStream(data, stream string) (torn *Unloaded, mended bool, err error) {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return nil, false, err
 	case string(there) == sum && len(meta) > 0:
-		return nil, false, nil // whatever it says, the server judges it
+		return nil, false, nil // the checksum matches; the server validates the content
 	case whyNot == "":
 		return nil, true, files.ReplaceSafely(sumFile, []byte(sum))
 	case !holdsMessages(folder):
@@ -125,7 +119,7 @@ func mendStream(data, stream string) (torn *Unloaded, mended bool, err error) {
 	return &Unloaded{Stream: stream, Folder: folder, File: metaFile, Reason: whyNot}, false, nil
 }
 
-// metaSum is the checksum over a stream's configuration as the server writes it.
+// metaSum computes the checksum of a stream's configuration as the server does.
 func metaSum(stream string, meta []byte) (string, error) {
 	key := sha256.Sum256([]byte(stream))
 	hash, err := highwayhash.NewDigest64(key[:])
@@ -136,8 +130,7 @@ func metaSum(stream string, meta []byte) (string, error) {
 	return hex.EncodeToString(hash.Sum(nil)), nil
 }
 
-// unreadable says why the server could not make a stream of that configuration, or
-// nothing.
+// unreadable returns the reason why the server could not load the configuration, or "".
 func unreadable(stream string, meta []byte) string {
 	var cfg server.FileStreamInfo
 	switch err := json.Unmarshal(meta, &cfg); {
@@ -146,13 +139,12 @@ func unreadable(stream string, meta []byte) string {
 	case err != nil:
 		return err.Error()
 	case cfg.Name != stream:
-		return fmt.Sprintf("it is that of stream %q", cfg.Name)
+		return fmt.Sprintf("it belongs to stream %q", cfg.Name)
 	}
 	return ""
 }
 
-// holdsMessages tells whether there is anything in a stream's folder that could be
-// lost; whatever can't be read may be.
+// holdsMessages reports whether a stream's directory has messages. It returns true if that cannot be determined.
 func holdsMessages(folder string) bool {
 	files, err := os.ReadDir(filepath.Join(folder, "msgs"))
 	if err != nil {

@@ -7,7 +7,6 @@ import (
 	"testing"
 )
 
-// TestAStreamThatWasBeingMadeIsNothingLost, nor is one that was being removed.
 func TestAStreamThatWasBeingMadeIsNothingLost(t *testing.T) {
 	data := t.TempDir()
 	for stream, files := range map[string]map[string]string{
@@ -29,10 +28,10 @@ func TestAStreamThatWasBeingMadeIsNothingLost(t *testing.T) {
 		t.Fatal(err)
 	}
 	if mended, unloaded, err := Mend(data); err != nil || len(mended)+len(unloaded) > 0 {
-		t.Errorf("mended %v, not %+v, %v", mended, unloaded, err)
+		t.Errorf("repaired %v, unloaded %+v, %v", mended, unloaded, err)
 	}
 	if _, _, err := Mend(filepath.Join(data, "new")); err != nil {
-		t.Errorf("a folder that isn't there: %v", err)
+		t.Errorf("a missing directory: %v", err)
 	}
 }
 

@@ -10,17 +10,15 @@ import (
 	"geomq/broker/private"
 )
 
-// indexFile is where the server notes what a stream's blocks hold. When it starts it
-// believes the note if the newest block ends as noted, and looks into none of the
-// others: one that lost its end with the power, or got back what was removed from
-// it, stays unnoticed, and what reads it finds something else than is announced.
+// indexFile is the server's index of a stream's blocks. At startup the server trusts it if the newest block matches,
+// and checks no other block. An older block that was truncated or reverted by a power failure goes unnoticed, and reads
+// then disagree with the stream's state.
 const indexFile = "index.db"
 
-// DropIndexes has the server read all blocks of all streams in a data folder when it
-// starts next, instead of believing its notes. It is called before Open where the
-// files may not be what was written, as after a power cut; the start then takes as
-// long as reading them does. Consumers whose state is damaged begin anew. It tells whether
-// there are any streams. Errors: ErrDataInUse, or what could not be removed.
+// DropIndexes removes the indexes of all streams, so that the server rebuilds them from the blocks at its next start,
+// which takes as long as reading them. Call it before the server starts if the files may be damaged, as after a power
+// failure. Consumers with corrupt state are reset. It reports whether there are any streams. The error is ErrDataInUse
+// or an I/O error.
 func DropIndexes(data string) (found bool, err error) {
 	if _, err := os.Stat(Streams(data)); errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -32,17 +30,17 @@ func DropIndexes(data string) (found bool, err error) {
 	defer lock.Close()
 	streams, err := os.ReadDir(Streams(data))
 	if err != nil {
-		return false, fmt.Errorf("look for indexes of streams: %w", err)
+		return false, fmt.Errorf("list stream indexes: %w", err)
 	}
 	for _, stream := range streams {
 		err := os.Remove(filepath.Join(Streams(data), stream.Name(), "msgs", indexFile))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return false, fmt.Errorf("remove the index of stream %s: %w", stream.Name(), err)
 		}
-		consumers, _ := os.ReadDir(filepath.Join(Streams(data), stream.Name(), "obs")) // mostly there are none
+		consumers, _ := os.ReadDir(filepath.Join(Streams(data), stream.Name(), "obs")) // usually absent
 		for _, consumer := range consumers {
 			if err := private.EmptyTorn(Stream(data, stream.Name()), consumer.Name()); err != nil {
-				return false, fmt.Errorf("look at the consumers of stream %s: %w", stream.Name(), err)
+				return false, fmt.Errorf("check the consumers of stream %s: %w", stream.Name(), err)
 			}
 		}
 	}

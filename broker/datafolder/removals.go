@@ -12,25 +12,23 @@ import (
 	"geomq/geo/files"
 )
 
-// A stream that is deleted and made again under its name may show its old
-// messages: the server removes files when it has answered already, and where an
-// older removal still goes on, or the process dies, it leaves them in place to be
-// found by the next stream of that name. So a removal is noted on the disk before
-// it begins, waits for the files, and is completed at the next start otherwise.
+// A stream that is deleted and recreated may show its old messages. The server removes files after it has responded,
+// and leaves them in place if an earlier removal is still running or the process dies. geomq therefore records a
+// removal on disk first, waits until the files are gone, and otherwise completes the removal at the next start.
 
-// removalPoll is how often a removal looks whether the files are gone.
+// removalPoll is the interval between checks that the files are gone.
 const removalPoll = 2 * time.Millisecond
 
-// removals is the folder of notes, each named like a stream.
+// removals returns the directory of removal markers, which are named after their streams.
 func removals(data string) string { return filepath.Join(data, "removing") }
 
-// Removing tells whether a removal of the stream has begun; CompleteRemovals ends it.
+// Removing reports whether a removal of the stream has begun and not finished.
 func Removing(data, stream string) bool {
 	_, err := os.Stat(filepath.Join(removals(data), stream))
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// NoteRemoval comes before a stream is removed.
+// NoteRemoval durably records that a stream is about to be removed.
 func NoteRemoval(data, stream string) error {
 	if err := os.MkdirAll(removals(data), 0o700); err != nil {
 		return err
@@ -39,9 +37,9 @@ func NoteRemoval(data, stream string) error {
 	return errors.Join(os.WriteFile(note, nil, 0o600), files.Sync(note), files.Sync(removals(data)))
 }
 
-// ForgetRemoval comes when nothing is left of the stream.
+// ForgetRemoval deletes the marker once the stream's files are gone.
 func ForgetRemoval(data, stream string) error {
-	// That the files are gone must be on the disk before that nobody asked for it.
+	// The removal of the files must be durable before that of the marker.
 	if err := files.Sync(Streams(data)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -52,8 +50,7 @@ func ForgetRemoval(data, stream string) error {
 	return err
 }
 
-// CompleteRemovals does, before the server starts, what an earlier process had
-// begun.
+// CompleteRemovals finishes the removals that an earlier process began. Call it before the server starts.
 func CompleteRemovals(data string) error {
 	notes, err := os.ReadDir(removals(data))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -69,11 +66,10 @@ func CompleteRemovals(data string) error {
 	return err
 }
 
-// Removed is where the server moves a stream's files to remove them.
+// Removed returns the directory to which the server moves a stream's files before it removes them.
 func Removed(data, stream string) string { return Stream(data, "."+stream) }
 
-// AwaitGone returns when the server has removed what it moved away, and the stream's own folder
-// if that is to go, too.
+// AwaitGone waits until the given directories no longer exist.
 func AwaitGone(ctx context.Context, folders ...string) error {
 	pause := time.NewTicker(removalPoll)
 	defer pause.Stop()
@@ -85,7 +81,7 @@ func AwaitGone(ctx context.Context, folders ...string) error {
 			}
 			select {
 			case <-ctx.Done():
-				return fmt.Errorf("files in %s are not removed: %w", folder, context.Cause(ctx))
+				return fmt.Errorf("files in %s have not been removed: %w", folder, context.Cause(ctx))
 			case <-pause.C:
 			}
 		}

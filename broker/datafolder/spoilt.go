@@ -6,21 +6,21 @@ import (
 	"sync"
 )
 
-// Spoilt are folders that the next server is to start without.
+// StaleDirs is a set of directories to remove before the next server starts.
 type Spoilt struct {
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex
 	folders []string
 }
 
-// Add names more of them.
+// Add adds directories to the set.
 func (s *Spoilt) Add(folders ...string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.folders = append(s.folders, folders...)
 }
 
-// Remove takes them away while no server runs. Where that is cut off, a stream without its
-// Raft log, or the other way round, is made anew by the server.
+// Remove deletes the directories. No server may be running. If it is interrupted, the server rebuilds a stream that is
+// missing either its files or its Raft log.
 func (s *Spoilt) Remove() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

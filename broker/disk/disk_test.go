@@ -16,11 +16,10 @@ import (
 	"pgregory.net/rapid"
 )
 
-// percent is a file system of which so much is free.
+// percent returns the usage of a file system with the given percentage free.
 func percent(free float64) Usage { return Usage{Free: uint64(free * 1000), Total: 100_000} }
 
-// TestADiskFillsUpAndIsFreed: each state is entered at its threshold and left a
-// point above it.
+// Each state is entered at its threshold and left one percentage point above it.
 func TestADiskFillsUpAndIsFreed(t *testing.T) {
 	state := OK
 	for i, step := range []struct {
@@ -48,7 +47,7 @@ func TestTheStoresOwnLimitCounts(t *testing.T) {
 		{Usage{Free: 50, Total: 100, Used: 200, Limit: 100}, OriginsFence},
 		{Usage{Free: 2, Total: 100, Used: 1, Limit: 100}, OriginsFence},
 		{Usage{Free: 50, Total: 100, Used: 1 << 60}, OK},
-		{Usage{}, OK}, // a file system that doesn't tell its size
+		{Usage{}, OK}, // a file system of unknown size
 	} {
 		if got := (Thresholds{}).Next(OK, c.u); got != c.want {
 			t.Errorf("%+v: %s, want %s", c.u, got, c.want)
@@ -68,7 +67,7 @@ func TestThresholdsCanBeChosen(t *testing.T) {
 	}
 }
 
-// TestMoreRoomNeverAllowsLess, and a look that changes nothing changes nothing.
+// Next is also idempotent.
 func TestMoreRoomNeverAllowsLess(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		th := Thresholds{Replicas: rapid.Float64Range(0, 1).Draw(t, "replicas"), Origins: rapid.Float64Range(0, 1).Draw(t, "origins")}
@@ -76,10 +75,10 @@ func TestMoreRoomNeverAllowsLess(t *testing.T) {
 		a, b := rapid.Float64Range(0, 100).Draw(t, "a"), rapid.Float64Range(0, 100).Draw(t, "b")
 		less, more := th.Next(now, percent(min(a, b))), th.Next(now, percent(max(a, b)))
 		if more > less {
-			t.Fatalf("%s with less room, %s with more", less, more)
+			t.Fatalf("%s with less space, %s with more", less, more)
 		}
 		if again := th.Next(less, percent(min(a, b))); again != less {
-			t.Fatalf("%s becomes %s by looking again", less, again)
+			t.Fatalf("%s becomes %s at the next check", less, again)
 		}
 		if worse := th.Next(OK, percent(a)); worse > th.Next(now, percent(a)) {
 			t.Fatalf("from ok it gets worse than from %s", now)
@@ -106,9 +105,9 @@ func TestAWatcherTellsChanges(t *testing.T) {
 		err := w.Run(ctx, time.Second, func(s State) { told = append(told, fmt.Sprint(time.Since(begin), " ", s)) })
 		want := []string{"0s ok", "2s replicas stop", "4s origins fence", "7s replicas stop", "10s ok"}
 		if !errors.Is(err, context.DeadlineExceeded) || !slices.Equal(told, want) {
-			t.Errorf("told %q, want %q, %v", told, want, err)
+			t.Errorf("reported %q, want %q, %v", told, want, err)
 		}
-		if n := strings.Count(said.String(), "can't be measured"); n != 1 {
+		if n := strings.Count(said.String(), "cannot measure"); n != 1 {
 			t.Errorf("%d lines about measuring in\n%s", n, said.String())
 		}
 		if n := strings.Count(said.String(), "\n"); n != 5 {
@@ -126,7 +125,7 @@ func TestStatfs(t *testing.T) {
 		t.Errorf("%+v, %v", u, err)
 	}
 	if _, err := Statfs(filepath.Join(t.TempDir(), "none")); err == nil {
-		t.Error("a folder that isn't there has room")
+		t.Error("Statfs succeeded for a missing directory")
 	}
 	state, _ := New(Config{Folder: t.TempDir(), Thresholds: Thresholds{Replicas: 1e-12, Origins: 1e-12, Margin: 1e-12}}).Look()
 	if state != OK {

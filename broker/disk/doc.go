@@ -1,30 +1,24 @@
-// Package disk says what a broker may still do with the room that its data
-// folder has: replicas stop first, so that what is left is the origin's, whose
-// producers wait for an answer; then origins fence themselves, before the server
-// meets a write that fails.
+// Package disk restricts a broker's writes when its data directory runs out of space. Replicas stop first, which leaves
+// the remaining space to origins, whose producers are waiting. Origins are then fenced before a write can fail.
 //
 // # Guarantees
 //
-// Thresholds.Next is pure: the same state and measure give the same state. A
-// state is entered as soon as a measure is below its threshold, and left only
-// when one is above that by Thresholds.Margin, so that a log which fills what was
-// just freed doesn't open and shut with every look.
+// Thresholds.Next is a pure function with hysteresis. A state is entered when free space falls below its threshold, and
+// left only when it exceeds the threshold by Thresholds.Margin, so that logs do not flap.
 //
-// The room is the lesser of what the file system leaves to unprivileged
-// processes and what the server's own limit (Usage.Limit) leaves, each as a part
-// of its whole.
+// Free space is the smaller of two fractions: that of the file system available to unprivileged processes, and that of
+// the server's limit (Usage.Limit).
 //
 // # Concurrency
 //
-// Thresholds and Usage are plain values. One goroutine runs a Watcher; its State
-// may be asked from any.
+// Thresholds and Usage are plain values. One goroutine runs a Watcher, and any may call State.
 //
 // # Failure
 //
-// Where the room can't be measured, the state stays as it is and the error is
-// logged once: a folder that can't be read for a moment must not stop a region.
+// If free space cannot be measured, the state is unchanged and the error is logged once. A briefly unreadable directory
+// must not stop a region.
 //
-// # Testing against it
+// # Testing
 //
-// Give Config.Measure a function of yours; Watcher.Look makes one step.
+// Set Config.Measure, and call Watcher.Check for each step.
 package disk

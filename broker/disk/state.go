@@ -2,16 +2,16 @@ package disk
 
 import "fmt"
 
-// State says what may still be written; a higher one allows less.
+// State restricts what may be written. Higher values are more restrictive.
 type State int
 
 // The states.
 const (
-	// OK: everything.
+	// OK allows all writes.
 	OK State = iota
-	// ReplicasStop: links write no more into replicas, origins go on.
+	// ReplicasStop stops links from writing replicas. Origins continue.
 	ReplicasStop
-	// OriginsFence: origins take nothing either.
+	// OriginsFence also stops origins.
 	OriginsFence
 )
 
@@ -24,23 +24,22 @@ func (s State) String() string {
 	return states[s]
 }
 
-// Replicas tells whether replicas may be written.
+// Replicas reports whether replicas may be written.
 func (s State) Replicas() bool { return s < ReplicasStop }
 
-// Origins tells whether origins may be written.
+// Origins reports whether origins may be written.
 func (s State) Origins() bool { return s < OriginsFence }
 
-// Usage is a measure of the room that a broker has, in bytes.
+// Usage is a broker's disk usage in bytes.
 type Usage struct {
-	// Free and Total are the file system's, Free without what is kept for root.
+	// Free and Total describe the file system. Free excludes the space reserved for root.
 	Free, Total uint64
-	// Used is what the broker's store holds and Limit what it may hold; Limit 0
-	// is without limit.
+	// Used is the size of the broker's store, and Limit its maximum, or 0 for none.
 	Used, Limit uint64
 }
 
-// FreePart is the part of the whole that is free, from 0 to 1: the lesser of the
-// file system's and the store's. A file system without a size counts as free.
+// FreePart returns the free fraction, from 0 to 1, of the file system or the store, whichever is smaller. A file system
+// of unknown size counts as free.
 func (u Usage) FreePart() float64 {
 	part := 1.0
 	if u.Total > 0 {
@@ -52,14 +51,13 @@ func (u Usage) FreePart() float64 {
 	return part
 }
 
-// Thresholds say how much room is too little, in parts of the whole from 0 to 1.
+// Thresholds are fractions of free space, from 0 to 1.
 type Thresholds struct {
-	// Replicas is below which part replicas stop; default 0.10.
+	// Replicas is the fraction below which replicas stop. The default is 0.10.
 	Replicas float64
-	// Origins is below which part origins fence themselves; default 0.05, never
-	// more than Replicas.
+	// Origins is the fraction below which origins are fenced. The default is 0.05, and it is capped at Replicas.
 	Origins float64
-	// Margin is how far above its threshold a state is left; default 0.01.
+	// Margin is how far free space must exceed a threshold to leave its state. The default is 0.01.
 	Margin float64
 }
 
@@ -70,8 +68,7 @@ const (
 	DefaultMargin   = 0.01
 )
 
-// WithDefaults is t with defaults for what is zero or less, and with an order
-// that makes sense.
+// WithDefaults replaces non-positive values with defaults and caps Origins at Replicas.
 func (t Thresholds) WithDefaults() Thresholds {
 	if t.Replicas <= 0 {
 		t.Replicas = DefaultReplicas
@@ -86,10 +83,10 @@ func (t Thresholds) WithDefaults() Thresholds {
 	return t
 }
 
-// grain is less than anybody means: a sum of decimal parts isn't exact.
+// epsilon absorbs floating-point error in sums of fractions.
 const grain = 1e-9
 
-// Next is the state that follows now, given a measure. Defaults count.
+// Next returns the state that follows now for the given usage. It applies the defaults.
 func (t Thresholds) Next(now State, u Usage) State {
 	t = t.WithDefaults()
 	free := u.FreePart()

@@ -11,39 +11,38 @@ import (
 
 // Config describes a Watcher.
 type Config struct {
-	// Folder is the data folder, Measure asks how much room there is for it;
-	// default: Statfs of Folder.
+	// Folder is the data directory. Measure returns its usage, by default with Statfs.
 	Folder  string
 	Measure func() (Usage, error)
-	// Thresholds as far as they aren't the defaults.
+	// Thresholds overrides the defaults.
 	Thresholds Thresholds
-	// Log gets a line for each change; default: discard.
+	// Log receives a line for each state change. By default they are discarded.
 	Log *slog.Logger
 }
 
-// Statfs measures the file system that a folder lies in.
+// Statfs returns the usage of the file system that contains a directory.
 func Statfs(folder string) (Usage, error) {
 	var s syscall.Statfs_t
 	if err := syscall.Statfs(folder, &s); err != nil {
-		return Usage{}, fmt.Errorf("ask for the room of %s: %w", folder, err)
+		return Usage{}, fmt.Errorf("get the free space of %s: %w", folder, err)
 	}
-	block, available := uint64(s.Bsize), uint64(max(s.Bavail, 0)) // signed on some systems, and then negative
-	// What is kept for root is neither free to us nor part of what we could use.
+	block, available := uint64(s.Bsize), uint64(max(s.Bavail, 0)) // signed, and possibly negative, on some systems
+	// Space reserved for root counts as neither free nor usable.
 	kept := s.Bfree - min(available, s.Bfree)
 	return Usage{Free: available * block, Total: (s.Blocks - min(kept, s.Blocks)) * block}, nil
 }
 
-// Watcher looks at the room of a data folder and says what may be written.
+// Watcher monitors the free space of a data directory.
 type Watcher struct {
 	cfg Config
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the fields below
 	state  State
 	usage  Usage
-	failed bool // the last measure did
+	failed bool // the last measurement failed
 }
 
-// New returns a Watcher that has not looked yet; its state is OK.
+// New returns a Watcher whose state is OK until the first check.
 func New(cfg Config) *Watcher {
 	if cfg.Measure == nil {
 		cfg.Measure = func() (Usage, error) { return Statfs(cfg.Folder) }
@@ -55,35 +54,35 @@ func New(cfg Config) *Watcher {
 	return &Watcher{cfg: cfg}
 }
 
-// Limit sets other thresholds; the next look goes by them.
+// Limit sets the thresholds for subsequent checks.
 func (w *Watcher) Limit(to Thresholds) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.cfg.Thresholds = to.WithDefaults()
 }
 
-// State is what the last look found, Usage what it measured.
+// State returns the result of the last check.
 func (w *Watcher) State() State {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.state
 }
 
-// Usage is what was measured last; zero before the first look.
+// Usage returns the last measurement, or zero before the first.
 func (w *Watcher) Usage() Usage {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.usage
 }
 
-// Look measures once and returns the state, and whether it is another one.
+// Check measures once, and returns the state and whether it changed.
 func (w *Watcher) Look() (state State, changed bool) {
 	usage, err := w.cfg.Measure()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if err != nil {
 		if !w.failed {
-			w.cfg.Log.Warn("the room of the data folder can't be measured; what may be written stays as it is", "folder", w.cfg.Folder, "state", w.state.String(), "err", err)
+			w.cfg.Log.Warn("cannot measure the free space of the data directory; write restrictions are unchanged", "folder", w.cfg.Folder, "state", w.state.String(), "err", err)
 		}
 		w.failed = true
 		return w.state, false
@@ -96,26 +95,25 @@ func (w *Watcher) Look() (state State, changed bool) {
 	return w.state, w.state != before
 }
 
-// tell logs a change. Needs mu.
+// logChange logs a state change. The caller must hold w.mu.
 func (w *Watcher) tell(before State) {
-	level, text := slog.LevelWarn, "the data folder's disk is filling up: "
+	level, text := slog.LevelWarn, "the data directory's disk is filling up: "
 	switch {
 	case w.state == OriginsFence:
-		level, text = slog.LevelError, text+"this region takes no more messages; make room, it goes on by itself"
+		level, text = slog.LevelError, text+"this region rejects new messages; it resumes automatically when you free up space"
 	case w.state == ReplicasStop && before < w.state:
-		text += "replicas stop; make room, they go on by themselves"
+		text += "replicas are paused; they resume automatically when you free up space"
 	case w.state == ReplicasStop:
-		text = "the data folder's disk has room for this region's own messages again; replicas still stand"
+		text = "the data directory's disk has space for this region's own messages again; replicas are still paused"
 	default:
-		level, text = slog.LevelInfo, "the data folder's disk has room again: replicas go on"
+		level, text = slog.LevelInfo, "the data directory's disk has free space again: replicas resume"
 	}
 	w.cfg.Log.Log(context.Background(), level, text, "folder", w.cfg.Folder,
 		"free", w.usage.Free, "total", w.usage.Total, "used", w.usage.Used, "limit", w.usage.Limit, "state", w.state.String())
 }
 
-// Run looks at once and then at every interval until ctx ends, and tells every
-// change, from one goroutine: changed may take its time, the next look waits. The
-// first look tells its state whatever it is. It returns ctx's error.
+// Run checks immediately and then at every interval until ctx is cancelled, and returns the error of ctx. It calls
+// changed with the initial state and with each change. The next check waits until changed returns.
 func (w *Watcher) Run(ctx context.Context, every time.Duration, changed func(State)) error {
 	state, _ := w.Look()
 	changed(state)

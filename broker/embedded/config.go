@@ -14,8 +14,7 @@ import (
 	"geomq/geo/certs"
 )
 
-// Config describes a server of a region's cluster. Fields that aren't explained are as in
-// broker.Config.
+// Config describes a server of a region's cluster. See broker.Config for the undocumented fields.
 type Config struct {
 	Name, Cluster, Data, Listen, ClientAdvertise string
 
@@ -26,24 +25,23 @@ type Config struct {
 
 	MaxPayload, MaxStore int64
 	SyncAlways           bool
-	// Passwords follow from secrets: from Secret those of this process, from Shared those of the cluster's servers
-	// among each other, and from Shown what others are asked with.
+	// Passwords are derived from Secret for this process's connections, from Shared for routes, and from Shown for
+	// connections to other servers.
 	Secret, Shared, Shown []byte
 	Identity              *certs.Identity
 	Verify, Optional      bool
-	Users                 bool // clients may be users, who can show certificates in any case
+	Users                 bool // clients may be listed users, who can always present certificates
 	Log                   *slog.Logger
 
-	// Teams are accounts that have a JetStream of their own.
+	// Teams returns the team accounts, which have JetStream enabled.
 	Teams func() []string
-	// Before may change the options of each server before it is made.
+	// Before may modify the options before each server is created.
 	Before func(*server.Options) error
-	// Install brings to each server, before it starts, what stands before clients, and calls use
-	// when it is to be the one that runs.
+	// Install hooks the gate into each server before it starts, and calls use to make it the current server.
 	Install func(s *server.Server, use func()) error
 }
 
-// Clustered tells whether the server is one of several.
+// Clustered reports whether the server is part of a cluster.
 func (c Config) Clustered() bool { return c.Brokers > 1 }
 
 // Validate reports every problem at once; the error wraps ErrConfig.
@@ -57,13 +55,13 @@ func (c Config) Validate() error {
 		complain("cluster: %w", err)
 	}
 	if c.Data == "" {
-		complain("there is no data folder")
+		complain("no data directory is set")
 	}
 	if len(c.Secret) == 0 {
-		complain("there is no secret to derive passwords from")
+		complain("no secret is set to derive passwords from")
 	}
 	if c.MaxPayload <= streams.Reserve {
-		complain("max payload %d does not exceed the %d bytes kept free for replicas", c.MaxPayload, streams.Reserve)
+		complain("max payload %d does not exceed the %d bytes reserved for replicas", c.MaxPayload, streams.Reserve)
 	}
 	if _, _, err := hostPort(c.Listen); err != nil {
 		complain("client address: %w", err)
@@ -87,8 +85,7 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// hostPort takes an address apart; port 0 becomes -1, the server's word for a
-// free one.
+// hostPort splits an address. Port 0 becomes -1, with which the server selects a free port.
 func hostPort(address string) (host string, port int, err error) {
 	host, text, err := net.SplitHostPort(address)
 	if err != nil {

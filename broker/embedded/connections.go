@@ -12,30 +12,29 @@ import (
 	"geomq/broker/wire"
 )
 
-// Connect opens a connection as one of our own users, which comes back until whoever asked for it closes it.
+// Connect opens a connection as an internal user. It reconnects until the caller closes it.
 func (e *Server) Connect(user string) (*nats.Conn, error) {
 	conn, err := nats.Connect(e.LocalURL(), Secure(e.LocalTLS()), nats.IgnoreDiscoveredServers(),
 		nats.UserInfo(user, access.Password(e.cfg.Secret, user)), nats.Name("geomq "+user+" "+e.cfg.Name),
 		nats.CustomInboxPrefix(jsapi.InboxPrefix), nats.MaxReconnects(-1), nats.ReconnectWait(100*time.Millisecond),
-		nats.Timeout(jsapi.StartTimeout), // it is in this process, and as slow as that on a busy machine
+		nats.Timeout(jsapi.StartTimeout), // the server shares this process, and is slow on a busy machine
 		nats.ReconnectJitter(0, 0), nats.PingInterval(5*time.Second), nats.ErrorHandler(e.connectionError))
 	if err != nil {
-		return nil, fmt.Errorf("%w: connect to it as %s: %w", ErrStart, user, err)
+		return nil, fmt.Errorf("%w: connect as %s: %w", ErrStart, user, err)
 	}
 	return conn, nil
 }
 
-// connectionError takes what a connection of ours reports beside the calls that
-// fail; while the server is started again, that is each write.
+// connectionError logs asynchronous errors at debug level, because every write fails during a restart.
 func (e *Server) connectionError(_ *nats.Conn, _ *nats.Subscription, err error) {
-	e.cfg.Log.Debug("a connection to this region's server had an error", "server", e.cfg.Name, "err", err)
+	e.cfg.Log.Debug("error on a connection to this region's server", "server", e.cfg.Name, "err", err)
 }
 
-// connected returns when the server has taken back what the connection
-// subscribed to, errNotYet if it isn't back.
+// connected waits until the server has restored the connection's subscriptions. It returns jsapi.ErrNotYet if conn has
+// not reconnected.
 func connected(conn *nats.Conn) error {
 	if !conn.IsConnected() {
-		return fmt.Errorf("%w: a connection of ours is not back", jsapi.ErrNotYet)
+		return fmt.Errorf("%w: an internal connection has not reconnected", jsapi.ErrNotYet)
 	}
 	if err := conn.FlushTimeout(time.Second); err != nil {
 		return fmt.Errorf("%w: %w", jsapi.ErrNotYet, err)
@@ -43,15 +42,14 @@ func connected(conn *nats.Conn) error {
 	return nil
 }
 
-// Dial opens a connection for the data path, as the agent. Whoever dials closes
-// it.
+// Dial opens a data-path connection as the agent. The caller must close it.
 func (e *Server) Dial(ctx context.Context, name string) (*wire.Conn, error) {
 	cfg := e.Wire()
 	cfg.Name = name
 	return wire.Dial(ctx, cfg)
 }
 
-// Wire is how to connect to the server as the agent.
+// Wire returns the configuration for connecting as the agent.
 func (e *Server) Wire() wire.Config {
 	return wire.Config{
 		URL: e.LocalURL(), User: access.Agent, Password: access.Password(e.cfg.Secret, access.Agent), TLS: e.LocalTLS(), Log: e.cfg.Log,

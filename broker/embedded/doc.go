@@ -1,3 +1,2 @@
-// Package embedded runs the NATS server inside a broker: it configures it, starts it, starts it again, and
-// connects to it.
+// Package embedded configures, starts, restarts and connects to a broker's in-process NATS server.
 package embedded

@@ -6,21 +6,17 @@ import (
 )
 
 var (
-	// ErrPortBusy goes to whoever opens a Broker: another process listens on the
-	// address named in the *PortBusyError. Choose another port or stop it.
+	// ErrPortBusy is returned, as a *PortBusyError, if another process listens on one of the broker's addresses.
 	ErrPortBusy = errors.New("port is busy")
-	// ErrNameInUse goes to whoever opens a Broker: its cluster has a live server of that
-	// name, see *NameInUseError. Stop that one, or choose another name.
+	// ErrNameInUse is returned, as a *NameInUseError, if the cluster has a running server of the same name.
 	ErrNameInUse = errors.New("name is in use")
-	// ErrConfig says that a Config can't be used; the text says why.
-	ErrConfig = errors.New("unusable broker configuration")
-	// ErrStart says that the server did not come up; the text is the server's own
-	// last complaint. A second attempt helps only if that was temporary.
+	// ErrConfig is wrapped by errors that describe an invalid Config.
+	ErrConfig = errors.New("invalid broker configuration")
+	// ErrStart means that the server failed to start. The wrapping error has the server's last logged error.
 	ErrStart = errors.New("NATS server did not start")
-	// ErrEngine goes to who asks Failing, and to writers that get no answer: the
-	// server's storage refuses writes for good, for what the text says, most often a
-	// full disk. Make room, then Restart.
-	ErrEngine = errors.New("the storage engine refuses writes until it is started again")
+	// ErrEngine is returned by Failing, and to writers that get no response, if the server's storage has stopped
+	// accepting writes. The usual cause is a full disk. Free up space, then call Restart.
+	ErrEngine = errors.New("the storage engine rejects writes until it is restarted")
 )
 
 // PortBusyError is ErrPortBusy with the address.
@@ -37,7 +33,7 @@ func (e *PortBusyError) Is(target error) bool { return target == ErrPortBusy }
 type NameInUseError struct{ Name, Cluster string }
 
 func (e *NameInUseError) Error() string {
-	return fmt.Sprintf("name is in use: another process runs as node %s among the brokers of %s, and this one would disturb them; stop that one first (geomq region ls tells its address), or give this node a name of its own (node)", e.Name, e.Cluster)
+	return fmt.Sprintf("name is in use: another process runs as node %s among the brokers of %s, and a duplicate would disrupt them; stop that process first (geomq region ls shows its address), or give this node a unique name (node)", e.Name, e.Cluster)
 }
 
 // Is matches ErrNameInUse.

@@ -11,10 +11,9 @@ import (
 	"geomq/geo/certs"
 )
 
-// writeError is in every line with which the server says that it gave up writing
-// a stream, a consumer, a Raft log or the cluster's own state. It keeps to that
-// until it is started again, answers nobody, and tells by no other way that a
-// program in the same process could look at for each of these.
+// writeError occurs in every line that the server logs when it stops writing a stream, a consumer, a Raft log or the
+// cluster state. The server then stops responding until it is restarted. The log is the only in-process signal that
+// covers all these cases.
 const writeError = "critical write error"
 
 // recoveredNotice is logged by Start after the streams are recovered and before any port is opened.
@@ -24,20 +23,19 @@ const recoveredNotice = "Took %s to start JetStream"
 // first offset, nats-server 2.15.3 does not tell the followers. If a gap follows, they fail whenever they replay it.
 var divergedBucket = regexp.MustCompile(`stream '` + datafolder.AppAccount + ` > (KV_[^']+)' ` + writeError + `: expected sequence does not match store`)
 
-// serverLog hands the server's lines to slog and remembers the last complaint:
-// with a logger of ours the server's Fatalf doesn't exit, so that complaint is
-// all one learns about a start that failed. It remembers write errors, too.
+// serverLog forwards the server's log to slog and records write errors and the last error. With a custom logger the
+// server's Fatalf does not exit, so the last error is the only information about a failed start.
 type serverLog struct {
 	log *slog.Logger
-	// identity hears of clients that were refused for their certificates; nil: there are none.
+	// identity, if not nil, is notified of clients whose certificates were rejected.
 	identity *certs.Identity
 	// recovered, if set, is called at recoveredNotice, and delays the server's start until it returns.
 	recovered func()
 
-	mu      sync.Mutex // guards what follows
-	last    string     // complaint
-	fatal   bool       // the server has given up
-	failure string     // the first line that tells of a write error
+	mu      sync.Mutex // guards the fields below
+	last    string     // the last error
+	fatal   bool       // the server has logged a fatal error
+	failure string     // the first line that reports a write error
 
 	diverged sync.Map // names of the streams that matched divergedBucket
 }
@@ -55,7 +53,7 @@ func (l *serverLog) Tracef(format string, args ...any) {}
 func (l *serverLog) Warnf(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	if strings.Contains(text, "Plaintext passwords detected") {
-		return // they are derived, and only in a file that nobody else can read
+		return // they are derived, and stored only in a private file
 	}
 	l.log.Warn(text)
 }
@@ -63,7 +61,7 @@ func (l *serverLog) Warnf(format string, args ...any) {
 func (l *serverLog) Errorf(format string, args ...any) {
 	text := l.remember(fmt.Sprintf(format, args...))
 	if l.identity.Hears(text) {
-		return // it is told once, and not at each attempt
+		return // identity reports it once instead of at each attempt
 	}
 	l.log.Error(text)
 	if match := divergedBucket.FindStringSubmatch(text); match != nil {
@@ -95,12 +93,12 @@ func (l *serverLog) remember(text string) string {
 	return text
 }
 
-// complaint is the last error the server logged.
+// lastError returns the last error that the server logged.
 func (l *serverLog) complaint() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.last == "" {
-		return "it gave no reason"
+		return "no reason was logged"
 	}
 	return l.last
 }
@@ -113,7 +111,7 @@ func (l *serverLog) note(failure string) {
 	}
 }
 
-// writeFailure is empty while the server writes.
+// writeFailure returns the first write error, or "".
 func (l *serverLog) writeFailure() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -21,24 +21,23 @@ import (
 )
 
 const (
-	// namesakePatience is for how long a server of our name may still be on its way to its
-	// end, and namesakePause lies between two looks.
+	// duplicateTimeout is how long a server of the same name may take to exit, and duplicateInterval is the time
+	// between checks.
 	namesakePatience = 5 * time.Second
 	namesakePause    = 500 * time.Millisecond
-	// dialPatience bounds one connection to a neighbour, up to what it says first, and
-	// neighbourPatience all that is asked of it. All are in one region, on machines that may be busy.
+	// dialTimeout limits one connection to a peer up to its INFO line, and peerTimeout the whole query. Peers are in
+	// the same region, but may be busy.
 	dialPatience      = 2 * time.Second
 	neighbourPatience = 5 * time.Second
 )
 
-// AwaitSoleName returns when the cluster has no other server of this broker's name. The
-// others refuse a second one, which goes on trying, and JetStream at the first suffers from
-// that. Who can't find out starts all the same: the name is then mostly its own.
+// AwaitUniqueName waits until the cluster has no other server of this broker's name. Peers reject a duplicate, whose
+// retries disrupt JetStream on the original. If the peers cannot be queried, the name is assumed to be unique.
 func (c Config) AwaitSoleName(ctx context.Context) error {
 	if !c.Clustered() {
 		return nil
 	}
-	var since time.Time // when one was first heard of
+	var since time.Time // when a duplicate was first seen
 	for ; ctx.Err() == nil; sleep.For(ctx, namesakePause) {
 		named, known := c.HasNamesake(ctx)
 		switch {
@@ -53,8 +52,8 @@ func (c Config) AwaitSoleName(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// HasNamesake tells whether a neighbour knows of a live server of this broker's name. That is
-// not known where those that are there don't answer in time.
+// HasDuplicate reports whether a peer knows a running server of this broker's name. known is false if the reachable
+// peers do not respond in time.
 func (c Config) HasNamesake(ctx context.Context) (named, known bool) {
 	ctx, cancel := context.WithTimeout(ctx, neighbourPatience)
 	defer cancel()
@@ -78,14 +77,14 @@ func (c Config) HasNamesake(ctx context.Context) (named, known bool) {
 	return named, known || !silent
 }
 
-// isNamed asks the neighbour that takes routes at an address. The error says why it can't be
-// asked, as one that is to speak TLS and doesn't yet.
+// isNamed queries the peer at a route address. It fails if the peer cannot be queried, for example because it has not
+// enabled TLS yet.
 func (c Config) isNamed(ctx context.Context, route string) (bool, error) {
 	greeting, err := c.greeting(ctx, route)
 	if err != nil || greeting.Name == c.Name {
 		return err == nil, err
 	}
-	err = fmt.Errorf("%w: %s tells no address for clients", ErrStart, greeting.Name)
+	err = fmt.Errorf("%w: %s advertises no client address", ErrStart, greeting.Name)
 	for _, address := range greeting.ClientConnectURLs {
 		var conn *nats.Conn
 		if conn, err = c.visit(ctx, address); err == nil {
@@ -96,8 +95,7 @@ func (c Config) isNamed(ctx context.Context, route string) (bool, error) {
 	return false, err
 }
 
-// visit connects to a neighbour at one of its addresses, of which some may lead nowhere
-// from here.
+// connectPeer connects to one of a peer's addresses, which may be unreachable from here.
 func (c Config) visit(ctx context.Context, address string) (*nats.Conn, error) {
 	end, _ := ctx.Deadline()
 	patience := min(dialPatience, time.Until(end))
@@ -112,7 +110,7 @@ func (c Config) visit(ctx context.Context, address string) (*nats.Conn, error) {
 		nats.Name("geomq "+c.Name+" looks for others of its name"), nats.Timeout(patience), nats.NoReconnect())
 }
 
-// greeting is what a server says first to who opens a route to it.
+// routeInfo returns the INFO that a server sends on a new route connection.
 func (c Config) greeting(ctx context.Context, route string) (info server.Info, err error) {
 	ctx, cancel := context.WithTimeout(ctx, dialPatience)
 	defer cancel()
@@ -133,14 +131,14 @@ func (c Config) greeting(ctx context.Context, route string) (info server.Info, e
 	}
 	text, ok := bytes.CutPrefix(line, []byte("INFO "))
 	if !ok {
-		return info, fmt.Errorf("%w: %s takes no routes", ErrStart, route)
+		return info, fmt.Errorf("%w: %s does not accept routes", ErrStart, route)
 	}
 	return info, json.Unmarshal(text, &info)
 }
 
-// answers tells whether a server of this broker's name does, wherever it is in the cluster. Whether
-// there is a route to one the neighbour says, so that nobody takes a busy machine's silence for a no. A route
-// outlives a machine that lost its power.
+// duplicateResponds reports whether a server of this broker's name responds anywhere in the cluster. It first asks the
+// peer for its routes, so that a slow server is not mistaken for an absent one. It then pings the server, because a
+// route outlives a machine that has lost power.
 func (c Config) answers(ctx context.Context, conn *nats.Conn) (bool, error) {
 	if conn.ConnectedServerName() == c.Name {
 		return true, nil
@@ -156,7 +154,7 @@ func (c Config) answers(ctx context.Context, conn *nats.Conn) (bool, error) {
 	if !slices.ContainsFunc(known.Data.Routes, func(r *server.RouteInfo) bool { return r.RemoteName == c.Name }) {
 		return false, nil
 	}
-	question, _ := json.Marshal(server.EventFilterOptions{Name: c.Name, Cluster: c.Cluster, ExactMatch: true}) // can't fail
+	question, _ := json.Marshal(server.EventFilterOptions{Name: c.Name, Cluster: c.Cluster, ExactMatch: true}) // cannot fail
 	_, err = conn.RequestWithContext(ctx, "$SYS.REQ.SERVER.PING", question)
 	return err == nil, err
 }

@@ -16,18 +16,18 @@ import (
 	"geomq/geo/ports"
 )
 
-// handshakePatience is the server's, in seconds: its own 2 are short for a machine that
-// starts many brokers.
+// handshakeTimeout is the server's TLS timeout in seconds. The default of 2 is too short on a machine that starts many
+// brokers.
 const handshakePatience = 5.0
 
-// secure has the server speak TLS, with certificates that are read again when they change.
+// secure enables TLS, with certificates that are reloaded when they change.
 func (c Config) secure(opts *server.Options) {
 	if c.Identity == nil {
 		return
 	}
 	opts.TLSConfig, opts.TLSTimeout = c.Identity.Server(c.clientele()), handshakePatience
 	opts.AllowNonTLS = c.Optional
-	if c.LeafListen != "" { // where the server knows no such choice
+	if c.LeafListen != "" { // TLS cannot be optional for leaf nodes
 		opts.LeafNode.TLSConfig, opts.LeafNode.TLSTimeout = c.Identity.Server(c.clientele()), handshakePatience
 	}
 	if c.Clustered() && !c.Optional { // see openRoutes
@@ -35,7 +35,7 @@ func (c Config) secure(opts *server.Options) {
 	}
 }
 
-// clientele is of whom the server wants a certificate.
+// clientAuth returns the policy for client certificates.
 func (c Config) clientele() certs.Clients {
 	if c.Users && !c.Verify {
 		return certs.Known
@@ -43,16 +43,15 @@ func (c Config) clientele() certs.Clients {
 	return certs.Clientele(c.Verify)
 }
 
-// Secure is cfg as an option of a NATS connection, none where cfg is nil.
+// Secure returns cfg as a NATS connection option, or nil if cfg is nil.
 func Secure(cfg *tls.Config) nats.Option {
 	if cfg == nil {
-		return nil // nats.go passes by it
+		return nil // nats.go ignores nil options
 	}
 	return nats.Secure(cfg)
 }
 
-// openRoutes takes the region's other brokers before the server does, where cfg wants both those
-// with TLS and those without.
+// openRoutes puts a proxy on the route port if routes must be accepted both with and without TLS.
 func (e *Server) openRoutes() error {
 	if !e.cfg.Clustered() || !e.cfg.Optional || e.cfg.Identity == nil {
 		return nil
@@ -77,7 +76,7 @@ func (e *Server) openRoutes() error {
 	return nil
 }
 
-// LocalTLS is how to connect to LocalURL; nil where that takes no TLS.
+// LocalTLS returns the TLS configuration for LocalURL, or nil without TLS.
 func (e *Server) LocalTLS() *tls.Config {
 	if e.cfg.Identity == nil {
 		return nil
@@ -85,8 +84,8 @@ func (e *Server) LocalTLS() *tls.Config {
 	return e.cfg.Identity.Self()
 }
 
-// LocalURL is where this process reaches the server, whatever is advertised: an
-// advertised address may be a proxy's, or one that leads in from outside only.
+// LocalURL returns the URL at which this process reaches the server. The advertised address may be a proxy or reachable
+// only from outside.
 func (e *Server) LocalURL() string {
 	address := e.listens()
 	host := address.IP.String()
@@ -96,7 +95,7 @@ func (e *Server) LocalURL() string {
 	return "nats://" + net.JoinHostPort(host, strconv.Itoa(address.Port))
 }
 
-// checkPorts finds out what the server would report with a log line only.
+// checkPorts detects busy ports, which the server would only log.
 func (e *Server) checkPorts() error {
 	addresses := []string{e.cfg.Listen}
 	if e.cfg.Clustered() {
@@ -117,8 +116,7 @@ func (e *Server) checkPorts() error {
 	return nil
 }
 
-// keepPorts notes where the server listens, so that the next one, which others
-// have to find again, listens there too.
+// keepPorts records the server's ports, so that a restarted server uses the same ones.
 func (e *Server) keepPorts(s *server.Server) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -127,12 +125,12 @@ func (e *Server) keepPorts(s *server.Server) {
 	}
 	e.address, _ = s.Addr().(*net.TCPAddr)
 	e.cfg.Listen = withPort(e.cfg.Listen, e.address)
-	if e.cfg.Clustered() && e.routes == nil { // else it asks the server for its port
+	if e.cfg.Clustered() && e.routes == nil { // the route proxy looks up the server's port itself
 		e.cfg.ClusterListen = withPort(e.cfg.ClusterListen, s.ClusterAddr())
 	}
 }
 
-// listens is where the server can be reached, also while it is started again.
+// listenAddr returns the server's client address, even during a restart.
 func (e *Server) listens() net.TCPAddr {
 	e.mu.RLock()
 	defer e.mu.RUnlock()

@@ -23,37 +23,37 @@ import (
 // serverVersion is the version of the linked nats-server. A test replaces it.
 var serverVersion = server.VERSION
 
-// Server is the embedded NATS server of a broker; Restart puts another one in its place.
+// Server manages a broker's embedded NATS server across restarts.
 type Server struct {
 	cfg    Config
-	routes *routes.Port // nil: the server takes the region's other brokers itself
+	routes *routes.Port // nil if the server accepts routes directly
 	api    *jsapi.Client
 
 	restarting sync.Mutex     // held while the server is replaced or closed
 	scanning   sync.WaitGroup // the goroutine of startSynced, which ends with the server
 
-	mu      sync.RWMutex // guards what follows
+	mu      sync.RWMutex // guards the fields below
 	current *server.Server
 	log     *serverLog
-	address *net.TCPAddr       // where it listens, the same after a Restart
-	closed  bool               // by Close
-	cancel  context.CancelFunc // ends the Restart under way
+	address *net.TCPAddr       // listen address, unchanged by Restart
+	closed  bool               // set by End
+	cancel  context.CancelFunc // cancels a running Restart
 }
 
-// New is a server that has yet to be started.
+// New returns a Server that has not been started.
 func New(cfg Config) *Server { return &Server{cfg: cfg} }
 
-// Running is the server that runs now; nil before the first.
+// Running returns the current server, or nil before the first start.
 func (e *Server) Running() *server.Server {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	return e.current
 }
 
-// API asks the server for its streams, once it has started.
+// API returns the JetStream API client. It is valid after Start.
 func (e *Server) API() *jsapi.Client { return e.api }
 
-// Start starts the first server. Whoever gets an error closes it all the same.
+// Start starts the first server. The caller must close e even after an error.
 func (e *Server) Start(ctx context.Context) error {
 	if err := private.CheckVersion(serverVersion); err != nil {
 		return fmt.Errorf("%w: %w", ErrStart, err)
@@ -86,7 +86,7 @@ func (e *Server) Start(ctx context.Context) error {
 	return nil
 }
 
-// Ready returns when JetStream answers, which in a cluster takes a meta leader, and messages reach the other brokers.
+// Ready waits until JetStream responds, which in a cluster requires a meta leader, and until the routes are complete.
 func (e *Server) Ready(ctx context.Context) error {
 	if err := e.api.Await(ctx, "a leader of the brokers", func() error { return e.api.Ready(ctx) }); err != nil {
 		return err
@@ -99,15 +99,15 @@ func (e *Server) Ready(ctx context.Context) error {
 	return nil
 }
 
-// Two servers have a pool of connections that accounts share, and one for the system's account, on which a leader is
-// elected. Where they dial each other at once both give up, and try again a second later. What belongs on a connection
-// that is missing is dropped without a word: clients would wait out their time-outs.
+// Two servers are connected by a pool of routes that accounts share, and by one route for the system account, which
+// carries elections. If they dial each other simultaneously, both drop the connection and retry a second later.
+// Messages for a missing route are silently dropped, so clients would time out.
 const (
 	routesToEach   = server.DEFAULT_ROUTE_POOL_SIZE + 1
 	routesPatience = 5 * time.Second
 )
 
-// halfConnected tells whether the server has some of its connections to another one, and not all.
+// halfConnected reports whether the server has some but not all of its routes to a peer.
 func (e *Server) halfConnected() bool {
 	routes, err := e.Running().Routez(nil)
 	if err != nil {
@@ -125,25 +125,24 @@ func (e *Server) halfConnected() bool {
 	return false
 }
 
-// use makes s, which logs into log, the server that runs now.
+// use makes s, which logs to log, the current server.
 func (e *Server) use(s *server.Server, log *serverLog) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.current, e.log = s, log
 }
 
-// Failing tells why the server's storage refuses writes: an error that wraps
-// ErrEngine, or nil if all is well. Such a server gives producers no answer and
-// stays as it is until Restart. It costs nothing to ask often.
+// Failing returns an error that wraps ErrEngine if the server's storage rejects writes, and otherwise nil. Such a
+// server does not respond to producers until Restart. Failing is cheap to call.
 func (e *Server) Failing() error {
 	e.mu.RLock()
 	s, log := e.current, e.log
 	e.mu.RUnlock()
 	switch {
 	case s == nil || !s.Running():
-		return fmt.Errorf("%w: server %s does not run", ErrEngine, e.cfg.Name)
+		return fmt.Errorf("%w: server %s is not running", ErrEngine, e.cfg.Name)
 	case log.writeFailure() != "":
-		return fmt.Errorf("%w: server %s said: %s", ErrEngine, e.cfg.Name, log.writeFailure())
+		return fmt.Errorf("%w: server %s logged: %s", ErrEngine, e.cfg.Name, log.writeFailure())
 	case !s.JetStreamEnabled():
 		return fmt.Errorf("%w: server %s has shut its storage down: %s", ErrEngine, e.cfg.Name, log.complaint())
 	}
@@ -166,12 +165,9 @@ func (e *Server) RepairDiverged(stream string, repair func() error) error {
 	return err
 }
 
-// Restart stops the server and starts another one in this process, with the same
-// name, ports and data. The Broker's own connections come back by themselves,
-// clients' as their libraries do it; Readers and Appenders end with an error;
-// ServerID is another. It returns when JetStream answers. After an error, which
-// is one of Open's, no server runs: try again once the reason is gone. Close
-// ends a Restart (jsapi.ErrClosed).
+// Restart replaces the server with a new one that has the same name, ports and data, and waits until JetStream
+// responds. Connections from Connect reconnect automatically, and those from Dial fail. After an error no server is
+// running; retry once the cause is fixed. End cancels a Restart with jsapi.ErrClosed.
 func (e *Server) Restart(ctx context.Context) error {
 	e.restarting.Lock()
 	defer e.restarting.Unlock()
@@ -185,7 +181,7 @@ func (e *Server) Restart(ctx context.Context) error {
 		err = jsapi.ErrClosed
 	}
 	if err != nil {
-		e.stop() // so that nobody takes what is half up for a broker
+		e.stop() // do not leave a partly started server
 		return fmt.Errorf("restart broker %s: %w", e.cfg.Name, err)
 	}
 	return nil
@@ -193,7 +189,7 @@ func (e *Server) Restart(ctx context.Context) error {
 
 func (e *Server) restart(ctx context.Context) error {
 	e.stop()
-	// The port is free, but whoever asked for any may have got it in between.
+	// Another socket may briefly have received the port as an ephemeral one.
 	err := again(ctx, ErrPortBusy, func() error { return e.launch(ctx) })
 	if err != nil {
 		return err
@@ -206,7 +202,7 @@ func (e *Server) restart(ctx context.Context) error {
 	return e.Ready(ctx)
 }
 
-// again repeats what fails with that error, for StartTimeout at most.
+// retryOn repeats attempt while it fails with target, for at most StartTimeout.
 func again(ctx context.Context, with error, attempt func() error) error {
 	ticker, late := time.NewTicker(20*time.Millisecond), time.After(jsapi.StartTimeout)
 	defer ticker.Stop()
@@ -225,7 +221,7 @@ func again(ctx context.Context, with error, attempt func() error) error {
 	}
 }
 
-// stop returns when the server's files are closed.
+// stop shuts the server down and waits until its files are closed.
 func (e *Server) stop() {
 	if s := e.Running(); s != nil {
 		s.Shutdown()
@@ -244,14 +240,14 @@ func (e *Server) restarts(cancel context.CancelFunc) error {
 	return nil
 }
 
-// Closed tells whether no server will run any more.
+// Closed reports whether End has been called.
 func (e *Server) Closed() bool {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	return e.closed
 }
 
-// End closes our own connections and ends a Restart that is under way; none begins any more.
+// End closes the internal connections, cancels a running Restart and prevents further ones.
 func (e *Server) End() {
 	if e.api != nil {
 		e.api.Conn.Close()
@@ -267,7 +263,7 @@ func (e *Server) End() {
 	defer e.restarting.Unlock()
 }
 
-// Close stops the server and returns when its files are closed. End comes first.
+// Close stops the server and waits until its files are closed. Call End first.
 func (e *Server) Close() {
 	e.stop()
 	e.routes.Close()
@@ -291,8 +287,7 @@ func (e *Server) launch(ctx context.Context) error {
 	}
 	opts.NoSigs, opts.NoLog = true, true
 	opts.JetStreamLimits.DefaultMaxConsumers = maxConsumers
-	// Who takes something is not cut off, though it be less than all in ten seconds: a large
-	// entry takes longer on a narrow path.
+	// Do not disconnect a client that is still reading. A large entry can take more than ten seconds on a slow link.
 	opts.WriteTimeout = server.WriteTimeoutPolicyRetry
 	e.cfg.secure(opts)
 	if err := e.cfg.Before(opts); err != nil {
@@ -308,7 +303,7 @@ func (e *Server) launch(ctx context.Context) error {
 		return fmt.Errorf("%w: %w", ErrStart, err)
 	}
 	if !e.cfg.SyncAlways {
-		s.Start() // returns when all streams are read, however long that takes
+		s.Start() // blocks until all streams are recovered
 	} else if err := e.startSynced(s, log); err != nil {
 		return fmt.Errorf("%w: %w", ErrStart, err)
 	}
@@ -322,8 +317,7 @@ func (e *Server) launch(ctx context.Context) error {
 	return nil
 }
 
-// startError takes the server's complaint for what it is; a port may have been
-// taken after checkPorts looked.
+// startError classifies the server's last error. A port may have been taken after checkPorts.
 func (e *Server) startError(complaint string) error {
 	if strings.Contains(complaint, "address already in use") {
 		return &PortBusyError{Address: e.cfg.Listen}

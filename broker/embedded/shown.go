@@ -10,8 +10,8 @@ import (
 	"geomq/broker/access"
 )
 
-// Shown is the certificate of the link that listens to a subject nobody else does, and where it comes from;
-// nil where it has none, or is connected to another broker.
+// PeerCertificate returns the address and certificate of the link that is the only subscriber of subject. The
+// certificate is nil if the link has none or is connected to another broker.
 func (e *Server) Shown(subject string) (address string, shown *x509.Certificate) {
 	s := e.Running()
 	if s == nil {

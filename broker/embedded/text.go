@@ -11,22 +11,19 @@ import (
 	"geomq/geo/files"
 )
 
-// maxControlLine leaves room for a producer's longest subject with an ingest
-// prefix in front and a batch's reply behind.
+// maxControlLine fits a producer's longest subject plus an ingest prefix and a batch reply subject.
 const maxControlLine = 64 << 10
 
-// Overhead is what a message may count beyond the server's max_payload: its
-// subject and ack subject.
+// Overhead is the maximum size of a message's subject and ack subject, which do not count against max_payload.
 const Overhead = maxControlLine + 512
 
 // unlimitedStore replaces the server's default limit, 75 % of the space that was free at its start. The node's disk
 // thresholds apply instead. The disk's size would not do: a disk can be enlarged, and may compress its files.
 const unlimitedStore = 1 << 60
 
-// The server is configured by a text, not by Go values: a reload takes back what
-// was set from Go.
+// The server is configured from a file, because a reload discards options that were set in Go.
 
-// serverConfig writes the server's configuration.
+// serverConfig returns the text of the server's configuration file.
 func serverConfig(c Config) (string, error) {
 	host, port, err := hostPort(c.Listen)
 	if err != nil {
@@ -70,7 +67,7 @@ func serverConfig(c Config) (string, error) {
 	return b.String(), nil
 }
 
-// leafBlock has other NATS servers attach. They are let in as clients are, see package access.
+// leafBlock returns the configuration for leaf nodes, which authenticate as clients do (package access).
 func leafBlock(c Config) (string, error) {
 	host, port, err := hostPort(c.LeafListen)
 	if err != nil {
@@ -105,8 +102,7 @@ func clusterBlock(c Config) (string, error) {
 		c.Cluster, host, port, advertise, access.Route, secret, access.Quoted(routes), routePings), nil
 }
 
-// writeServerConfig puts the configuration, which holds passwords, into the data
-// folder and returns its path.
+// writeServerConfig writes the configuration, which contains passwords, to the data directory and returns its path.
 func writeServerConfig(c Config) (string, error) {
 	text, err := serverConfig(c)
 	if err != nil {

@@ -1,11 +1,10 @@
-// Package fence keeps producers out of an origin's stream, by the stream's own configuration, and lets them
-// in again.
+// Package fence blocks and unblocks the producers of an origin by changing its stream's configuration.
 //
 //	l := fence.Of(cfg)
-//	end, err := l.Fence(ctx)               // nobody writes but an Appender; the log's exact end
-//	err = l.BeginRestore(ctx, through)     // entries up to there will be pulled back
+//	end, err := l.Fence(ctx) // only an Appender can write; end is exact
+//	err = l.BeginRestore(ctx, through) // entries up to through will be restored
 //	err = l.Unfence(ctx, topics)
 //
-// The fence outlives restarts and kills, and so does what is recorded behind it: each step is on the disk when its
-// call returns. After an error the same call again is right.
+// Each step is durable when its call returns, so the fence and its records survive restarts and crashes. A failed call
+// can be repeated.
 package fence

@@ -10,7 +10,7 @@ import (
 	"geomq/geo"
 )
 
-// openEntrance is the one of a queue's entrances that the cluster can be told of.
+// openEntrance returns the entrance of a queue whose subjects are not hidden from the cluster.
 func (l *Log) openEntrance(s geo.Spread) streams.Entrance {
 	if s.Several() && l.cfg.Hidden(streams.Subjects(l.cfg.ID, []geo.Topic{">"}, s, streams.Entrances[0], l.cfg.Secret)[0]) {
 		return streams.Entrances[1]
@@ -18,8 +18,8 @@ func (l *Log) openEntrance(s geo.Spread) streams.Entrance {
 	return streams.Entrances[0]
 }
 
-// Show has the cluster told of a queue that was moved here, where it may have been
-// before and be hidden since.
+// Show announces a queue that has moved to this broker to the cluster. Its subjects may still be hidden from an earlier
+// placement here.
 func (l *Log) Show(ctx context.Context) error {
 	err := l.cfg.Change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
 		next := info.Config

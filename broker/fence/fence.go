@@ -15,32 +15,32 @@ import (
 	"geomq/geo"
 )
 
-// ErrDoubt goes to who unfences a log whose newest entries may be lost. Open it as one
-// after a power cut, then Trust it.
+// ErrDoubt is returned by Unfence if the log may have lost its newest entries. Recover it as after a power failure,
+// then call Trust.
 var ErrDoubt = errors.New("acknowledged entries may be lost")
 
-// ErrHoles goes to who unfences a log in which a new epoch has begun further on: producers would write in front of it.
-var ErrHoles = errors.New("offsets in front of the newest epoch are not skipped yet")
+// ErrHoles is returned by Unfence if the newest epoch starts beyond the log's end, so that producers would write before
+// it.
+var ErrHoles = errors.New("the offsets before the newest epoch have not been skipped yet")
 
-// Config says which log is fenced.
+// Config identifies the log to fence.
 type Config struct {
 	*ingest.Log
-	// Hidden tells whether the cluster isn't told of a subject that a queue takes.
+	// Hidden reports whether a queue's subject is hidden from the cluster.
 	Hidden func(subject string) bool
 }
 
-// Log is a CommitLog whose producers can be kept out.
+// Log fences and unfences a CommitLog.
 type Log struct{ cfg Config }
 
-// Of is the log of a Config.
+// Of returns the Log for cfg.
 func Of(cfg Config) Log { return Log{cfg} }
 
-// Fence takes an origin's topics away from its stream, so that nothing enters it
-// but what an Appender writes, and returns the log's exact end: behind everything
-// that the server had let in. While it is fenced, retention by size and number
-// rests. The fence outlives restarts and OpenOrigin; only Unfence lifts it.
+// Fence removes an origin's topics from its stream, so that only an Appender can write it. It returns the log's exact
+// end, after all messages that the server had accepted. Retention by size and count is suspended while the log is
+// fenced. The fence survives restarts and OpenOrigin, until Unfence.
 //
-// Of a replica, which nobody but an Appender writes, it returns the exact end.
+// For a replica, Fence only returns the exact end.
 func (l *Log) Fence(ctx context.Context) (geo.Offset, error) {
 	if !l.cfg.Replica {
 		err := l.cfg.Change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
@@ -64,9 +64,9 @@ func (l *Log) Fence(ctx context.Context) (geo.Offset, error) {
 	return end, nil
 }
 
-// Unfence gives the stream its topics back, and retention its limits. Ranges
-// that were announced by BeginRestore end where the log ends now. A log in doubt stays
-// as it is (ErrDoubt), and one whose newest epoch lacks its holes (ErrHoles).
+// Unfence restores the stream's topics and retention limits, and cuts the ranges announced by BeginRestore at the log's
+// end. It fails with ErrDoubt if entries may be lost, and with ErrHoles if the offsets before the newest epoch have not
+// been skipped.
 func (l *Log) Unfence(ctx context.Context, topics []geo.Topic) error {
 	if l.cfg.Replica {
 		return fmt.Errorf("unfence %s: %w: a replica has no topics", l.cfg.ID, streams.ErrRole)
@@ -82,7 +82,7 @@ func (l *Log) Unfence(ctx context.Context, topics []geo.Topic) error {
 		if who := info.Config.Metadata[metadata.DoubtKey]; who != "" {
 			return info.Config, fmt.Errorf("%w by %s", ErrDoubt, who)
 		}
-		if own := streams.Extent(info); own.Epochs.Latest().First > own.Last+1 { // who led the log before may have begun it just now
+		if own := streams.Extent(info); own.Epochs.Latest().First > own.Last+1 { // the previous leader may have just started the epoch
 			return info.Config, fmt.Errorf("%w: it begins at %d, and the log ends at %d", ErrHoles, own.Epochs.Latest().First, own.Last)
 		}
 		next := streams.Unfence(info.Config)
@@ -106,8 +106,7 @@ func (l *Log) Unfence(ctx context.Context, topics []geo.Topic) error {
 	return nil
 }
 
-// Fenced tells whether nobody but an Appender can write the stream, as is always
-// so for a replica.
+// Fenced reports whether only an Appender can write the stream, which is always true for a replica.
 func (l *Log) Fenced(ctx context.Context) (bool, error) {
 	if l.cfg.Replica {
 		return true, nil

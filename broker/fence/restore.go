@@ -11,14 +11,12 @@ import (
 	"geomq/geo"
 )
 
-// Whether an entry stands in an origin as its producer sent it, or escaped as in
-// a replica because it was pulled back, is never told by the entry: a producer
-// could have written the same. It is a fact of its offset, recorded before the
-// first such entry is written and corrected before producers write again.
+// An origin stores entries as producers sent them, except that restored entries are escaped as in a replica. The
+// content cannot distinguish the two, since a producer could send the same bytes. The escaped offsets are therefore
+// recorded before the first such entry is written, and corrected before producers resume.
 
-// BeginRestore announces that a fenced origin's entries from its end on, up to
-// through, are going to be written by an Appender. It may be called again, also
-// after a crash.
+// BeginRestore announces that an Appender will write a fenced origin from its end up to through. It can be repeated,
+// including after a crash.
 func (l *Log) BeginRestore(ctx context.Context, through geo.Offset) error {
 	last, err := l.fencedEnd(ctx)
 	if err != nil {
@@ -39,36 +37,36 @@ func (l *Log) BeginRestore(ctx context.Context, through geo.Offset) error {
 	return nil
 }
 
-// prefix is where Appenders write an origin behind its fence.
+// prefix returns the subject prefix at which Appenders write a fenced origin.
 func (l *Log) prefix() string { return streams.FencePrefix(l.cfg.ID, l.cfg.Secret) }
 
-// fencedEnd is the exact end of an origin behind its fence.
+// fencedEnd returns the exact end of a fenced origin.
 func (l *Log) fencedEnd(ctx context.Context) (geo.Offset, error) {
 	if fenced, err := l.Fenced(ctx); err != nil {
 		return 0, err
 	} else if l.cfg.Replica || !fenced {
-		return 0, fmt.Errorf("%w: it isn't a fenced origin", streams.ErrRole)
+		return 0, fmt.Errorf("%w: it is not a fenced origin", streams.ErrRole)
 	}
 	return l.cfg.ExactEnd(ctx, l.prefix())
 }
 
-// EndRestore takes back what was announced and hasn't been written. Offsets that
-// retention has removed are forgotten too. No Appender may be at work.
+// EndRestore drops the announced offsets that were not written or that retention has removed. No Appender may be
+// active.
 func (l *Log) EndRestore(ctx context.Context) error {
 	end, err := l.fencedEnd(ctx)
 	if err != nil {
-		return fmt.Errorf("end the restoring of %s: %w", l.cfg.ID, err)
+		return fmt.Errorf("finish restoring %s: %w", l.cfg.ID, err)
 	}
 	err = l.cfg.Change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
 		return metadata.WithRangesCut(info.Config, metadata.EscapedKey, geo.Range{First: geo.Offset(info.State.FirstSeq), Last: end})
 	})
 	if err != nil {
-		return fmt.Errorf("end the restoring of %s: %w", l.cfg.ID, err)
+		return fmt.Errorf("finish restoring %s: %w", l.cfg.ID, err)
 	}
 	return nil
 }
 
-// Announced is the last offset that BeginRestore has announced; 0 where it announced none.
+// Announced returns the last offset announced by BeginRestore, or 0.
 func (l *Log) Announced(ctx context.Context) (geo.Offset, error) {
 	info, err := l.cfg.Info(ctx)
 	if err != nil {

@@ -1,5 +1,5 @@
-// Package gate decides what ordinary clients of one server reach: which topics they may publish to, to which
-// queue of a log a message goes, which streams they can read, and whether members of groups wait.
+// Package gate controls what the ordinary clients of one server can reach: which topics they may publish to, which
+// queue of a log receives a message, which streams they may read, and whether group members must wait.
 //
 //	g := gate.New(cfg)
 //	err := g.Install(s, func() { current = s }) // before s starts
@@ -8,12 +8,12 @@
 //
 // # Rules
 //
-// All of that is made of the server's own mappings of subjects. A Gate outlives its servers: each new one gets it
-// as it stands, before the first client comes. It keeps nobody out for whom JetStream publishes; that is what a
-// log's fence is for.
+// Everything is implemented with the server's subject mappings. A Gate outlives its servers, and installs its current
+// state in each new one before the first client connects. It does not block messages that JetStream publishes on a
+// client's behalf; a log's fence does.
 //
 // # Concurrency
 //
-// Any number of goroutines may use a Gate; changes come one after the other. A Shut comes before Config.Permit is
-// asked, or after clients were let in.
+// A Gate is safe for concurrent use and serializes changes. A Shut takes effect either before Config.Permit is called
+// or after clients have been admitted.
 package gate

@@ -17,53 +17,52 @@ import (
 	"geomq/geo"
 )
 
-// ShutSubject is where publishes to a shut topic lead: nobody may listen there,
-// so that a client learns at once that nothing took its message. It lies outside
-// of "geomq.": permissions are checked behind a mapping, and a client is to be
-// told "no responders", not that it did something forbidden.
+// ShutSubject is the prefix to which blocked topics are mapped. It has no subscribers, so clients get "no responders"
+// immediately. It is outside "geomq." because permissions are checked after mapping, and clients should not get a
+// permission error.
 const ShutSubject = "GEOMQ.SHUT."
 
-// Config says what a Gate stands before.
+// Config configures a Gate.
 type Config struct {
-	// Name is the broker's, Cluster that of its region.
+	// Name is the broker's name, and Cluster its region's.
 	Name, Cluster string
-	Server        func() *server.Server // the one that runs now
-	// Shut are topics that clients can't publish to from the start on.
+	Server        func() *server.Server // returns the running server
+	// Shut lists the topics that are blocked from the start.
 	Shut []geo.Topic
 	// Protected are the consumer names that are protected from the start; see Gate.Protect.
 	Protected []string
 	// SystemAccount names the account through which all JetStream requests pass.
 	SystemAccount string
-	// Permit is asked before clients are let in; nil: they may.
+	// Permit, if not nil, is called before clients are admitted.
 	Permit func() error
-	// Token makes a subject unknowable.
+	// Token returns a secret subject token for a purpose.
 	Token func(purpose string) string
-	// Members is where members of groups wait; nil in a cluster.
+	// Members holds back group members. It is nil in a cluster.
 	Members *members.Waiting
-	// Wire is how to connect to the server, Closed tells whether none will run any more.
+	// Wire returns the connection settings for the server. Closed reports whether it has stopped permanently.
 	Wire   func() wire.Config
 	Closed func() bool
 	Log    *slog.Logger
 }
 
-// Gate keeps clients out of logs, or leads them there.
+// Gate blocks client publishes or routes them to queues.
 type Gate struct {
 	cfg Config
 
-	mu      sync.Mutex              // guards what follows, and orders its changes
-	shut    map[geo.Topic]bool      // what clients can't publish to
-	spread  map[geo.Topic][]Mapping // how topics of logs with several queues lead there
-	routers []*keyed.Router         // who lead messages to their queues by a header
+	mu      sync.Mutex              // guards the fields below and serializes changes
+	shut    map[geo.Topic]bool      // blocked topics
+	spread  map[geo.Topic][]Mapping // mappings for the topics of logs with several queues
+	routers []*keyed.Router         // route messages to queues by a header
 	// protected are the names of group consumers.
 	protected map[string]bool
 	// virtual are the names of virtual streams.
 	virtual map[string]bool
-	// withheld are the streams that clients can't read here, withheldWhy says why.
+	// withheld are the streams that clients may not read, and withheldWhy the reason.
 	withheld    []string
 	withheldWhy atomic.Pointer[string]
 }
 
-// New makes a Gate, which Install brings to a server.
+// New returns a Gate. Use Install to apply it to a server.
 func New(cfg Config) *Gate {
 	g := &Gate{cfg: cfg, shut: map[geo.Topic]bool{}, spread: map[geo.Topic][]Mapping{}, protected: map[string]bool{}, virtual: map[string]bool{}}
 	for _, name := range cfg.Protected {
@@ -75,15 +74,12 @@ func New(cfg Config) *Gate {
 	return g
 }
 
-// Shut keeps clients' publishes to topics from reaching their logs: they are
-// answered with "no responders" and stored nowhere, while everything that is
-// stored can still be read. It counts for connections that exist already, and
-// for messages that the server has not looked at yet; what was let in before may
-// still be stored (CommitLog.Fence waits for that). Every broker of a cluster
-// shuts for the clients that are connected to it.
+// Shut blocks client publishes to topics. They get a "no responders" error and are not stored, while reads continue. It
+// applies to existing connections and to messages that the server has not processed yet. Messages that were already
+// accepted may still be stored; CommitLog.Fence waits for those. In a cluster, each broker blocks only its own clients.
 //
-// What JetStream itself publishes, for a client that names a topic as the reply
-// of a request to it, passes the gate; a fence is closed to that too.
+// If a client uses a topic as the reply subject of a JetStream request, the response bypasses the gate. A fence blocks
+// that too.
 func (g *Gate) Shut(topics []geo.Topic) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -100,9 +96,8 @@ func (g *Gate) Shut(topics []geo.Topic) error {
 	return nil
 }
 
-// Admit lets clients publish to topics again. Topics that aren't shut stay as
-// they are. Those of logs with several queues are opened by Spread; a log that had
-// several has one from here on. The error is Config.Permit's.
+// Admit unblocks publishes to topics. Topics that are not blocked are unaffected. Use Spread for a log with several
+// queues; after Admit, such a log has one queue. The error is that of Config.Permit.
 func (g *Gate) Admit(topics []geo.Topic) error {
 	defer g.dismiss(func(r *keyed.Router) bool { return slices.Contains(topics, r.Topic) })
 	g.mu.Lock()
@@ -121,7 +116,7 @@ func (g *Gate) Admit(topics []geo.Topic) error {
 	return nil
 }
 
-// permit needs mu: a Shut comes before it, or after clients were let in.
+// permit calls Config.Permit. The caller must hold g.mu, so that no Shut runs between the check and the admission.
 func (g *Gate) permit() error {
 	if g.cfg.Permit == nil {
 		return nil
@@ -129,9 +124,8 @@ func (g *Gate) permit() error {
 	return g.cfg.Permit()
 }
 
-// Install brings the gate as it stands to s, a server that is about to start, once use has made it
-// the one that runs: there is no moment at which a client gets through, nor one at which
-// a Shut is brought to the server before only.
+// Install calls use to make s the current server, and applies the gate's state to s before it starts. Both happen under
+// one lock, so that no client slips through and no Shut reaches only the previous server.
 func (g *Gate) Install(s *server.Server, use func()) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -168,22 +162,22 @@ func (g *Gate) Install(s *server.Server, use func()) error {
 	return g.withhold(app)
 }
 
-// Close ends what leads messages to their queues, once Config.Closed.
+// Close stops the routers. Config.Closed must already return true.
 func (g *Gate) Close() { g.dismiss(func(*keyed.Router) bool { return true }) }
 
 func shut(s *server.Server, topic geo.Topic) error {
 	app, err := s.LookupAccount(datafolder.AppAccount)
 	if err != nil {
-		return fmt.Errorf("shut %s: %w", topic, err)
+		return fmt.Errorf("block publishes to %s: %w", topic, err)
 	}
 	if err := app.AddMapping(string(topic), ShutDestination(topic)); err != nil {
-		return fmt.Errorf("shut %s: %w", topic, err)
+		return fmt.Errorf("block publishes to %s: %w", topic, err)
 	}
 	return nil
 }
 
-// ShutDestination is where publishes to a shut topic lead. It drops the topic's tokens, as far as the server allows: where a
-// source ends in ">", its destination must too.
+// ShutDestination returns the mapping destination for a blocked topic. It drops the topic's tokens as far as the server
+// allows: if a source ends in ">", its destination must too.
 func ShutDestination(topic geo.Topic) string {
 	if strings.HasSuffix(string(topic), ".>") {
 		return ShutSubject + ">"

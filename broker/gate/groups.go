@@ -9,12 +9,11 @@ import (
 	"geomq/broker/jsapi"
 )
 
-// waits tells whether any group takes turns.
+// holdsMembers reports whether any group's members must wait for admission.
 func (g *Gate) waits() bool { return g.cfg.Members != nil && g.cfg.Members.Used() }
 
-// TakeTurns has members of these groups wait until they are admitted, on every log, in
-// addition to those that do already. A Broker that stands alone does so from its start on
-// with Config.Groups. In a cluster it does nothing: members wait at the paused consumers.
+// HoldMembers adds groups whose members must wait, on every log, until they are admitted. In a cluster it does nothing,
+// because members wait at the paused consumers.
 func (g *Gate) TakeTurns(groups ...string) error {
 	if g.cfg.Members == nil || len(groups) == 0 {
 		return nil
@@ -27,7 +26,7 @@ func (g *Gate) TakeTurns(groups ...string) error {
 	return g.leadMembers(g.cfg.Server())
 }
 
-// leadMembers has requests for entries come to where members wait.
+// redirectPulls maps pull requests to Config.Members.
 func (g *Gate) leadMembers(s *server.Server) error {
 	app, err := s.LookupAccount(datafolder.AppAccount)
 	if err == nil {
@@ -37,7 +36,7 @@ func (g *Gate) leadMembers(s *server.Server) error {
 		err = g.domainLast(app)
 	}
 	if err != nil {
-		return fmt.Errorf("have members of groups wait: %w", err)
+		return fmt.Errorf("redirect the pull requests of group members: %w", err)
 	}
 	return nil
 }

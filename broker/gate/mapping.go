@@ -10,25 +10,22 @@ import (
 	"geomq/geo"
 )
 
-// Mapping leads what is published to one subject to another, as the server does
-// for an account. Of several destinations each gets its share.
+// Mapping is a subject mapping of an account. Several destinations share the messages equally.
 type Mapping struct {
 	Source       string
 	Destinations []string
 }
 
-// MappingsOf leads the subjects of a topic to the queues of s, each at prefix, its
-// number and BothEntrances, with the whole subject behind. What has no key goes to none of those
-// that are away. No subject has two mappings: the server takes the first that fits,
-// and changes their order.
+// MappingsOf maps a topic to the queues of s. Each destination consists of prefix, the queue number, BothEntrances and
+// the original subject. Messages without a key avoid the queues in away. The sources do not overlap, because the server
+// uses the first match and reorders mappings.
 func MappingsOf(topic geo.Topic, s geo.Spread, prefix string, away ...geo.Queue) []Mapping {
 	tokens := strings.Split(string(topic), ".")
-	open := tokens[len(tokens)-1] == ">" // subjects may have any length from this one on
+	open := tokens[len(tokens)-1] == ">" // subjects have at least this many tokens
 	if !open || s.Key < len(tokens) {
 		return []Mapping{mappingTo(tokens, s, prefix, away)}
 	}
-	// The key is one of the tokens that ">" stands for, so it depends on their
-	// number where it is, and whether there is one.
+	// The key is one of the tokens matched by ">", so its presence depends on the subject's length.
 	var all []Mapping
 	for tokens[len(tokens)-1] = "*"; len(tokens) < s.Key; tokens = append(tokens, "*") {
 		all = append(all, mappingTo(tokens, s, prefix, away))
@@ -36,8 +33,7 @@ func MappingsOf(topic geo.Topic, s geo.Spread, prefix string, away ...geo.Queue)
 	return append(all, mappingTo(tokens, s, prefix, away), mappingTo(append(tokens, ">"), s, prefix, away))
 }
 
-// mappingTo is the one of a source whose subjects all have a key, or all have
-// none.
+// mappingTo returns the mapping for a source whose subjects either all have a key or all have none.
 func mappingTo(source []string, s geo.Spread, prefix string, away []geo.Queue) Mapping {
 	m := Mapping{Source: strings.Join(source, ".")}
 	for _, queue := range queueTokens(source, s, away) {
@@ -46,13 +42,12 @@ func mappingTo(source []string, s geo.Spread, prefix string, away []geo.Queue) M
 	return m
 }
 
-// mappingToRouter leads a topic's subjects to who reads headers, at prefix with the
-// whole subject behind.
+// mappingToRouter maps a topic to a header router at prefix, followed by the original subject.
 func mappingToRouter(topic geo.Topic, prefix string) Mapping {
 	return Mapping{string(topic), []string{prefix + whole(strings.Split(string(topic), "."))}}
 }
 
-// whole has the server repeat the subject that fits a source.
+// originalSubject returns a destination template that reproduces the subject matched by source.
 func whole(source []string) string {
 	repeated, wildcards := slices.Clone(source), 0
 	for i, token := range source {
@@ -64,8 +59,8 @@ func whole(source []string) string {
 	return strings.Join(repeated, ".")
 }
 
-// queueTokens has the server say the queue's number, or says it where all subjects
-// of a source have the same, or may have any of some.
+// queueTokens returns the destination tokens that select the queue: a mapping function, a constant, or a list of
+// alternatives.
 func queueTokens(source []string, s geo.Spread, away []geo.Queue) []string {
 	if s.Key > len(source) {
 		return anyQueue(s, away)
@@ -90,7 +85,7 @@ func queueTokens(source []string, s geo.Spread, away []geo.Queue) []string {
 	return []string{fmt.Sprintf("{{partition(%d,%d)}}", s.Queues, number)}
 }
 
-// anyQueue is where messages without a key go.
+// anyQueue returns the queue tokens for messages without a key.
 func anyQueue(s geo.Spread, away []geo.Queue) (there []string) {
 	for queue := range geo.Queue(s.Queues) {
 		if !slices.Contains(away, queue) {
@@ -103,8 +98,7 @@ func anyQueue(s geo.Spread, away []geo.Queue) (there []string) {
 	return there
 }
 
-// weighted are the destinations as the server wants them: their shares, in percent,
-// make up the whole.
+// weighted returns the destinations with weights that add up to 100 percent.
 func (m Mapping) weighted() []*server.MapDest {
 	all := make([]*server.MapDest, len(m.Destinations))
 	for i, d := range m.Destinations {

@@ -9,18 +9,18 @@ import (
 	"geomq/geo"
 )
 
-// RoutedSubject stands there in the place of QueueSubject, where nobody can publish by
-// himself: a keyed.Router must, and clients can't below "geomq.".
+// RoutedSubject replaces QueueSubject for logs whose key is a header. It is below "geomq.", where a keyed.Router can
+// publish and clients cannot.
 const RoutedSubject = "geomq.q."
 
-// routerPrefix stands in front of what clients of this broker publish to a log whose key
-// is a header. Each broker has its own, so that none serves another one's clients.
+// routerPrefix returns the prefix at which this broker's router receives messages for a log whose key is a header. It
+// differs between brokers, so that each serves only its own clients.
 func (g *Gate) routerPrefix(log geo.LogName, s geo.Spread) string {
 	return QueueSubject + g.cfg.Token(fmt.Sprintf("%s over %s at %s", log, s, g.cfg.Name)) + "."
 }
 
-// openRouter has a Router for a log whose key is a header, and returns when it hears.
-// Where that takes long, clients are told "no responders" until it does.
+// openRouter starts a Router for a log whose key is a header, and waits briefly until it has subscribed. Until then,
+// clients get "no responders".
 func (g *Gate) openRouter(log geo.LogName, topics []geo.Topic, s geo.Spread, away []geo.Queue) {
 	if s.Header == "" || len(topics) == 0 {
 		return
@@ -45,7 +45,7 @@ func (g *Gate) openRouter(log geo.LogName, topics []geo.Topic, s geo.Spread, awa
 	r.Await()
 }
 
-// dismiss ends those Routers to whom nobody is led any more.
+// closeRouters stops the Routers for which idle returns true.
 func (g *Gate) dismiss(idle func(*keyed.Router) bool) {
 	g.mu.Lock()
 	var former []*keyed.Router

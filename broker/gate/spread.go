@@ -11,27 +11,21 @@ import (
 	"geomq/geo"
 )
 
-// BothEntrances is what stands in front of a message's own subject on its way into a
-// queue; each entrance fits it.
+// BothEntrances precedes a message's original subject on its way into a queue. It matches both entrances.
 const BothEntrances = "x.y."
 
-// Where a log has several queues, no stream captures its topics. The server maps
-// what a client publishes to a subject of the queue to which the message's key
-// belongs, and that queue's stream stores it under the subject that was published
-// to.
+// QueueSubject is the prefix of the subjects of queues. No stream captures the topics of a log with several queues.
+// Instead the server maps each publish to the subject of its key's queue, whose stream stores it under the original
+// subject.
 //
-// Clients can't go there by themselves: what they publish to such a subject is
-// mapped away, and it is mapped once. JetStream, which they can make publish
-// wherever they like, would have to know the token in it. It follows from the
-// spread as well as from the secret, so that a broker that spreads the log in
-// another way than the streams do finds nobody there, and never a wrong queue.
+// Clients cannot publish there directly, because such publishes are mapped away and mappings apply only once. To make
+// JetStream publish there, they would need the token in the subject. The token depends on the queue assignment as well
+// as the secret, so a broker with an outdated assignment gets "no responders" and never writes to the wrong queue.
 //
-// Like ShutSubject, this one lies outside of "geomq.", where clients may not
-// publish: permissions are checked behind the mapping.
+// Like ShutSubject, it is outside "geomq." because permissions are checked after mapping.
 const QueueSubject = "GEOMQ.Q."
 
-// QueuesPrefix stands in front of a queue's number in the subjects at which a
-// spread log is written.
+// QueuesPrefix returns the prefix that precedes the queue number in a log's queue subjects.
 func QueuesPrefix(log geo.LogName, s geo.Spread, token func(string) string) string {
 	start := QueueSubject
 	if s.Header != "" {
@@ -40,10 +34,9 @@ func QueuesPrefix(log geo.LogName, s geo.Spread, token func(string) string) stri
 	return start + token(fmt.Sprintf("%s over %s", log, s)) + "."
 }
 
-// Spread lets clients publish to the topics of a log with several queues: each
-// message goes to the queue that s says, or is answered with "no responders" while
-// that one is fenced or away. What has no key passes by the queues that are said to
-// be away. It holds until Shut, or until it is called again.
+// Spread unblocks the topics of a log with several queues and routes each message to the queue that s selects. A
+// publish to a fenced or unavailable queue gets a "no responders" error. Messages without a key avoid the queues in
+// away. The routing applies until Shut or the next call.
 func (g *Gate) Spread(log geo.LogName, topics []geo.Topic, s geo.Spread, away ...geo.Queue) error {
 	g.openRouter(log, topics, s, away)
 	if err := g.lead(log, topics, s, away); err != nil {
@@ -53,7 +46,7 @@ func (g *Gate) Spread(log geo.LogName, topics []geo.Topic, s geo.Spread, away ..
 	return nil
 }
 
-// lead has the server lead what clients publish by s.
+// route installs the mappings for s.
 func (g *Gate) lead(log geo.LogName, topics []geo.Topic, s geo.Spread, away []geo.Queue) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -62,14 +55,14 @@ func (g *Gate) lead(log geo.LogName, topics []geo.Topic, s geo.Spread, away []ge
 	}
 	app, err := g.cfg.Server().LookupAccount(datafolder.AppAccount)
 	if err != nil {
-		return fmt.Errorf("spread %s: %w", log, err)
+		return fmt.Errorf("route %s to its queues: %w", log, err)
 	}
 	for _, topic := range topics {
 		lead := g.mappingsOf(log, topic, s, away)
 		if err := addMappings(g.cfg.Server(), lead); err != nil {
-			return fmt.Errorf("spread %s: %w", log, err)
+			return fmt.Errorf("route %s to its queues: %w", log, err)
 		}
-		// Up to here what was shut is so still: that mapping is the older one.
+		// A blocked topic stays blocked up to here, because the older mapping wins.
 		g.removeMappings(app, append(g.spread[topic], Mapping{Source: string(topic)}), lead)
 		g.spread[topic] = lead
 		delete(g.shut, topic)
@@ -84,7 +77,7 @@ func (g *Gate) mappingsOf(log geo.LogName, topic geo.Topic, s geo.Spread, away [
 	return MappingsOf(topic, s, QueuesPrefix(log, s, g.cfg.Token), away...)
 }
 
-// removeMappings takes away those of old whose source is none of kept. Needs mu.
+// removeMappings removes the mappings in old whose source is not in kept. The caller must hold g.mu.
 func (g *Gate) removeMappings(app *server.Account, old, kept []Mapping) {
 	removed := false
 	for _, m := range old {
@@ -93,7 +86,7 @@ func (g *Gate) removeMappings(app *server.Account, old, kept []Mapping) {
 		}
 	}
 	if removed && (len(g.withheld) > 0 || len(g.virtual) > 0 || g.waits()) {
-		_ = g.domainLast(app) // the same mappings as before: can't fail
+		_ = g.domainLast(app) // cannot fail: the mappings are unchanged
 	}
 }
 
@@ -104,7 +97,7 @@ func addMappings(s *server.Server, all []Mapping) error {
 	}
 	for _, m := range all {
 		if err := app.AddWeightedMappings(m.Source, m.weighted()...); err != nil {
-			return fmt.Errorf("lead %s to its queue: %w", m.Source, err)
+			return fmt.Errorf("map %s to its queue: %w", m.Source, err)
 		}
 	}
 	return nil

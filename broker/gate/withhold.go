@@ -13,22 +13,21 @@ import (
 	"geomq/broker/jsapi"
 )
 
-// A stream can be withheld from ordinary clients: who asks for its messages, or for a
-// consumer on it, is told why not. Consumers that are there go on. Our own requests take
-// another way (jsapi.RawPrefix).
+// A stream can be withheld from ordinary clients. Requests for its messages or for a new consumer then fail with a
+// reason. Existing consumers continue, and geomq's own requests bypass the mapping (jsapi.RawPrefix).
 
-// withheldAPI is where these requests go.
+// withheldAPI is the prefix to which such requests are redirected.
 const withheldAPI = "GEOMQ.API.WITHHELD."
 
-// readsStreams are the endpoints that give out a stream's messages, or lead to them; %s is
-// the stream. What follows withheldAPI tells how the answer has to look.
+// readEndpoints pairs each endpoint that gives access to a stream's messages with the format of its error response. %s
+// is the stream.
 var readsStreams = [][2]string{
 	{"CONSUMER.CREATE.%s", "json"}, {"CONSUMER.CREATE.%s.>", "json.>"}, {"CONSUMER.DURABLE.CREATE.%s.*", "json"},
 	{"STREAM.MSG.GET.%s", "json"}, {"DIRECT.GET.%s", "header"}, {"DIRECT.GET.%s.>", "header.>"},
 }
 
-// Withhold keeps these streams, and no others, from clients of this broker until it is
-// called again; reason is a sentence for them. It counts from the next request on.
+// Withhold replaces the set of streams that this broker's clients may not read. Clients receive reason as the error. It
+// takes effect with the next request.
 func (g *Gate) Withhold(streams []string, reason string) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -57,7 +56,7 @@ func (g *Gate) Withheld(stream string) string {
 	return *g.withheldWhy.Load()
 }
 
-// withhold brings what is withheld to a server. Needs mu.
+// withhold installs the mappings for withheld streams. The caller must hold g.mu.
 func (g *Gate) withhold(app *server.Account) error {
 	for _, stream := range g.withheld {
 		if err := g.eachRead(stream, app.AddMapping); err != nil {
@@ -70,9 +69,9 @@ func (g *Gate) withhold(app *server.Account) error {
 	return g.domainLast(app)
 }
 
-// domainLast has the server try its own mappings of requests that name the domain behind
-// ours of some of them: it takes the first that fits, and puts the last one in the place of
-// one that is removed. In between nobody answers these.
+// domainLast moves the server's own mappings for domain-qualified requests after geomq's more specific ones. The server
+// uses the first match, and moves the last mapping into the place of a removed one. Such requests briefly have no
+// responders.
 func (g *Gate) domainLast(app *server.Account) error {
 	kinds, domain := []string{"STREAM.>", "CONSUMER.>", "DIRECT.>"}, "$JS."+g.cfg.Cluster+".API."
 	for _, kind := range kinds {
@@ -109,7 +108,7 @@ func (g *Gate) Serve(conn *nats.Conn) error {
 			answer.Header.Set("Status", "403")
 			answer.Header.Set("Description", why)
 		} else {
-			answer.Data, _ = json.Marshal(map[string]any{ // strings and numbers: can't fail
+			answer.Data, _ = json.Marshal(map[string]any{ // cannot fail: only strings and numbers
 				"type":  "io.nats.jetstream.api.v1.system_response",
 				"error": server.ApiError{Code: 403, ErrCode: CodeWithheld, Description: why},
 			})
@@ -119,5 +118,5 @@ func (g *Gate) Serve(conn *nats.Conn) error {
 	return err
 }
 
-// CodeWithheld is one that nats-server doesn't use.
+// CodeWithheld is the error code for a withheld stream. nats-server does not use it.
 const CodeWithheld = 19403

@@ -1,9 +1,9 @@
-// Package holes makes and finds the offsets of a CommitLog that hold no entry.
+// Package holes creates and finds the offsets of a CommitLog that have no entry.
 //
-//	err := l.DeleteEntries(ctx, offsets)     // the offsets stay taken
+//	err := l.DeleteEntries(ctx, offsets) // the offsets are not reused
 //	missing, err := l.Missing(ctx, r)
 //	err = l.RemoveFillers(ctx)
 //
-// A filler is a message without a meaning, written where an offset is to stay empty and removed at once. After a
-// crash some may be left: RemoveFillers is for whoever opens the log. All of these calls may be repeated.
+// A filler is a placeholder message that is written to consume an offset and then purged. A crash may leave some
+// behind, so call RemoveFillers when opening a log. All calls are idempotent.
 package holes

@@ -12,16 +12,16 @@ import (
 	"geomq/geo"
 )
 
-// Filler is the subject under which a log's fillers lie in its stream.
+// Filler returns the subject under which a log stores fillers.
 func Filler(id geo.CommitLog) string { return reading.FillerPrefix + id.Queue.Label() }
 
-// RemoveFillers makes holes of fillers: those that were just written, or that a crash or a Skip
-// that was broken off has left behind. No other Skip may be at work.
+// RemoveFillers purges all fillers, including those left by a crash or an interrupted Skip. No other Skip may be
+// running.
 func (l *Log) RemoveFillers(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, jsapi.Timeout)
 	defer cancel()
 	purged := false
-	err := jsapi.Retry(ctx, func() error { // a stream that elects its leader does not answer
+	err := jsapi.Retry(ctx, func() error { // a stream does not respond during an election
 		_, err := l.cfg.API.NewestAt(ctx, l.cfg.ID.Stream(), Filler(l.cfg.ID))
 		if jsapi.HasCode(err, jsapi.CodeNoMessage) {
 			return nil
@@ -33,8 +33,7 @@ func (l *Log) RemoveFillers(ctx context.Context) error {
 		return err
 	})
 	if err == nil && purged {
-		// The server has written blocks anew that hold entries beside the fillers:
-		// they were on the disk, and aren't now.
+		// The purge has rewritten blocks that also hold entries, which are no longer synced.
 		err = l.cfg.Flush(ctx)
 	}
 	if err != nil {
@@ -43,9 +42,8 @@ func (l *Log) RemoveFillers(ctx context.Context) error {
 	return nil
 }
 
-// RemoveStrays removes the fillers among the messages at some offsets one by one. A
-// server whose notes of subjects don't fit its files any more, as after two purges
-// close to each other, finds none of them for RemoveFillers.
+// RemoveStrays deletes the fillers at the given offsets individually. RemoveFillers misses them if the server's subject
+// index is inconsistent, as after two purges in quick succession.
 func (l *Log) RemoveStrays(ctx context.Context, among geo.Ranges) error {
 	for _, r := range among {
 		for offset := r.First; offset <= r.Last; offset++ {

@@ -15,29 +15,28 @@ import (
 
 const scanWindow = 8 << 20
 
-// Config says which log is looked after.
+// Config identifies the log and its dependencies.
 type Config struct {
 	ID  geo.CommitLog
 	API *jsapi.Client
-	// Info is the word of the stream's leader, Extent the same by the shortest way.
+	// Info queries the stream's leader. Extent uses local state where possible.
 	Info   func(context.Context) (*server.StreamInfo, error)
 	Extent func(context.Context) (geo.Extent, error)
-	// Flush brings to the disk what the stream has acknowledged.
+	// Flush syncs the stream's acknowledged entries to disk.
 	Flush   func(context.Context) error
 	Reading reading.Log
 	// Scan makes Missing read all entries instead of asking for the gaps.
 	Scan bool
 }
 
-// Log is a CommitLog in which offsets may have no entry.
+// Log manages the holes of a CommitLog.
 type Log struct{ cfg Config }
 
-// Of is the log of a Config.
+// Of returns the Log for cfg.
 func Of(cfg Config) Log { return Log{cfg} }
 
-// DeleteEntries removes single entries; the offsets stay taken. What is not
-// there, or no more, is passed over, so it may be repeated. Whether and why they
-// may go is recorded before, by the caller.
+// DeleteEntries deletes individual entries, whose offsets are not reused. It ignores offsets without an entry, so it is
+// idempotent. The caller must record the reason first.
 func (l *Log) DeleteEntries(ctx context.Context, offsets []geo.Offset) error {
 	have, err := l.cfg.Extent(ctx)
 	if err != nil {
@@ -60,8 +59,8 @@ func (l *Log) DeleteEntries(ctx context.Context, offsets []geo.Offset) error {
 	return nil
 }
 
-// deleteEntry looks again where the server refuses: it has several words for an
-// entry that is not there.
+// deleteEntry checks whether the entry exists after a failure, because the server has several errors for a missing
+// message.
 func (l *Log) deleteEntry(ctx context.Context, offset geo.Offset) error {
 	request := server.JSApiMsgDeleteRequest{Seq: uint64(offset), NoErase: true}
 	err := l.cfg.API.Call(ctx, "STREAM.MSG.DELETE."+l.cfg.ID.Stream(), request, nil)
@@ -75,8 +74,7 @@ func (l *Log) deleteEntry(ctx context.Context, offset geo.Offset) error {
 	return err
 }
 
-// Missing returns the offsets of r, between the log's first and last one, that
-// hold no entry here.
+// Missing returns the offsets in r, within the log's extent, that have no entry.
 func (l *Log) Missing(ctx context.Context, r geo.Range) (geo.Ranges, error) {
 	info, err := l.cfg.Info(ctx)
 	if err != nil {
@@ -95,12 +93,12 @@ func (l *Log) Missing(ctx context.Context, r geo.Range) (geo.Ranges, error) {
 		missing, err = l.scanMissing(ctx, r)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("find what is missing of %s in %v: %w", l.cfg.ID, r, err)
+		return nil, fmt.Errorf("find the missing offsets of %s in %v: %w", l.cfg.ID, r, err)
 	}
 	return missing, nil
 }
 
-// scanMissing reads what is there.
+// scanMissing finds the holes by reading the entries.
 func (l *Log) scanMissing(ctx context.Context, r geo.Range) (geo.Ranges, error) {
 	reader, err := reading.Open(ctx, l.cfg.Reading, r.First, scanWindow)
 	if err != nil {

@@ -1,9 +1,9 @@
-// Package ingest knows the subjects at which Appenders write logs, and where a log ends behind everything
-// that came in there.
+// Package ingest provides the subjects at which Appenders write logs, and finds a log's exact end after all messages in
+// flight.
 //
 //	prefix, err := l.Prefix(ctx)
 //	end, err := l.ExactEnd(ctx, prefix)
 //
-// Only who has the deployment's secret knows these subjects. A replica can be given one that nobody else has
-// (TakeOver): whatever an earlier Appender left on its way can't enter any more.
+// The subjects are derived from the deployment's secret. TakeOver gives a replica a unique subject, so that entries
+// still in flight from an earlier Appender cannot be stored.
 package ingest

@@ -20,9 +20,8 @@ import (
 const (
 	// Impossible is an expected sequence that no stream reaches.
 	Impossible = 1 << 62
-	// ProbePause parts the two probes that must agree. A server's goroutine that
-	// had found the stream before the fence came down may hand over its message
-	// a moment after.
+	// ProbeInterval separates the two probes that must agree. A server goroutine that looked up the stream before it
+	// was fenced may deliver its message slightly later.
 	ProbePause = 5 * time.Millisecond
 )
 
@@ -31,15 +30,15 @@ type Log struct {
 	ID      geo.CommitLog
 	Replica bool
 	API     *jsapi.Client
-	Secret  []byte // what subjects follow from
+	Secret  []byte // subjects are derived from it
 	Info    func(context.Context) (*server.StreamInfo, error)
-	// End is the newest offset that the stream shows.
+	// End returns the stream's newest visible offset.
 	End func(context.Context) (geo.Offset, error)
-	// Change survives a power cut when it has returned.
+	// Change durably updates the stream's configuration.
 	Change func(context.Context, func(*server.StreamInfo) (server.StreamConfig, error)) error
 }
 
-// Prefix stands in front of an entry's subject where the log is written now.
+// Prefix returns the log's current ingest prefix.
 func (l *Log) Prefix(ctx context.Context) (string, error) {
 	if !l.Replica {
 		return streams.FencePrefix(l.ID, l.Secret), nil
@@ -49,13 +48,13 @@ func (l *Log) Prefix(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if len(info.Config.Subjects) != 1 {
-		return "", fmt.Errorf("%w: it is written at %d subjects", jsapi.ErrRefused, len(info.Config.Subjects))
+		return "", fmt.Errorf("%w: the stream has %d subjects", jsapi.ErrRefused, len(info.Config.Subjects))
 	}
 	return strings.TrimSuffix(info.Config.Subjects[0], ">"), nil
 }
 
-// TakeOver gives the replica a prefix that nobody else has, and returns it with
-// the exact end, behind everything that came in by the one before.
+// TakeOver gives the replica a unique ingest prefix. It returns the prefix and the exact end, after all messages
+// accepted at the previous prefix.
 func (l *Log) TakeOver(ctx context.Context) (prefix string, end geo.Offset, err error) {
 	prefix = streams.OwnIngest(l.ID, l.Secret)
 	err = l.Change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
@@ -72,9 +71,9 @@ func (l *Log) TakeOver(ctx context.Context) (prefix string, end geo.Offset, err 
 	return prefix, end, nil
 }
 
-// ExactEnd is the log's, behind everything that the server has let in at a prefix.
+// ExactEnd returns the log's end after all messages that the server has accepted at prefix.
 func (l *Log) ExactEnd(ctx context.Context, prefix string) (geo.Offset, error) {
-	// Two answers must agree, and the stream show them.
+	// Two probes and the stream's state must agree.
 	pause := time.NewTicker(ProbePause)
 	defer pause.Stop()
 	for before, probed := geo.Offset(0), false; ; probed = true {
@@ -96,8 +95,8 @@ func (l *Log) ExactEnd(ctx context.Context, prefix string) (geo.Offset, error) {
 	}
 }
 
-// probe publishes what can't enter: the refusal stands behind everything that
-// was queued and names the stream's end.
+// probe publishes a message that must be rejected. The rejection follows all queued messages and reports the stream's
+// end.
 func (l *Log) probe(ctx context.Context, prefix string) (geo.Offset, error) {
 	m := nats.NewMsg(prefix + "probe")
 	m.Header.Set(server.JSExpectedLastSeq, strconv.Itoa(Impossible))
@@ -105,8 +104,7 @@ func (l *Log) probe(ctx context.Context, prefix string) (geo.Offset, error) {
 	defer cancel()
 	var said server.JSPubAckResponse
 	err := jsapi.Retry(ctx, func() error {
-		// It waits behind all that is queued, which may take longer than this;
-		// the next attempt's wait is the shorter for it.
+		// The probe may time out behind a long queue, which is then shorter for the next attempt.
 		attempt, done := context.WithTimeout(ctx, jsapi.Timeout)
 		defer done()
 		reply, err := l.API.Conn.RequestMsgWithContext(attempt, m)
@@ -130,7 +128,7 @@ func (l *Log) probe(ctx context.Context, prefix string) (geo.Offset, error) {
 	}
 	var fenced *jsapi.FencedError
 	if !errors.As(jsapi.Refusal(l.ID.Stream(), Impossible+1, said.Error), &fenced) {
-		return 0, fmt.Errorf("%w: the probe was answered %q", jsapi.ErrRefused, said.Error.Description)
+		return 0, fmt.Errorf("%w: unexpected response to the probe: %q", jsapi.ErrRefused, said.Error.Description)
 	}
 	return fenced.Last, nil
 }

@@ -1,8 +1,8 @@
-// Package inventory tells what the brokers of a cluster hold of logs.
+// Package inventory lists the logs that the brokers of a cluster hold.
 //
-//	logs, err := v.CommitLogs(ctx)   // as their leaders say, or said last
-//	copies, err := v.OwnCopies()     // as this broker's own files have them
+//	logs, err := v.CommitLogs(ctx) // as last reported by their leaders
+//	copies, err := v.OwnCopies() // from this broker's local files
 //
-// Nothing waits for a broker that is dead: logs for which nobody speaks are shown as they were. An Inventory may be
-// used by any number of goroutines.
+// No call waits for a dead broker. A log whose leader does not respond is listed with its last known state. An
+// Inventory is safe for concurrent use.
 package inventory

@@ -20,25 +20,23 @@ import (
 	"geomq/geo"
 )
 
-// JetStream's own list of all streams takes four seconds while a broker is dead that alone
-// keeps one: until the server has noticed, it waits for that one's word. So in a cluster the
-// leaders are asked one by one, all at once, and what nobody speaks for is shown as it was.
+// JetStream's stream list takes four seconds if the only broker of a stream has died and the server has not noticed
+// yet. In a cluster the leaders are therefore queried individually and concurrently, and cached state is used for those
+// that do not respond.
 
 const (
-	// silence is how long nobody says anything before those that have not spoken count as
-	// silent.
+	// replyTimeout is the time without any reply after which the remaining leaders count as unreachable.
 	silence = 300 * time.Millisecond
-	// namesPatience is how long who keeps the list of streams may take, before the list is
-	// taken that it told last: it may be the one that is dead.
+	// namesTimeout limits the wait for the meta leader, which may be the dead broker, before the cached names are used.
 	namesPatience = 150 * time.Millisecond
 )
 
-// Inventory lists what a cluster holds, as one of its brokers knows.
+// Inventory lists a cluster's logs as one broker sees them.
 type Inventory struct {
-	name    string // the broker's
+	name    string
 	api     *jsapi.Client
 	spoilt  *datafolder.Spoilt
-	heard   heard // of the cluster's logs
+	cache   stateCache
 	reports Reports
 }
 
@@ -47,39 +45,38 @@ type Reports interface {
 	Of(geo.CommitLog) leads.Report
 }
 
-// Of is the Inventory of the broker of a name, asked by its own Client. What it is to start
-// without is added to spoilt.
+// Of returns the Inventory of the named broker. Directories to remove before its next start are added to stale.
 func Of(name string, api *jsapi.Client, spoilt *datafolder.Spoilt, reports Reports) *Inventory {
 	return &Inventory{name: name, api: api, spoilt: spoilt, reports: reports}
 }
 
-// Held is one CommitLog of a cluster at one moment.
+// Held is a snapshot of one CommitLog in a cluster.
 type Held struct {
 	ID     geo.CommitLog
 	Role   streams.Role
 	Extent geo.Extent
-	// Leader is the server that leads the stream; empty while there is none.
+	// Leader is the server that leads the stream, or empty if there is none.
 	Leader string
-	// Copies are those of the cluster's brokers, the leader's first.
+	// Copies lists the brokers' copies, the leader's first.
 	Copies []placement.Copy
-	// Fenced says that producers can't write the log.
+	// Fenced is set if producers cannot write the log.
 	Fenced bool
-	// Spread is how the log is spread over its queues, by an origin's record.
+	// Spread is the queue assignment recorded in an origin.
 	Spread geo.Spread
-	// Topics are what producers may write into an origin's stream; none behind a fence.
+	// Topics are the topics that an origin captures. A fenced origin has none.
 	Topics []geo.Topic
-	// Retired says why an origin is closed for good, see CommitLog.SetRetired.
+	// Retired is the reason why an origin is permanently closed. See CommitLog.SetRetired.
 	Retired string
-	// Taking says why an origin is closed until it has taken over a stream, see CommitLog.SetTaken.
+	// Taking is the reason why an origin is closed until a migration completes. See CommitLog.SetTaken.
 	Taking string
-	// Silent is when a broker that leads the log spoke last, zero while one does. The rest is
-	// as it was then, and empty if this broker has never heard of it.
+	// Silent is zero while the log's leader responds, and otherwise the time of its last response. The other fields
+	// date from that time, or are empty if it has never responded.
 	Silent time.Time
 	heard  time.Time
 	group  string // the stream's Raft group, see Term
 }
 
-// Agrees tells whether enough brokers answer the log's leader for an entry to be taken.
+// Agrees reports whether a quorum of the log's copies is online.
 func (h *Held) Agrees() bool {
 	away := 0
 	for _, c := range h.Copies {
@@ -90,8 +87,8 @@ func (h *Held) Agrees() bool {
 	return away == 0 || 2*away < len(h.Copies)
 }
 
-// CommitLogs lists everything this cluster holds, in the order of stream names. That takes a
-// third of a second more while no broker speaks for a log.
+// CommitLogs lists the cluster's logs, sorted by stream name. It takes about 300 ms longer if a log's leader does not
+// respond.
 func (v *Inventory) CommitLogs(ctx context.Context) ([]Held, error) {
 	if !v.api.Alone {
 		return v.askLeaders(ctx)
@@ -104,7 +101,7 @@ func (v *Inventory) CommitLogs(ctx context.Context) ([]Held, error) {
 	for _, id := range logs {
 		info, err := v.api.Current(ctx, id.Stream())
 		if jsapi.HasCode(err, jsapi.CodeStreamNotFound) || jsapi.HasCode(err, uint16(server.JSStreamOfflineReasonErrF)) {
-			continue // it is gone meanwhile, or the server has not loaded it
+			continue // deleted in the meantime, or not loaded
 		}
 		if err != nil {
 			return nil, fmt.Errorf("list the logs of %s: %w", v.api.Cluster, err)
@@ -116,29 +113,29 @@ func (v *Inventory) CommitLogs(ctx context.Context) ([]Held, error) {
 	return held, nil
 }
 
-// heldBy is false where the stream is no log.
+// heldBy converts a stream info. It returns false if the stream is not a log.
 func (v *Inventory) heldBy(info *server.StreamInfo) (Held, bool) {
 	role, isLog := streams.RoleOf(&info.Config)
 	id, err := geo.ParseCommitLog(info.Config.Name)
 	if err != nil || !isLog {
 		return Held{}, false
 	}
-	spread, _ := streams.SpreadOf(&info.Config) // one that can't be read is refused when the log is opened
+	spread, _ := streams.SpreadOf(&info.Config) // an invalid value is rejected when the log is opened
 	return Held{ID: id, Role: role, Extent: streams.Extent(info), Leader: placement.Leader(info, v.name), Copies: placement.Copies(info, v.name), Spread: spread,
 		Topics: streams.TopicsOf(&info.Config), Retired: info.Config.Metadata[metadata.RetiredKey], Taking: info.Config.Metadata[metadata.TakingKey],
 		Fenced: role == streams.Origin && streams.IsFenced(&info.Config), heard: time.Now(), group: groupOf(info)}, true
 }
 
-// heard is what a cluster's brokers said last of each log. The zero heard knows none.
-type heard struct {
-	mu   sync.Mutex // guards what follows
-	at   time.Time  // when the leaders were asked last
+// stateCache holds the last reported state of each log. The zero value is empty.
+type stateCache struct {
+	mu   sync.Mutex // guards the fields below
+	at   time.Time  // time of the last query
 	logs map[geo.CommitLog]Held
 }
 
-// patience is how long leaders may be silent. Where nobody has asked lately a single question
-// has to tell, and one that is busy gets more time.
-func (h *heard) patience() time.Duration {
+// timeout returns how long to wait for leaders. Without a recent query, a single request decides, so a busy leader gets
+// more time.
+func (h *stateCache) patience() time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if time.Since(h.at) > leads.Silence {
@@ -147,7 +144,7 @@ func (h *heard) patience() time.Duration {
 	return silence
 }
 
-// askLeaders asks each log's leader for its stream.
+// queryLeaders requests each log's stream info from its leader.
 func (v *Inventory) askLeaders(ctx context.Context) ([]Held, error) {
 	there, err := v.logNames(ctx)
 	if err != nil {
@@ -157,24 +154,24 @@ func (v *Inventory) askLeaders(ctx context.Context) ([]Held, error) {
 	for i, id := range there {
 		streams[i] = id.Stream()
 	}
-	infos, err := v.api.Infos(ctx, streams, v.heard.patience())
+	infos, err := v.api.Infos(ctx, streams, v.cache.patience())
 	if err != nil {
-		return nil, fmt.Errorf("ask for the logs of %s: %w", v.api.Cluster, err)
+		return nil, fmt.Errorf("query the logs of %s: %w", v.api.Cluster, err)
 	}
 	return v.remember(there, infos), nil
 }
 
-// remember keeps what was said about the logs that there are, and returns it with the last
-// word about those whose leader did not speak.
+// merge updates the cache from infos and returns all existing logs, with cached state for those whose leader did not
+// respond.
 func (v *Inventory) remember(there []geo.CommitLog, infos map[string]*server.StreamInfo) []Held {
-	v.heard.mu.Lock()
-	defer v.heard.mu.Unlock()
+	v.cache.mu.Lock()
+	defer v.cache.mu.Unlock()
 	all := make(map[geo.CommitLog]Held, len(there))
 	for _, id := range there {
-		now, isLog := v.heard.logs[id], true
+		now, isLog := v.cache.logs[id], true
 		info := infos[id.Stream()]
 		speaks := info != nil && jsapi.Led(info)
-		if speaks || info != nil && now.Role == "" { // else what a member says may be older
+		if speaks || info != nil && now.Role == "" { // a follower's info may be older than the cache
 			now, isLog = v.heldBy(info)
 		}
 		switch now.ID = id; {
@@ -191,15 +188,15 @@ func (v *Inventory) remember(there []geo.CommitLog, infos map[string]*server.Str
 			all[id] = now
 		}
 	}
-	v.heard.logs, v.heard.at = all, time.Now()
+	v.cache.logs, v.cache.at = all, time.Now()
 	return slices.SortedFunc(maps.Values(all), func(a, b Held) int { return cmp.Compare(a.ID.Stream(), b.ID.Stream()) })
 }
 
-// logNames are the streams called like logs, by the last word of who keeps their list.
+// logNames returns the streams that are named like logs, from the meta leader or else from the cache.
 func (v *Inventory) logNames(ctx context.Context) ([]geo.CommitLog, error) {
-	v.heard.mu.Lock()
-	known := slices.Collect(maps.Keys(v.heard.logs))
-	v.heard.mu.Unlock()
+	v.cache.mu.Lock()
+	known := slices.Collect(maps.Keys(v.cache.logs))
+	v.cache.mu.Unlock()
 	if len(known) > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, namesPatience)

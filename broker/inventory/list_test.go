@@ -31,7 +31,7 @@ func TestLogOfDeadLeaderIsListedWithNewestKnownEnd(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			api := jsapi.New(jsapi.Config{Server: func() *server.Server { return nil }})
 			v := Of("a", api, nil, fixedReports{id: c.report})
-			v.heard.logs = map[geo.CommitLog]Held{
+			v.cache.logs = map[geo.CommitLog]Held{
 				id: {ID: id, Role: streams.Origin, Leader: "b", Extent: geo.Extent{First: 1, Last: 10}, heard: responded},
 			}
 			for query := 1; query <= 2; query++ {

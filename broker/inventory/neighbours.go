@@ -9,8 +9,7 @@ import (
 	"geomq/geo"
 )
 
-// Neighbours are the brokers of the cluster that this one is connected to, itself
-// included, in the order of their names.
+// Neighbours returns the sorted names of the connected brokers, including this one.
 func (v *Inventory) Neighbours() ([]string, error) {
 	near := []string{v.name}
 	routes, err := v.api.Server().Routez(nil)
@@ -24,8 +23,7 @@ func (v *Inventory) Neighbours() ([]string, error) {
 	return slices.Compact(near), nil
 }
 
-// Keeps tells whether this broker has files of a log, though it may not be able to
-// serve it yet.
+// Keeps reports whether this broker has files of a log, even if it cannot serve it yet.
 func (v *Inventory) Keeps(id geo.CommitLog) bool {
 	_, err := os.Stat(datafolder.Stream(v.api.Data, id.Stream()))
 	return err == nil

@@ -12,31 +12,30 @@ import (
 	"geomq/geo"
 )
 
-// OwnCopy is what this broker's own files hold of a log, whoever leads it.
+// OwnCopy is this broker's local copy of a log, regardless of the leader.
 type OwnCopy struct {
-	// Extent is as the files have it. Its end may lag behind the leader's. What it lacks
-	// before that is lost to it: JetStream only ever adds to a copy, and calls one
-	// with a hole as good as any other.
+	// Extent describes the local files and may lag behind the leader. Entries missing before its end are never
+	// repaired: JetStream only appends to a copy, and considers one with a hole current.
 	Extent geo.Extent
-	group  string // of Raft; empty where there is none
+	group  string // Raft group, if any
 }
 
-// OwnCopies tells what this broker's own files hold of each log.
+// OwnCopies returns this broker's local copy of each log.
 func (v *Inventory) OwnCopies() (map[geo.CommitLog]OwnCopy, error) {
 	own, err := v.Streams()
 	if err != nil {
-		return nil, fmt.Errorf("look at the copies of %s: %w", v.name, err)
+		return nil, fmt.Errorf("list the copies on %s: %w", v.name, err)
 	}
 	copies := map[geo.CommitLog]OwnCopy{}
 	for _, stream := range own {
-		if id, err := geo.ParseCommitLog(stream.Name); err == nil { // no seals, no journals
+		if id, err := geo.ParseCommitLog(stream.Name); err == nil { // excludes seal streams and journals
 			copies[id] = OwnCopy{streams.Extent(&server.StreamInfo{Config: *stream.Config, State: stream.State}), stream.RaftGroup}
 		}
 	}
 	return copies, nil
 }
 
-// Streams are this server's, as it knows them itself.
+// Streams returns this server's local view of its streams.
 func (v *Inventory) Streams() (streams []server.StreamDetail, err error) {
 	s := v.api.Server()
 	if s == nil {
@@ -52,10 +51,9 @@ func (v *Inventory) Streams() (streams []server.StreamDetail, err error) {
 	return slices.DeleteFunc(streams, func(s server.StreamDetail) bool { return s.Config == nil }), nil
 }
 
-// RenewOwnCopy has the next Restart begin without what this broker holds of a log of
-// several copies, so that it gets it anew from the leader. The others have to be whole:
-// until it is through, this broker's copy counts for nothing. A single copy is refused
-// with ErrRole.
+// RenewOwnCopy discards this broker's copy of a replicated log at the next Restart, so that it is rebuilt from the
+// leader. The other copies must be complete, because this one provides no redundancy until then. For a single copy it
+// returns ErrRole.
 func (v *Inventory) RenewOwnCopy(id geo.CommitLog) error {
 	copies, err := v.OwnCopies()
 	if err != nil {
@@ -63,7 +61,7 @@ func (v *Inventory) RenewOwnCopy(id geo.CommitLog) error {
 	}
 	own, ok := copies[id]
 	if !ok || own.group == "" || v.api.Alone {
-		return fmt.Errorf("renew the copy of %s on %s: %w: there is no other", id, v.name, streams.ErrRole)
+		return fmt.Errorf("rebuild the copy of %s on %s: %w: it is the only copy", id, v.name, streams.ErrRole)
 	}
 	v.spoilt.Add(datafolder.Stream(v.api.Data, id.Stream()), datafolder.Group(v.api.Data, own.group))
 	return nil

@@ -9,11 +9,10 @@ import (
 	"geomq/broker/placement"
 )
 
-// Term is that of the Raft group of a log's stream, as this broker knows it; 0 where it
-// keeps no copy, or the only one.
+// Term returns the local Raft term of a log's stream, or 0 if this broker has no copy or the only one.
 func (v *Inventory) Term(h Held) uint64 { return v.raft(h.group).Term }
 
-// raft is this broker's part in a Raft group, empty where it has none.
+// raft returns this broker's state in a Raft group, or the zero value if it is not a member.
 func (v *Inventory) raft(group string) (part server.RaftzGroup) {
 	s := v.api.Server()
 	if s == nil || group == "" {
@@ -25,8 +24,8 @@ func (v *Inventory) raft(group string) (part server.RaftzGroup) {
 	return part
 }
 
-// together tells whether a member of a Raft group knows of a majority: its leader has just heard
-// the others, and a follower its leader. On a busy machine these signs come long before an answer.
+// hasQuorum reports whether a Raft member has recent evidence of a quorum: a leader from its followers, or a follower
+// from its leader. On a busy machine, heartbeats arrive long before API responses.
 func together(part server.RaftzGroup) bool {
 	heard := 1
 	for _, peer := range part.Peers {

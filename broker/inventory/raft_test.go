@@ -6,8 +6,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// TestWhoKnowsOfAMajority: a follower does by its leader's signs of life, a leader by those of
-// the others.
+// A follower relies on its leader's heartbeats, and a leader on its followers' responses.
 func TestWhoKnowsOfAMajority(t *testing.T) {
 	peers := func(seen ...string) map[string]server.RaftzGroupPeer {
 		all := map[string]server.RaftzGroupPeer{}

@@ -1,9 +1,9 @@
-// Package isolation has a broker that starts keep to itself what clients of the cluster's other brokers may
-// not reach yet, and stay out of votes on logs whose newest entries it may have lost.
+// Package isolation protects logs while a broker starts. It hides subjects that clients of other brokers must not reach
+// yet, and keeps the broker out of the elections of logs whose newest entries it may have lost.
 //
-//	i, err := isolation.New(cfg)         // before the first server
-//	err = i.Hide(opts)                   // before each
-//	again, err := i.Meet(ctx, api, held) // once JetStream answers
+//	i, err := isolation.New(cfg) // before the first server starts
+//	err = i.Hide(opts) // before each start
+//	restart, err := i.Join(ctx, api, held) // once JetStream responds
 //
-// Nothing of that is kept anywhere: a broker that dies half way is isolated again when it starts.
+// No state is persisted. A broker that dies partway is isolated again at its next start.
 package isolation

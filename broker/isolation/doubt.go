@@ -21,24 +21,22 @@ import (
 	"geomq/geo/sleep"
 )
 
-// A majority of brokers has what was acknowledged of a log of several copies. Where two
-// of three lose power at once, that may have been these two: the third doesn't know what
-// it lacks, and would go on with the first one that is back, at offsets that were given.
+// An acknowledged entry of a replicated log is stored on a majority of brokers. If two of three lose power together,
+// they may have been that majority. The third cannot know what it is missing, and would form a quorum with the first
+// one to return and reuse offsets.
 //
-// So a broker whose machine lost power first starts without a voice in the logs' Raft
-// groups. Logs that have a leader then have a majority that remembers. Others it puts
-// behind their fence, with a word to whoever leads them next, see Doubt; both are in the
-// streams' configurations, about which the brokers agree in a group of their own. Then
-// its server starts again and takes part.
+// After a power failure, a broker therefore first starts without joining the logs' Raft groups. A log that has a leader
+// anyway has an intact majority. The broker fences the other logs and marks them as possibly incomplete for their next
+// leader (see Doubt). Both changes are to the stream's configuration, which the meta group replicates. The server then
+// restarts and joins the groups.
 //
-// The same is done to a log of one queue that this broker alone keeps. It has no second
-// entrance, and clients of the others could write to it before it is opened.
+// The same applies to a single-queue log that only this broker stores. It has no second entrance, so clients of other
+// brokers could write to it before recovery.
 
-// doubtPause parts the two looks for leaders: one may fall into an election.
+// leaderCheckDelay separates the two checks for leaders, one of which may coincide with an election.
 const doubtPause = 2 * time.Second
 
-// GroupSubjects are those of the Raft groups in which the server of a data folder had a copy of a
-// stream.
+// GroupSubjects returns the subjects of the stream Raft groups in a data directory.
 func GroupSubjects(data string) ([]string, error) {
 	groups, err := os.ReadDir(filepath.Join(data, "jetstream", datafolder.SystemAccount, "_js_"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -55,8 +53,7 @@ func GroupSubjects(data string) ([]string, error) {
 	return subjects, nil
 }
 
-// doubtOwn closes the logs whose newest entries this server may have lost, unless others
-// have them.
+// markUnclean fences and marks the logs whose newest entries may have been lost with this server.
 func (i *Isolation) doubtOwn(ctx context.Context) error {
 	streams, err := i.leaderlessTwice(ctx)
 	if err != nil {
@@ -76,8 +73,7 @@ func (i *Isolation) doubtOwn(ctx context.Context) error {
 	return err
 }
 
-// leaderlessTwice are the logs of several copies that nobody leads without this server,
-// elections apart.
+// leaderlessTwice returns the replicated logs that have no leader in two consecutive checks.
 func (i *Isolation) leaderlessTwice(ctx context.Context) ([]string, error) {
 	if i.cfg.Noted == nil {
 		return nil, nil
@@ -94,7 +90,7 @@ func (i *Isolation) leaderlessTwice(ctx context.Context) ([]string, error) {
 	return slices.DeleteFunc(still, func(stream string) bool { return !slices.Contains(before, stream) }), err
 }
 
-// leaderless names the origins with a copy here that nobody leads.
+// leaderless returns the replicated origins with a local copy and no leader.
 func (i *Isolation) leaderless(ctx context.Context) (streams []string, err error) {
 	led := map[string]bool{}
 	if err := jsapi.Retry(ctx, func() error {
@@ -113,7 +109,7 @@ func (i *Isolation) leaderless(ctx context.Context) (streams []string, err error
 	return streams, err
 }
 
-// ownLogs are the configurations of those of ownStreams that producers write.
+// ownLogs returns the configurations of the local origins that producers write.
 func (i *Isolation) ownLogs() (logs []*server.StreamConfig, err error) {
 	own, err := i.held.Streams()
 	for _, stream := range own {
@@ -125,9 +121,8 @@ func (i *Isolation) ownLogs() (logs []*server.StreamConfig, err error) {
 	return logs, err
 }
 
-// doubt closes a log and leaves word why, one after the other: a server that starts again
-// may read the last change of all a moment later than the rest. Where the stream has no leader,
-// nobody answers, and the cluster agrees all the same.
+// markLog fences a log and then marks it, in two updates, because a restarting server may apply the very last update
+// later than the others. A leaderless stream does not respond, but the cluster still commits the update.
 func (i *Isolation) doubt(ctx context.Context, stream string) error {
 	id, err := geo.ParseCommitLog(stream)
 	if err != nil {
@@ -152,11 +147,11 @@ func (i *Isolation) doubt(ctx context.Context, stream string) error {
 		defer cancel()
 		if err := i.api.UpdateStream(asking, next); err != nil && !jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
 			return err
-		} // who keeps the cluster's list may have lost power, too, and not have read all of it yet
+		} // the meta leader may also have lost power and still be replaying its log
 		return jsapi.ErrNotYet
 	})
 	if err != nil {
-		return fmt.Errorf("close %s, whose newest entries may be lost: %w", id, err)
+		return fmt.Errorf("fence %s, whose newest entries may be lost: %w", id, err)
 	}
 	return nil
 }

@@ -16,24 +16,19 @@ import (
 	"geomq/broker/streams"
 )
 
-// The gate keeps this broker's clients out of a queue that has yet to be opened.
-// Clients of the cluster's other brokers, which may have been up all the time,
-// would write into a queue that this one alone keeps as soon as its server has
-// started; and after a power cut that is too early.
+// The gate keeps this broker's clients out of a queue until it is recovered. But clients of other brokers could write
+// to a queue that only this broker stores as soon as its server starts, which is too early after a power failure.
 //
-// So a server doesn't tell the others of entrances that were open when the one
-// before it stopped: their clients are answered with "no responders". What is
-// hidden can't be changed while a server runs (a reload of its options drops
-// mappings). But a queue has two entrances (package streams), and is
-// opened by the one that isn't hidden.
+// A server therefore does not advertise the entrances that were open when its predecessor stopped, and remote clients
+// get "no responders". The hidden set cannot change while the server runs, because reloading its options drops
+// mappings. Instead each queue has two entrances (package streams) and is reopened at the one that is not hidden.
 //
-// Where the disk is lost, or is an old one, the cluster alone knows what was open. It
-// has the server make these queues anew as soon as it is up, empty, and open as they
-// were. So the first server in such a folder keeps all entrances to itself, until the
-// queues are there; what the next one has to hide then stands in their configurations.
+// If the disk was lost or is outdated, only the cluster knows which entrances were open. It recreates those queues on
+// the server immediately, empty and open. The first server in such a directory therefore hides all entrances until the
+// queues exist. Their configurations then determine what the next server hides.
 
-// Hide has the server that is about to start keep to itself what it has taken
-// messages at; from Started on, Hides tells what that is.
+// Hide modifies opts so that the next server does not advertise the entrances that were open. After Started, Hides
+// reports them.
 func (i *Isolation) Hide(opts *server.Options) (err error) {
 	if i.cfg.Alone {
 		return nil
@@ -73,13 +68,13 @@ func (i *Isolation) hide(opts *server.Options) ([]string, error) {
 	return hidden, nil
 }
 
-// Started says that the server which Hide was told of is the one that runs.
+// Started records that the server configured by Hide is now the current one.
 func (i *Isolation) Started() {
 	now := i.next
 	i.hidden.Store(&now)
 }
 
-// Hides tells whether the cluster isn't told of a subject that a queue takes.
+// Hides reports whether a queue's subject is hidden from the cluster.
 func (i *Isolation) Hides(subject string) bool {
 	hidden := i.hidden.Load()
 	return hidden != nil && slices.Contains(*hidden, streams.EntrancePrefix(subject)+">")

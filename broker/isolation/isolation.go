@@ -14,28 +14,27 @@ import (
 	"geomq/geo"
 )
 
-// Config says which broker may be isolated at its start. Fields that aren't explained are as in
-// broker.Config.
+// Config describes the broker to isolate. See broker.Config for the undocumented fields.
 type Config struct {
 	Name, Data string
-	Alone      bool // in its cluster: there is nobody to keep anything from
+	Alone      bool // a standalone broker needs no isolation
 	Strange    bool
 	Shut       []geo.Topic
 	Noted      func(geo.CommitLog) (seen, ceiling geo.Offset)
 	Secret     []byte
 }
 
-// Isolation is what a broker's servers keep to themselves.
+// Isolation tracks the subjects that a broker's servers hide from the cluster.
 type Isolation struct {
 	cfg      Config
-	subjects []string // that the first server has no part in
-	next     []string // what the server that is about to start hides
+	subjects []string // denied on the first server's routes
+	next     []string // hidden by the server that is about to start
 	hidden   atomic.Pointer[[]string]
 	api      *jsapi.Client
 	held     *inventory.Inventory
 }
 
-// New finds out what the first server is to have no part in.
+// New determines the subjects that the first server must not exchange with the cluster.
 func New(cfg Config) (i *Isolation, err error) {
 	i = &Isolation{cfg: cfg}
 	if cfg.Alone {
@@ -43,7 +42,7 @@ func New(cfg Config) (i *Isolation, err error) {
 	}
 	if i.cfg.Noted != nil {
 		if i.subjects, err = GroupSubjects(cfg.Data); len(i.subjects) == 0 {
-			i.cfg.Noted = nil // it had no part in anything
+			i.cfg.Noted = nil // it was not a member of any Raft group
 		}
 	}
 	if i.cfg.Strange {
@@ -55,34 +54,32 @@ func New(cfg Config) (i *Isolation, err error) {
 	return i, err
 }
 
-// Meet returns when the queues that the cluster has the first server keep are there, and logs
-// in doubt are closed. again says that the server is to be started again, to take part. If that
-// is cut off, New has to be told again what it was told.
+// Join waits until the queues assigned to the first server exist, and fences the logs that may have lost entries. It
+// reports whether the server must be restarted to rejoin the cluster. If that is interrupted, the next New needs the
+// same Config.
 func (i *Isolation) Meet(ctx context.Context, api *jsapi.Client, held *inventory.Inventory) (again bool, err error) {
 	if len(i.subjects) == 0 {
 		return false, nil
 	}
 	i.api, i.held = api, held
 	began := time.Now()
-	err = api.Await(ctx, "what the cluster has this broker keep", func() error { return i.hasItsStreams(ctx, time.Since(began) > strangePatience) })
+	err = api.Await(ctx, "the streams that the cluster has assigned to it", func() error { return i.hasItsStreams(ctx, time.Since(began) > strangePatience) })
 	if err == nil {
 		err = i.doubtOwn(ctx)
 	}
 	if err != nil {
-		return false, fmt.Errorf("%w: learn what the cluster has it keep: %w", embedded.ErrStart, err)
+		return false, fmt.Errorf("%w: get the streams assigned to this broker: %w", embedded.ErrStart, err)
 	}
 	i.subjects = nil
 	return true, nil
 }
 
-// strangePatience is how long a stream is waited for that nobody answers for. This server
-// makes its own within moments once it knows what the cluster does; others may have to
-// wait for brokers that are away.
+// missingStreamTimeout limits the wait for an unresponsive stream. This server creates its own streams as soon as it
+// has caught up with the cluster. Other streams may be waiting for brokers that are down.
 const strangePatience = 10 * time.Second
 
-// hasItsStreams returns errNotYet where the cluster knows of a stream to be kept here
-// that this server doesn't have yet, or may have as it was. Where it is late, streams that
-// may be anybody's are not waited for.
+// hasItsStreams returns jsapi.ErrNotYet while this server lags behind the cluster or is missing a stream that is
+// assigned to it. If late is set, it ignores streams whose placement is unknown.
 func (i *Isolation) hasItsStreams(ctx context.Context, late bool) error {
 	if !i.api.Server().JetStreamIsCurrent() {
 		return jsapi.ErrNotYet

@@ -18,22 +18,19 @@ import (
 )
 
 const (
-	// bulkRecords and bulkBytes bound what PutAll has under way.
+	// bulkRecords and bulkBytes limit what PutAll has in flight.
 	bulkRecords = 512
 	bulkBytes   = 8 << 20
-	// bulkRefused is how many of them are looked at at once.
+	// bulkRefused is the number of rejected records that are retried concurrently.
 	bulkRefused = 64
 )
 
-// PutAll puts many records without waiting for each. They get their sequences in
-// the order given, unless some have to be sent twice, and are flushed together at
-// the end. It ends with the first error, one of Put's; any of the records may then
-// be written or not, and the same PutAll again is always right. The bytes that
-// records yields must stay as they are until PutAll returns.
+// PutAll writes many records in a pipeline and flushes them together. They are stored in order unless some have to be
+// resent. It stops at the first error, which is one of Put's. Any of the records may then have been written, and the
+// call can be repeated. The bytes that records yields must not change until PutAll returns.
 //
-// Where a key has another record, taken is called with that and with the bytes
-// that were to be put; what it returns ends PutAll unless it is nil. It may use
-// the journal. Without taken that is ErrTaken.
+// If a key has a different record, PutAll calls taken with that record and the new bytes, and stops if it returns an
+// error. taken may use the journal. If taken is nil, the error is ErrTaken.
 func (j *Journal) PutAll(ctx context.Context, records iter.Seq2[string, []byte], taken func(there Record, data []byte) error) error {
 	err := j.putAll(ctx, records, taken)
 	if err != nil {
@@ -61,16 +58,16 @@ func (j *Journal) putAll(ctx context.Context, records iter.Seq2[string, []byte],
 	return j.flushed(p.last)
 }
 
-// bulk is one PutAll.
+// bulk is the state of one PutAll.
 type bulk struct {
 	journal *Journal
 	inbox   string
 	acks    *nats.Subscription
 	taken   func(there Record, data []byte) error
-	number  uint64 // of the record sent last
+	number  uint64 // of the last record sent
 	waiting map[uint64]bulkRecord
-	bytes   int      // in waiting
-	refused []uint64 // of those that wait: not sent, or not taken at first
+	bytes   int      // total size of waiting
+	refused []uint64 // waiting records that were not sent or were rejected
 	last    uint64   // newest sequence known
 }
 
@@ -111,8 +108,7 @@ func (p *bulk) settleAll(ctx context.Context) error {
 	return nil
 }
 
-// settle takes one ack. Records that were refused, or that nobody speaks of, get
-// the treatment of Put, many at once.
+// settle handles one ack. Records that were rejected or timed out are retried as by Put.
 func (p *bulk) settle(ctx context.Context) error {
 	if len(p.refused) >= bulkRefused || len(p.refused) == len(p.waiting) {
 		return p.again(ctx, p.refused)
@@ -135,8 +131,7 @@ func (p *bulk) settle(ctx context.Context) error {
 	return nil
 }
 
-// again puts records one by one, but all at a time, and judges the outcome in
-// their order.
+// retry puts records concurrently and handles the results in order.
 func (p *bulk) again(ctx context.Context, numbers []uint64) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)

@@ -6,28 +6,26 @@ import (
 )
 
 var (
-	// ErrName goes to who opens a journal whose name can't be one; the text says why.
-	ErrName = errors.New("not the name of a journal")
-	// ErrTaken goes to who puts a record under a key that has another one. The
-	// record that came first stays; RecordOf tells what it says.
-	ErrTaken = errors.New("the key has another record")
-	// ErrKey goes to who names a key of more than 256 bytes.
-	ErrKey = errors.New("not a journal's key")
-	// ErrTooLarge goes to who writes a record of more than Journal.MaxData bytes.
+	// ErrName is returned by Open for an invalid journal name.
+	ErrName = errors.New("invalid journal name")
+	// ErrTaken is returned if a key already has a different record, which RecordOf returns.
+	ErrTaken = errors.New("the key already has a different record")
+	// ErrKey is returned for a key of more than 256 bytes.
+	ErrKey = errors.New("invalid journal key")
+	// ErrTooLarge is returned for a record of more than Journal.MaxData bytes.
 	ErrTooLarge = errors.New("record is too large")
-	// ErrNotFlushed says that a record is stored but may be lost with the power,
-	// since this server's copy could not be brought to the disk. Write the same
-	// again, which is no error, once the disk is well.
+	// ErrNotFlushed means that a record is stored but could not be synced, so a power failure may lose it. Repeat the
+	// write once the disk has recovered.
 	ErrNotFlushed = errors.New("record is not flushed")
-	// ErrJournal says that a journal holds what no journal wrote.
-	ErrJournal = errors.New("damaged journal")
+	// ErrJournal means that a journal contains a malformed record.
+	ErrJournal = errors.New("corrupt journal")
 )
 
-// takenError is ErrTaken with the record that came first.
+// takenError is ErrTaken with the existing record.
 type takenError struct{ there Record }
 
 func (e *takenError) Error() string {
-	return fmt.Sprintf("the key has another record, number %d", e.there.Seq)
+	return fmt.Sprintf("the key already has a different record, number %d", e.there.Seq)
 }
 
 // Is matches ErrTaken.

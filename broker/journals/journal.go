@@ -13,33 +13,28 @@ import (
 	"geomq/broker/jsapi"
 )
 
-// Journals hold geomq's own records: what was deleted and why, which entries a
-// log lost. A journal is a stream in which each key has one record, first come
-// first kept; clients can read it and can't write it, as with replicas.
-
-// role is what a journal's stream has for metaRole.
+// role is the jsapi.MetaRole of a journal's stream.
 const role = "journal"
 
 const prefix = "geomq.j."
 
-// maxName keeps the stream's name well below what a file may be called.
+// maxName keeps the stream's name well below the limit for file names.
 const maxName = 200
 
 // Config describes a journal.
 type Config struct {
-	// Name is unique in the cluster, of letters, digits, '-', '_' and '@', at most
-	// 200 of them, e.g. "DELETIONS-ORDERS@us-east"; the stream is GEOMQ-<Name>.
+	// Name is unique in the cluster and has at most 200 letters, digits, '-', '_' and '@', such as
+	// "DELETIONS-ORDERS@us-east". The stream is GEOMQ-<Name>.
 	Name string
 	// Replicas is the number of copies inside the cluster; default 1.
 	Replicas int
-	// Flush makes every call that writes return only when this server's copy is
-	// on its disk, so that it survives a power cut.
+	// Flush syncs this server's copy to disk before each write returns.
 	Flush bool
 }
 
 // Record is one record of a journal.
 type Record struct {
-	// Seq counts from 1 in the order of writing; deleted records leave gaps.
+	// Seq numbers records from 1 in write order. Deleted records leave gaps.
 	Seq  uint64
 	Key  string
 	Data []byte
@@ -47,10 +42,8 @@ type Record struct {
 	At time.Time
 }
 
-// Journal is an open journal. It may be used by any number of goroutines, and
-// opened as often as one likes; there is nothing to close. One whose stream was
-// removed is of no use any more, even where the stream was made again: it would
-// take new records for flushed ones. Open another.
+// Journal is a handle to a journal. It is safe for concurrent use and need not be closed. Open a new one if its stream
+// is removed and recreated, because the old handle would consider new records flushed.
 type Journal struct {
 	home   Home
 	stream string
@@ -58,23 +51,22 @@ type Journal struct {
 	Flush  *datafolder.Flusher // nil without Config.Flush
 }
 
-// Stream is where the journal of a name is kept.
+// Stream returns the name of a journal's stream.
 func Stream(name string) string { return "GEOMQ-" + name }
 
-// Home is the broker in which a journal is.
+// Home describes the broker that stores a journal.
 type Home struct {
 	API *jsapi.Client
-	// Token makes the subjects at which a stream is written unknowable.
+	// Token returns the secret part of a stream's ingest subject.
 	Token func(stream string) string
 	// MaxPayload is the largest message, in bytes.
 	MaxPayload int64
-	// Failing tells why nothing is written, where that is known.
+	// Failing returns the reason why the storage rejects writes, if known.
 	Failing func() error
 }
 
-// Open creates the journal unless it is there. A stream of that name that
-// is something else is refused with a *ConflictError. While the cluster elects a
-// leader, it waits until ctx ends.
+// Open opens a journal, creating it if necessary. It returns a *jsapi.ConflictError if a stream of that name is not a
+// journal. During an election it waits until ctx is cancelled.
 func Open(ctx context.Context, home Home, cfg Config) (*Journal, error) {
 	if err := checkName(cfg.Name); err != nil {
 		return nil, fmt.Errorf("open journal %q: %w", cfg.Name, err)
@@ -110,7 +102,7 @@ func checkName(name string) error {
 	return nil
 }
 
-// open returns the stream as it is in the end, or jsapi.ErrNotYet.
+// open creates or updates the stream. It returns jsapi.ErrNotYet until the stream matches want.
 func (j *Journal) open(ctx context.Context, want server.StreamConfig) (*server.StreamInfo, error) {
 	info, err := j.home.API.StreamInfo(ctx, want.Name)
 	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
@@ -118,7 +110,7 @@ func (j *Journal) open(ctx context.Context, want server.StreamConfig) (*server.S
 			err = j.home.API.SyncConfiguration(want.Name)
 		}
 		if err == nil {
-			err = jsapi.ErrNotYet // others may have been faster: look again
+			err = jsapi.ErrNotYet // another broker may have created it first; check again
 		}
 	}
 	if err != nil {
@@ -126,12 +118,12 @@ func (j *Journal) open(ctx context.Context, want server.StreamConfig) (*server.S
 	}
 	have := info.Config
 	if have.Metadata[jsapi.MetaRole] != role {
-		return nil, &jsapi.ConflictError{Stream: want.Name, Differences: []string{"it is no journal"}}
+		return nil, &jsapi.ConflictError{Stream: want.Name, Differences: []string{"it is not a journal"}}
 	}
 	if have.Replicas == want.Replicas && slices.Equal(have.Subjects, want.Subjects) {
 		return info, nil
 	}
-	// The subjects follow from the secret, which may have been changed.
+	// The subjects depend on the secret, which may have changed.
 	have.Replicas, have.Subjects, have.SubjectTransform = want.Replicas, want.Subjects, want.SubjectTransform
 	if err := j.home.API.UpdateStream(ctx, have); err != nil {
 		return nil, err
@@ -142,7 +134,7 @@ func (j *Journal) open(ctx context.Context, want server.StreamConfig) (*server.S
 	return nil, jsapi.ErrNotYet
 }
 
-// config is the stream's. What is stored doesn't show the token.
+// config returns the stream's configuration. Stored subjects omit the token.
 func (j *Journal) config(replicas int) server.StreamConfig {
 	ingest := j.ingest + "*"
 	return server.StreamConfig{
@@ -156,11 +148,11 @@ func (j *Journal) config(replicas int) server.StreamConfig {
 	}
 }
 
-// Name is what the journal was opened as.
+// Name returns the journal's name.
 func (j *Journal) Name() string { return strings.TrimPrefix(j.stream, Stream("")) }
 
-// MaxData is how many bytes a record may have.
+// MaxData returns the maximum record size in bytes.
 func (j *Journal) MaxData() int { return int(j.home.MaxPayload) - reserve }
 
-// reserve is room for the header of Append.
+// reserve leaves space for the header of Append.
 const reserve = 256

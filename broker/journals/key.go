@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// A key is a record's last subject token: letters, digits, '-' and '_' stand for
-// themselves, all other bytes are written %XX, and the empty key is "%".
+// A key is encoded as the last token of a record's subject. Bytes other than letters, digits, '-' and '_' are written
+// as %XX, and the empty key is "%".
 
 const (
 	MaxKey    = 256
@@ -18,10 +18,10 @@ func plainInKey(c byte) bool {
 	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '-' || c == '_'
 }
 
-// keyToken writes a key as a token; the error is ErrKey.
+// keyToken encodes a key. The error is ErrKey.
 func keyToken(key string) (string, error) {
 	if len(key) > MaxKey {
-		return "", fmt.Errorf("%w: it has %d bytes, at most %d fit", ErrKey, len(key), MaxKey)
+		return "", fmt.Errorf("%w: it has %d bytes, and the limit is %d", ErrKey, len(key), MaxKey)
 	}
 	if key == "" {
 		return emptyKey, nil
@@ -37,7 +37,7 @@ func keyToken(key string) (string, error) {
 	return b.String(), nil
 }
 
-// tokenKey reads what keyToken wrote, and nothing else: a key has one token.
+// tokenKey decodes a token, accepting only the canonical encoding.
 func tokenKey(token string) (string, error) {
 	if token == emptyKey {
 		return "", nil
@@ -57,7 +57,7 @@ func tokenKey(token string) (string, error) {
 	}
 	key := b.String()
 	if again, err := keyToken(key); err != nil || again != token || key == "" {
-		return "", fmt.Errorf("%w: %.100q is not the name of a record", ErrJournal, token)
+		return "", fmt.Errorf("%w: %.100q is not an encoded key", ErrJournal, token)
 	}
 	return key, nil
 }

@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// FuzzKeys: what a key is written as must be one token that nobody can mistake,
-// and lead back to it alone.
+// FuzzKeys checks that each key has exactly one encoding, which is a single subject token.
 func FuzzKeys(f *testing.F) {
 	for _, key := range []string{"", "%", "a.b", "ORDERS-0@us-east/3/17", "ä > *", "%2", "%25", strings.Repeat("x", 257)} {
 		f.Add(key)

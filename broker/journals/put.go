@@ -16,15 +16,12 @@ import (
 	"geomq/broker/jsapi"
 )
 
-// ackWait is how long a record's ack is awaited before the record is sent again;
-// all attempts together get apiTimeout.
+// ackWait is the timeout for one attempt. jsapi.Timeout limits all attempts together.
 const ackWait = 2 * time.Second
 
-// Put writes a record and returns its sequence. The first record of a key stays:
-// putting the same bytes again returns the sequence of that, other bytes give
-// ErrTaken. Other errors: ErrKey, ErrTooLarge, ErrNotFlushed, ErrEngine, or ctx's
-// after at most five seconds; the record may then be there or not, and the same
-// Put again is always right.
+// Put writes a record and returns its sequence. If the key exists, it returns the existing sequence for the same bytes
+// and ErrTaken for different ones. It may also return ErrKey, ErrTooLarge, ErrNotFlushed, ErrEngine, or a context error
+// after at most five seconds. The record may then exist or not, and the call can be repeated.
 func (j *Journal) Put(ctx context.Context, key string, data []byte) (seq uint64, err error) {
 	seq, err = j.put(ctx, key, data)
 	if err == nil {
@@ -54,10 +51,9 @@ func (j *Journal) put(ctx context.Context, key string, data []byte) (seq uint64,
 	return seq, j.explained(err)
 }
 
-// Append writes a record that becomes the journal's last only if its last one so
-// far is after, see Last. *FencedError (jsapi.ErrFenced) says that somebody else wrote:
-// read what, decide again. An Append whose answer got lost may be repeated: where
-// the same record stands behind after, that is success.
+// Append writes a record only if the journal's last sequence (see Last) is after. A *jsapi.FencedError indicates a
+// concurrent write, which the caller should read before trying again. Append is idempotent: it succeeds if the same
+// record is already at after + 1.
 func (j *Journal) Append(ctx context.Context, after uint64, key string, data []byte) (seq uint64, err error) {
 	seq, err = j.append(ctx, after, key, data)
 	if err == nil {
@@ -87,8 +83,8 @@ func (j *Journal) append(ctx context.Context, after uint64, key string, data []b
 	if err != nil || seq == after+1 {
 		return seq, j.explained(err)
 	}
-	// A cluster looks at the expected sequence before it agrees on an order: the
-	// record is behind somebody else's, where nobody must find it.
+	// A cluster checks the expected sequence before it orders proposals, so the record was stored after a concurrent
+	// one and must be removed.
 	return 0, errors.Join(&jsapi.FencedError{Stream: j.stream, Offset: offsetOf(after + 1), Last: offsetOf(seq)}, j.remove(ctx, seq))
 }
 
@@ -98,7 +94,7 @@ func (j *Journal) message(key string, data []byte) (*nats.Msg, error) {
 		return nil, err
 	}
 	if len(data) > j.MaxData() {
-		return nil, fmt.Errorf("%w: it has %d bytes, at most %d fit", ErrTooLarge, len(data), j.MaxData())
+		return nil, fmt.Errorf("%w: it has %d bytes, and the limit is %d", ErrTooLarge, len(data), j.MaxData())
 	}
 	return &nats.Msg{Subject: j.ingest + token, Data: data}, nil
 }
@@ -123,13 +119,13 @@ func sequenceOf(answer []byte) (uint64, error) {
 		return 0, ack.Error
 	}
 	if ack.PubAck == nil {
-		return 0, fmt.Errorf("%w: the server answered %q", jsapi.ErrRefused, jsapi.Shortened(answer))
+		return 0, fmt.Errorf("%w: unexpected response %q", jsapi.ErrRefused, jsapi.Shortened(answer))
 	}
 	return ack.Sequence, nil
 }
 
-// same looks at what stands under a key that seems to be taken, for the server
-// has one code for everything that can't be stored.
+// checkExisting reads the record of a key that appears to be taken. The server uses one error code for all storage
+// failures.
 func (j *Journal) same(ctx context.Context, key string, data []byte, refused error) (uint64, error) {
 	there, any, err := j.recordOf(ctx, key)
 	switch {
@@ -143,7 +139,7 @@ func (j *Journal) same(ctx context.Context, key string, data []byte, refused err
 	return there.Seq, nil
 }
 
-// appended tells whether a refused record is there from an attempt before.
+// appended checks whether an earlier attempt stored the rejected record.
 func (j *Journal) appended(ctx context.Context, after uint64, key string, data []byte, refused error) (uint64, error) {
 	there, any, err := j.recordOf(ctx, key)
 	switch {
@@ -161,8 +157,8 @@ func (j *Journal) appended(ctx context.Context, after uint64, key string, data [
 	return 0, underWay(refused)
 }
 
-// underWay judges a refusal for which there is no record. A cluster's leader counts
-// records that it has yet to store: the key is somebody's, and soon shows whose.
+// classifyRejection handles a rejection for a key without a record. A cluster's leader counts proposals that are not
+// stored yet, so the record will appear shortly.
 func underWay(refused error) error {
 	if strings.Contains(refused.Error(), server.ErrMaxMsgsPerSubject.Error()) {
 		return fmt.Errorf("%w: %w", jsapi.ErrNotYet, refused)
@@ -170,7 +166,7 @@ func underWay(refused error) error {
 	return refused
 }
 
-// explained adds why nobody answers, where that is known.
+// explained adds the storage failure, if any, to a temporary error.
 func (j *Journal) explained(err error) error {
 	if err != nil && jsapi.Temporary(err) {
 		if why := j.home.Failing(); why != nil {
@@ -180,8 +176,7 @@ func (j *Journal) explained(err error) error {
 	return err
 }
 
-// flushed returns when a record that was acknowledged is on the disk, if that was
-// asked for.
+// flushed syncs an acknowledged record to disk if Config.Flush is set.
 func (j *Journal) flushed(seq uint64) error {
 	if j.Flush == nil {
 		return nil

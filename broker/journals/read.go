@@ -13,22 +13,19 @@ import (
 	"geomq/broker/jsapi"
 )
 
-// quiet is how long Each waits for the next record before it looks again where
-// the journal ends.
+// idleTimeout is how long Each waits for the next record before it rechecks the journal's end.
 const quiet = time.Second
 
-// Last is the sequence of the last record written, deleted or not; 0 where there
-// was none.
+// Last returns the sequence of the last record written, even if it was deleted, or 0.
 func (j *Journal) Last(ctx context.Context) (uint64, error) {
 	info, err := j.home.API.StreamInfo(ctx, j.stream)
 	if err != nil {
-		return 0, j.failed("ask for the end of", err)
+		return 0, j.failed("get the last sequence of", err)
 	}
 	return info.State.LastSeq, nil
 }
 
-// RecordOf returns a key's record; false if it has none. It knows of every
-// record whose Put has returned.
+// RecordOf returns a key's record and whether it exists. It sees every completed Put.
 func (j *Journal) RecordOf(ctx context.Context, key string) (Record, bool, error) {
 	record, any, err := j.recordOf(ctx, key)
 	if err != nil {
@@ -45,7 +42,7 @@ func (j *Journal) recordOf(ctx context.Context, key string) (Record, bool, error
 	return j.stored(ctx, server.JSApiMsgGetRequest{LastFor: prefix + token})
 }
 
-// stored asks the leader, which has seen every record.
+// stored reads from the leader, which has every record.
 func (j *Journal) stored(ctx context.Context, request server.JSApiMsgGetRequest) (Record, bool, error) {
 	m, err := j.found(ctx, request)
 	if jsapi.HasCode(err, jsapi.CodeNoMessage) {
@@ -70,7 +67,7 @@ func (j *Journal) found(ctx context.Context, request server.JSApiMsgGetRequest) 
 func RecordFrom(seq uint64, subject string, data []byte, at time.Time) (Record, error) {
 	token, ok := strings.CutPrefix(subject, prefix)
 	if !ok {
-		return Record{}, fmt.Errorf("%w: record %d lies at %.100q", ErrJournal, seq, subject)
+		return Record{}, fmt.Errorf("%w: record %d has the subject %.100q", ErrJournal, seq, subject)
 	}
 	key, err := tokenKey(token)
 	if err != nil {
@@ -79,9 +76,8 @@ func RecordFrom(seq uint64, subject string, data []byte, at time.Time) (Record, 
 	return Record{Seq: seq, Key: key, Data: data, At: at}, nil
 }
 
-// Each calls each with the records from sequence from on, in order, up to those
-// that were written when it began, or a few more. It ends with each's error as it
-// is. While the cluster elects a leader, it waits, for a minute at most.
+// Each calls each, in order, for the records starting at sequence from. It covers at least those written before the
+// call. An error from each is returned unchanged. During an election it waits up to a minute.
 func (j *Journal) Each(ctx context.Context, from uint64, each func(Record) error) error {
 	var stopped error
 	err := j.each(ctx, max(from, 1), func(r Record) error {
@@ -91,11 +87,11 @@ func (j *Journal) Each(ctx context.Context, from uint64, each func(Record) error
 	if err == nil || stopped != nil {
 		return stopped
 	}
-	return j.failed(fmt.Sprintf("read from %d on in", from), err)
+	return j.failed(fmt.Sprintf("read from sequence %d in", from), err)
 }
 
-// each loops, because the newest record may be deleted while it is waited for,
-// and because the copy that is read may be behind the leader's.
+// each loops because the newest record may be deleted while it is awaited, and because the copy being read may lag
+// behind the leader.
 func (j *Journal) each(ctx context.Context, from uint64, each func(Record) error) error {
 	for {
 		newest, any, err := j.newest(ctx)
@@ -121,8 +117,7 @@ func (j *Journal) newest(ctx context.Context) (r Record, any bool, err error) {
 	return r, any, err
 }
 
-// some reads from from to last through a consumer and returns where to go on:
-// before last if nothing comes for a while.
+// readRange reads up to last with a consumer and returns the next sequence. It returns early after idleTimeout.
 func (j *Journal) some(ctx context.Context, from, last uint64, each func(Record) error) (uint64, error) {
 	js, err := jetstream.New(j.home.API.Conn)
 	if err != nil {
@@ -140,7 +135,7 @@ func (j *Journal) some(ctx context.Context, from, last uint64, each func(Record)
 	}
 	defer func() {
 		records.Stop()
-		// Best effort: a consumer that stays behind expires by itself.
+		// Best effort: an abandoned consumer expires.
 		_ = js.DeleteConsumer(ctx, j.stream, consumer.CachedInfo().Name)
 	}()
 	for from <= last {
@@ -154,8 +149,8 @@ func (j *Journal) some(ctx context.Context, from, last uint64, each func(Record)
 	return from, err
 }
 
-// errQuiet says that no record came.
-var errQuiet = errors.New("no record came")
+// errIdle means that no record arrived within idleTimeout.
+var errQuiet = errors.New("no record arrived")
 
 func next(ctx context.Context, records jetstream.MessagesContext, from uint64, each func(Record) error) (uint64, error) {
 	patience, cancel := context.WithTimeout(ctx, quiet)
@@ -178,8 +173,7 @@ func next(ctx context.Context, records jetstream.MessagesContext, from uint64, e
 	return record.Seq + 1, each(record)
 }
 
-// Delete removes a record, so that its key is free again; that it isn't there is
-// no error. With Config.Flush it is gone for good on return.
+// Delete removes a record, if it exists, and frees its key. With Config.Flush the removal is durable.
 func (j *Journal) Delete(ctx context.Context, seq uint64) error {
 	if err := j.remove(ctx, seq); err != nil {
 		return j.failed(fmt.Sprintf("delete record %d of", seq), err)
@@ -199,7 +193,7 @@ func (j *Journal) remove(ctx context.Context, seq uint64) error {
 	if !errors.As(err, &apiErr) {
 		return err
 	}
-	// It has several codes for a message that isn't there.
+	// The server has several error codes for a missing message.
 	if _, any, lookErr := j.stored(ctx, server.JSApiMsgGetRequest{Seq: seq}); lookErr == nil && !any {
 		return nil
 	}

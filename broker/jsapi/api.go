@@ -17,19 +17,19 @@ import (
 	"geomq/geo/refusals"
 )
 
-// Timeout bounds one request where the caller's context doesn't.
+// Timeout limits one request.
 const Timeout = 5 * time.Second
 
-// askedAtOnce is how many requests a lone broker is given at once. It answers one by one, so more
-// would only wait in its queue, until who asked has given up.
+// maxConcurrent limits concurrent requests to a standalone broker. It handles them one at a time, so more would only
+// time out in its queue.
 const askedAtOnce = 32
 
-// leaderPause parts two questions for a stream that nobody leads yet.
+// leaderInterval is the time between requests for a stream that has no leader.
 const leaderPause = 50 * time.Millisecond
 
-// Codes of JetStream's API errors that mean something to us.
+// JetStream API error codes that geomq handles.
 const (
-	CodeNoPeers          = 10005 // too few brokers are there for so many copies
+	CodeNoPeers          = 10005 // too few brokers for the requested replicas
 	CodeConsumerNotFound = 10014
 	CodeNoMessage        = 10037
 	codeCreateFailed     = 10049
@@ -38,40 +38,39 @@ const (
 	CodeSubjectOverlap   = 10065
 	CodeWrongLast        = 10071
 	codeOffline          = 10118
-	CodePerSubjectFull   = 10077 // also for anything else that a journal can't store
+	CodePerSubjectFull   = 10077 // also used for any other storage failure
 )
 
 // Config describes a Client.
 type Config struct {
 	Conn *nats.Conn // in account APP
-	// System is in the system account, for what changes streams.
+	// System is a connection in the system account, for requests that change streams.
 	System *nats.Conn
-	// Cluster is where what is created is placed.
+	// Cluster is the cluster in which new streams are placed.
 	Cluster string
-	// Alone says that the server is no part of a cluster.
+	// Alone is set for a standalone server.
 	Alone  bool
-	Server func() *server.Server // the one that runs now
-	Data   string                // its folder
+	Server func() *server.Server // returns the running server
+	Data   string                // its data directory
 	Log    *slog.Logger
 }
 
-// Client speaks JetStream's API with nats-server's own types, so that nothing a
-// stream may hold is lost on the way.
+// Client calls the JetStream API with nats-server's own types, so that no stream setting is lost.
 type Client struct {
 	Config
-	// slots holds the requests to a lone broker that are under way; nil in a cluster, where some
-	// wait for a leader.
+	// slots limits the requests in flight to a standalone broker. It is nil in a cluster, where requests may wait for a
+	// leader.
 	slots   chan struct{}
-	copying Locks  // one copy of a stream's configuration is written at a time
-	account string // a team's; empty: that of the logs
+	copying Locks  // serializes the copying of each stream's configuration
+	account string // a team's account, or empty for the logs' account
 }
 
-// In asks about the streams of another account.
+// In returns a Client for another account.
 func (a *Client) In(account string) *Client {
 	return &Client{Config: a.Config, slots: a.slots, account: account}
 }
 
-// New makes a Client.
+// New returns a Client.
 func New(cfg Config) *Client {
 	a := &Client{Config: cfg}
 	if cfg.Alone {
@@ -80,8 +79,8 @@ func New(cfg Config) *Client {
 	return a
 }
 
-// Call sends request as JSON and reads the answer into response, which may be
-// nil. An error that JetStream reports comes back as *server.ApiError.
+// Call sends request as JSON and decodes the reply into response, which may be nil. JetStream errors are returned as
+// *server.ApiError.
 func (a *Client) Call(ctx context.Context, endpoint string, request, response any) error {
 	var body []byte
 	if request != nil {
@@ -95,21 +94,21 @@ func (a *Client) Call(ctx context.Context, endpoint string, request, response an
 		case a.slots <- struct{}{}:
 			defer func() { <-a.slots }()
 		case <-ctx.Done():
-			return fmt.Errorf("ask JetStream (%s): %w", endpoint, ctx.Err())
+			return fmt.Errorf("JetStream request %s: %w", endpoint, ctx.Err())
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	answer, err := a.ask(ctx, endpoint, body)
 	if err != nil {
-		return fmt.Errorf("ask JetStream (%s): %w", endpoint, err)
+		return fmt.Errorf("JetStream request %s: %w", endpoint, err)
 	}
-	if response != nil && !bytes.Contains(answer.Data, []byte(`"error"`)) { // most are read once so
+	if response != nil && !bytes.Contains(answer.Data, []byte(`"error"`)) { // avoids decoding most responses twice
 		return json.Unmarshal(answer.Data, response)
 	}
 	var outcome server.ApiResponse
 	if err := json.Unmarshal(answer.Data, &outcome); err != nil {
-		return fmt.Errorf("ask JetStream (%s): %w", endpoint, err)
+		return fmt.Errorf("JetStream request %s: %w", endpoint, err)
 	}
 	if outcome.Error != nil {
 		return outcome.Error
@@ -127,21 +126,20 @@ func (a *Client) ask(ctx context.Context, endpoint string, body []byte) (*nats.M
 	return a.System.RequestMsgWithContext(ctx, a.past(endpoint, body))
 }
 
-// past is a request in the system account that goes past what is judged there.
+// systemRequest builds a request in the system account that bypasses geomq's interception.
 func (a *Client) past(endpoint string, body []byte) *nats.Msg {
 	request := nats.NewMsg(EndpointSubject(endpoint))
 	request.Data = body
 	account := cmp.Or(a.account, datafolder.AppAccount)
-	request.Header.Set(server.ClientInfoHdr, `{"acc":"`+account+`","cluster":"`+a.Cluster+`"}`) // for which account it is
+	request.Header.Set(server.ClientInfoHdr, `{"acc":"`+account+`","cluster":"`+a.Cluster+`"}`) // the account to act on
 	return request
 }
 
 // Ready returns nil once JetStream serves the account.
 func (a *Client) Ready(ctx context.Context) error { return a.Read(ctx, "INFO", nil, nil) }
 
-// Read is call for questions. It asks again soon: nobody answers for a stream
-// that is electing its leader, and a question that was asked then stays
-// unanswered. A lone broker leads all.
+// Read is Call for read-only requests. In a cluster it retries with short timeouts, because a request sent during a
+// stream's election is never answered.
 func (a *Client) Read(ctx context.Context, endpoint string, request, response any) error {
 	if a.slots != nil {
 		return a.Call(ctx, endpoint, request, response)
@@ -158,10 +156,9 @@ func (a *Client) Read(ctx context.Context, endpoint string, request, response an
 	}
 }
 
-// StreamInfo is what the stream's leader says. While a cluster that has just started
-// elects one, a member answers in its place, and may not have read its own log to
-// the end; who leads has, and says since when. Such answers are asked for again, and
-// errNoLeader is returned where nobody leads for Timeout.
+// StreamInfo returns a stream's info from its leader. While a newly started cluster elects one, a follower responds,
+// possibly before it has replayed its log. Such responses lack LeaderSince and are retried. The error is errNoLeader if
+// there is no leader within Timeout.
 func (a *Client) StreamInfo(ctx context.Context, stream string) (*server.StreamInfo, error) {
 	if a.slots != nil {
 		return a.infoNow(ctx, stream)
@@ -187,14 +184,14 @@ func (a *Client) infoNow(ctx context.Context, stream string) (*server.StreamInfo
 	return response.StreamInfo, err
 }
 
-// Led tells whether info is a leader's word.
+// Led reports whether info came from the stream's leader.
 func Led(info *server.StreamInfo) bool {
 	return info.Config.Replicas <= 1 || info.Cluster == nil || info.Cluster.LeaderSince != nil
 }
 
 func (a *Client) CreateStream(ctx context.Context, cfg server.StreamConfig) error {
-	// Behind the removal of its last stream the server takes the folder of all streams
-	// away, while the next one may be on its way into it.
+	// After its last stream is removed, the server deletes the streams directory, which races with the creation of the
+	// next stream.
 	for tries := 1; ; tries++ {
 		err := a.Call(ctx, "STREAM.CREATE."+cfg.Name, cfg, nil)
 		if tries == 4 || !HasCode(err, codeCreateFailed) {
@@ -207,8 +204,7 @@ func (a *Client) UpdateStream(ctx context.Context, cfg server.StreamConfig) erro
 	return a.Call(ctx, "STREAM.UPDATE."+cfg.Name, cfg, nil)
 }
 
-// Streams calls each with every stream of the account. A cluster takes its time for that, see
-// Broker.askLeaders.
+// Streams calls each for every stream of the account. In a cluster this takes seconds if a broker is down.
 func (a *Client) Streams(ctx context.Context, each func(*server.StreamInfo)) error {
 	return a.pages(ctx, func(page *server.JSApiStreamListResponse) {
 		for _, info := range page.Streams {
@@ -217,8 +213,8 @@ func (a *Client) Streams(ctx context.Context, each func(*server.StreamInfo)) err
 	})
 }
 
-// Missing are the streams for which nobody answers, by name: as the cluster knows them
-// where all their brokers are away, nil for each other one.
+// Missing returns the streams that did not respond, by name. The value is the cluster's info if all of a stream's
+// brokers are offline, and otherwise nil.
 func (a *Client) Missing(ctx context.Context) (map[string]*server.StreamInfo, error) {
 	missing := map[string]*server.StreamInfo{}
 	err := a.pages(ctx, func(page *server.JSApiStreamListResponse) {
@@ -235,8 +231,8 @@ func (a *Client) Missing(ctx context.Context) (map[string]*server.StreamInfo, er
 }
 
 func (a *Client) pages(ctx context.Context, each func(*server.JSApiStreamListResponse)) error {
-	// A list may take a cluster seconds, too long to ask for it again soon. So who keeps it
-	// has to answer something short first.
+	// A list can take seconds in a cluster, so it cannot be retried quickly. First check with a short request that the
+	// meta leader responds.
 	if err := a.Ready(ctx); err != nil {
 		return err
 	}
@@ -254,11 +250,11 @@ func (a *Client) pages(ctx context.Context, each func(*server.JSApiStreamListRes
 	}
 }
 
-// IsLast tells whether a page ends its list. Counting doesn't tell: what nobody answers for is part of the total, and
-// of no page. Who asks for the rest waits 4 s again, and gets some twice.
+// IsLast reports whether page is the last. Counting items does not work, because unresponsive streams are in the total
+// but on no page. Requesting them would wait another 4 s and return duplicates.
 func IsLast(page server.ApiPaged) bool { return page.Offset+page.Limit >= page.Total }
 
-// Names are those of every stream of the account.
+// Names returns the names of all streams of the account.
 func (a *Client) Names(ctx context.Context) (names []string, err error) {
 	for {
 		var page server.JSApiStreamNamesResponse
@@ -272,21 +268,19 @@ func (a *Client) Names(ctx context.Context) (names []string, err error) {
 	}
 }
 
-// HasCode tells whether JetStream answered with that error.
+// HasCode reports whether err is a JetStream error with the given code.
 func HasCode(err error, code uint16) bool {
 	var apiErr *server.ApiError
 	return errors.As(err, &apiErr) && apiErr.ErrCode == code
 }
 
-// ErrNotYet says that a cluster has agreed to what its server doesn't show yet.
+// ErrNotYet means that the cluster has committed a change that this server has not applied.
 var ErrNotYet = errors.New("the cluster has not caught up yet")
 
-// errNoLeader says that a majority of the stream's brokers is missing, or has not
-// agreed on a leader yet.
+// errNoLeader means that the stream has no quorum or has not elected a leader yet.
 var errNoLeader = errors.New("no broker leads the stream")
 
-// Temporary tells whether the same request may succeed a moment later: while a
-// cluster elects a leader or a server joins, and where a stream is too busy, requests fail so.
+// Temporary reports whether a retry may succeed shortly, as after an election, a server joining or a busy stream.
 func Temporary(err error) bool {
 	var apiErr *server.ApiError
 	if errors.As(err, &apiErr) && refusals.Of(apiErr.Code, apiErr.ErrCode, apiErr.Description) == refusals.Passing {
@@ -296,12 +290,12 @@ func Temporary(err error) bool {
 		errors.Is(err, nats.ErrNoResponders) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, nats.ErrTimeout)
 }
 
-// waitShown is how often Await says that it waits.
+// waitLogInterval is how often Await logs that it is waiting.
 const waitShown = 10 * time.Second
 
-// Await is Retry for what a start needs of the cluster: that takes as long as its slowest machine, so ctx
-// alone bounds it, and the log says what is waited for. A broker that is alone, or whose storage is shut,
-// gives up after StartTimeout.
+// Await is Retry for startup steps that depend on the cluster. They take as long as its slowest machine, so only ctx
+// limits them, and Await logs what it is waiting for. A standalone broker, or one with JetStream disabled, gives up
+// after StartTimeout.
 func (a *Client) Await(ctx context.Context, what string, attempt func() error) error {
 	for began := time.Now(); ; {
 		short, cancel := context.WithTimeout(ctx, waitShown)
@@ -311,11 +305,11 @@ func (a *Client) Await(ctx context.Context, what string, attempt func() error) e
 		if err == nil || !Temporary(err) || ctx.Err() != nil || waited >= StartTimeout && (a.Alone || !a.Server().JetStreamEnabled()) {
 			return err
 		}
-		a.Log.Warn("this broker waits for "+what+": do the region's other brokers run, and reach each other?", "for", waited.Round(time.Second), "error", err)
+		a.Log.Warn("this broker is waiting for "+what+"; check that the region's other brokers are running and can reach each other", "for", waited.Round(time.Second), "error", err)
 	}
 }
 
-// Retry repeats what failed temporarily, until ctx ends.
+// Retry repeats attempt on temporary errors until ctx is cancelled.
 func Retry(ctx context.Context, attempt func() error) error {
 	pause := time.NewTimer(0)
 	defer pause.Stop()

@@ -16,9 +16,7 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// TestWhatIsAskedDuringAnElectionIsAskedAgain: nobody answers for a cluster that elects who
-// keeps its list of streams, not later either. A start that waited for such an answer took
-// five seconds.
+// A request sent during a meta election is never answered, so waiting for it would delay startup by five seconds.
 func TestWhatIsAskedDuringAnElectionIsAskedAgain(t *testing.T) {
 	t.Parallel()
 	conn := plainServer(t)
@@ -39,8 +37,8 @@ func TestWhatIsAskedDuringAnElectionIsAskedAgain(t *testing.T) {
 	}
 }
 
-// TestALoneBrokerIsAskedNoMoreThanItCanAnswer: it answers one question after the other. When
-// hundreds of logs asked at once, and again while they waited, nobody got an answer in time.
+// A standalone broker handles requests serially. If hundreds of logs sent and retried requests at once, all would time
+// out.
 func TestALoneBrokerIsAskedNoMoreThanItCanAnswer(t *testing.T) {
 	t.Parallel()
 	const logs, most = 12, 4
@@ -49,7 +47,7 @@ func TestALoneBrokerIsAskedNoMoreThanItCanAnswer(t *testing.T) {
 	if _, err := conn.Subscribe(EndpointSubject(">"), func(m *nats.Msg) {
 		asked.Add(1)
 		peak.Store(max(peak.Load(), underWay.Add(1)))
-		time.AfterFunc(Timeout/16, func() { // longer than a cluster's first answer is awaited
+		time.AfterFunc(Timeout/16, func() { // longer than the first attempt's timeout in a cluster
 			underWay.Add(-1)
 			_ = m.Respond([]byte(`{}`))
 		})
@@ -67,11 +65,11 @@ func TestALoneBrokerIsAskedNoMoreThanItCanAnswer(t *testing.T) {
 	}
 	all.Wait()
 	if asked.Load() != logs || peak.Load() > most {
-		t.Errorf("%d questions for %d logs, %d at once", asked.Load(), logs, peak.Load())
+		t.Errorf("%d requests for %d logs, %d concurrent", asked.Load(), logs, peak.Load())
 	}
 }
 
-// plainServer is a connection to a server without JetStream, whose part a test plays.
+// plainServer connects to a server without JetStream, whose API the test simulates.
 func plainServer(t *testing.T) *nats.Conn {
 	t.Helper()
 	s, err := server.NewServer(&server.Options{DontListen: true, NoLog: true, NoSigs: true})
@@ -88,7 +86,7 @@ func plainServer(t *testing.T) *nats.Conn {
 	return conn
 }
 
-// What a busy server refuses for a moment is asked for again, by journals and fences alike.
+// Journals and fences rely on retrying a busy server's rejections.
 func TestRefusalsThatPassByAreNoFailure(t *testing.T) {
 	tries := 0
 	err := Retry(t.Context(), func() error {
@@ -102,8 +100,7 @@ func TestRefusalsThatPassByAreNoFailure(t *testing.T) {
 	}
 }
 
-// TestAStartWaitsForItsCluster, however long its machines take, and says so. A broker that is alone, or whose
-// storage is shut, has nobody to wait for.
+// Await logs while it waits. A standalone broker, or one with JetStream disabled, gives up.
 func TestAStartWaitsForItsCluster(t *testing.T) {
 	s, err := server.NewServer(&server.Options{DontListen: true, NoLog: true, NoSigs: true, JetStream: true, StoreDir: t.TempDir()})
 	if err != nil {
@@ -124,8 +121,8 @@ func TestAStartWaitsForItsCluster(t *testing.T) {
 			})
 			return time.Since(began), err
 		}
-		if took, err := await(); err != nil || !strings.Contains(said.String(), "waits for journal QUEUES") {
-			t.Errorf("after %s: %v; it said %q", took, err, said.String())
+		if took, err := await(); err != nil || !strings.Contains(said.String(), "waiting for journal QUEUES") {
+			t.Errorf("after %s: %v; logged %q", took, err, said.String())
 		}
 		a.Alone = true
 		if took, err := await(); !errors.Is(err, ErrNotYet) || took > 2*StartTimeout {

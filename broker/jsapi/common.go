@@ -2,27 +2,26 @@ package jsapi
 
 import "time"
 
-// What all streams of geomq have in common.
+// Constants shared by all of geomq's streams.
 const (
-	// MetaRole is the key in a stream's metadata that says what it is, MetaVersion which version of
-	// geomq's forms it has.
+	// MetaRole is the metadata key for a stream's role, and MetaVersion for its format version.
 	MetaRole    = "geomq.role"
 	MetaVersion = "geomq.version"
 	FormVersion = "1"
-	// MetaBucket names the KV bucket of all regions that a stream shows to clients.
+	// MetaBucket is the metadata key for the multi-region KV bucket that a stream serves.
 	MetaBucket = "geomq.bucket"
 
-	// CodeRefused is that of requests which geomq refuses: nats-server has none above 10300.
+	// CodeRefused is the error code for requests that geomq rejects. nats-server uses none above 10300.
 	CodeRefused = 10900
 
-	// Unlimited is how JetStream writes "no limit".
+	// Unlimited is JetStream's value for "no limit".
 	Unlimited = -1
-	// LeastDuplicateWindow is the shortest that JetStream takes.
+	// LeastDuplicateWindow is the minimum that JetStream accepts.
 	LeastDuplicateWindow = 100 * time.Millisecond
 
-	// StartTimeout bounds what may have to wait for a cluster that has just started.
+	// StartTimeout limits operations that may wait for a cluster to start.
 	StartTimeout = 60 * time.Second
-	// ConsumerExpires is how long who asks for nothing, because its window is full, keeps
-	// its consumer.
+	// ConsumerExpires is the inactivity threshold of a reader's consumer. A reader is inactive while its window is
+	// full.
 	ConsumerExpires = 10 * time.Minute
 )

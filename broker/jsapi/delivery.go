@@ -9,22 +9,22 @@ import (
 	"geomq/geo"
 )
 
-// Delivery is what a message's ack subject says about it.
+// Delivery is the metadata in a message's ack subject.
 type Delivery struct {
 	Stream   uint64 // sequence in the stream: the offset
 	Consumer uint64 // sequence of the delivery, without gaps
-	Time     int64  // when the stream stored it, in nanoseconds since 1970
-	Pending  uint64 // how many more the consumer has to deliver
+	Time     int64  // storage time, in Unix nanoseconds
+	Pending  uint64 // messages still to be delivered
 }
 
 var ackPrefix = []byte("$JS.ACK.")
 
-// ParseDelivery reads
+// ParseDelivery parses
 //
 //	$JS.ACK.<stream>.<consumer>.<delivered>.<sseq>.<cseq>.<time>.<pending>
 //
-// or the newer form with <domain>.<account> in front of the stream and perhaps
-// more tokens behind. It doesn't allocate.
+// or the newer format, which has <domain>.<account> before the stream and may have further tokens. It does not
+// allocate.
 func ParseDelivery(subject []byte) (d Delivery, ok bool) {
 	rest, ok := bytes.CutPrefix(subject, ackPrefix)
 	if !ok {
@@ -55,7 +55,7 @@ func ParseDelivery(subject []byte) (d Delivery, ok bool) {
 
 var dot = []byte(".")
 
-// Decimal reads a number of at most 19 digits.
+// Decimal parses a number of at most 19 digits.
 func Decimal(token []byte) (n uint64, ok bool) {
 	if len(token) == 0 || len(token) > 19 {
 		return 0, false

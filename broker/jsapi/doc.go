@@ -1,21 +1,20 @@
-// Package jsapi asks an embedded server for its streams: over JetStream's API, or by the shorter way of
-// package private where the server stands alone.
+// Package jsapi is the JetStream API client for an embedded server. On a standalone server it reads stores directly
+// through package private where possible.
 //
 //	info, err := api.Seen(ctx, "ORDERS@us-east")
 //	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) { ... }
 //
 // # Rules
 //
-// What clients can't ask JetStream itself goes through the system account (endpoints.go).
-// After Create and UpdateStream, SyncConfiguration brings the configuration to the disk.
+// Requests to endpoints that geomq intercepts for clients go through the system account (endpoints.go). After Create
+// and UpdateStream, call SyncConfiguration to make the change durable.
 //
 // # Failure
 //
-// An error of the server comes back as it is, a *server.ApiError; Refusal and Overlap say what some of them
-// mean. While a cluster elects a leader, requests fail in ways that Temporary knows, and Retry repeats
-// them until its context ends.
+// Server errors are returned as *server.ApiError, and Refusal and Overlap convert some of them. Temporary recognizes
+// the errors that occur during an election, and Retry repeats such requests until its context is cancelled.
 //
-// # Testing against it
+// # Testing
 //
-// A Client needs a connection only, whose other end may be a test (api_test.go).
+// A Client needs only a connection, which a test can serve (api_test.go).
 package jsapi

@@ -6,25 +6,24 @@ import (
 )
 
 const (
-	// Prefix stands in front of JetStream's endpoints for clients.
+	// Prefix is the JetStream API prefix for clients.
 	Prefix = "$JS.API."
-	// RawPrefix does so for the agent, past what is mapped for clients.
+	// RawPrefix is the API prefix for the agent, which bypasses the mappings for clients.
 	RawPrefix = "geomq.raw."
-	// NextEndpoint stands in front of the stream and the consumer that a request for entries names.
+	// NextEndpoint precedes the stream and consumer names in a pull request.
 	NextEndpoint = "CONSUMER.MSG.NEXT."
-	// InboxPrefix is where replies to the agent go: a client could listen to
-	// the usual one.
+	// InboxPrefix is the agent's inbox prefix. Clients could subscribe to the default one.
 	InboxPrefix = "geomq.inbox"
 )
 
-// EndpointSubject is where the agent asks JetStream: past what is mapped for clients.
+// EndpointSubject returns the subject at which the agent calls an endpoint.
 func EndpointSubject(endpoint string) string { return RawPrefix + endpoint }
 
-// NewInbox is a subject for replies that no client can know or listen to.
+// NewInbox returns a reply subject that clients can neither guess nor subscribe to.
 func NewInbox() string { return InboxPrefix + "." + rand.Text() }
 
-// Judged are the endpoints of JetStream's API, behind "$JS.API.", at which geomq answers clients itself:
-// those that change a stream or the cluster, and those that name the subjects which a stream takes.
+// Intercepted lists the JetStream API endpoints, without Prefix, at which geomq serves clients itself: those that
+// change a stream or the cluster, and those that reveal a stream's subjects.
 var Judged = []string{
 	"STREAM.CREATE.>", "STREAM.UPDATE.>", "STREAM.DELETE.>", "STREAM.PURGE.>",
 	"STREAM.MSG.DELETE.>", "STREAM.SNAPSHOT.>", "STREAM.RESTORE.>",
@@ -35,7 +34,7 @@ var Judged = []string{
 	"STREAM.INFO.>", "STREAM.LIST", "STREAM.NAMES",
 }
 
-// IsJudged tells whether an endpoint is one of Judged.
+// IsIntercepted reports whether endpoint matches Intercepted.
 func IsJudged(endpoint string) bool {
 	for _, pattern := range Judged {
 		if strings.HasPrefix(endpoint, strings.TrimSuffix(pattern, ">")) {

@@ -10,13 +10,12 @@ import (
 	"geomq/broker/private"
 )
 
-// heardLately is how long ago a follower, which answers four times a second, may have done so.
+// followerTimeout is the maximum age of a live follower's last response. Followers respond four times a second.
 const heardLately = time.Second
 
-// Leading is what this broker of a cluster would answer about a stream that it leads, and of whose copies
-// it has just heard a majority; nil for all others. It names no followers. While copies are moved or added,
-// it has the placement and the number that are in force, not those that were asked for. Nothing in it
-// may be changed.
+// Leading returns the info of a stream that this clustered broker leads with a recently seen quorum, and otherwise nil.
+// It lists no followers. While copies are being moved or added, it has the current placement and replica count instead
+// of the requested ones. The result must not be modified.
 func (a *Client) Leading(stream string) *server.StreamInfo {
 	s := a.Server()
 	if a.Alone || s == nil || !s.JetStreamIsStreamLeader(datafolder.AppAccount, stream) {
@@ -51,7 +50,7 @@ func (a *Client) Leading(stream string) *server.StreamInfo {
 	return info
 }
 
-// AllLeading is Leading of each stream that has it.
+// AllLeading yields every non-nil result of Leading.
 func (a *Client) AllLeading() iter.Seq[*server.StreamInfo] {
 	return func(yield func(*server.StreamInfo) bool) {
 		s := a.Server()

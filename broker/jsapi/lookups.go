@@ -14,8 +14,8 @@ import (
 	"geomq/broker/private"
 )
 
-// Store is that of a stream, or nil where there is no way to it. In a cluster there
-// never is: a member's store may be behind the leader's.
+// Store returns a stream's store, or nil if it is not accessible. It is always nil in a cluster, where the local store
+// may lag behind the leader's.
 func (a *Client) Store(stream string) server.StreamStore {
 	s := a.Server()
 	if !a.Alone || s == nil {
@@ -23,14 +23,13 @@ func (a *Client) Store(stream string) server.StreamStore {
 	}
 	store, err := private.StoreOf(s, datafolder.AppAccount, stream)
 	if err != nil {
-		a.Log.Debug("there is no direct way to a stream's store", "stream", stream, "err", err)
+		a.Log.Debug("direct access to a stream's store is unavailable", "stream", stream, "err", err)
 		return nil
 	}
 	return store
 }
 
-// Look is a stream's state, and its configuration as far as that is written; nil where it has
-// to be asked for.
+// Look returns a stream's state and persisted configuration from its local store, or nil if an API request is needed.
 func (a *Client) Look(ctx context.Context, stream string) *server.StreamInfo {
 	store := a.Store(stream)
 	if store == nil || ctx.Err() != nil {
@@ -39,8 +38,8 @@ func (a *Client) Look(ctx context.Context, stream string) *server.StreamInfo {
 	return private.Look(store)
 }
 
-// Seen is a stream's configuration and state. JetStream's API, which answers one question after
-// the other, is asked only where there is no other way.
+// Seen returns a stream's configuration and state. It uses the JetStream API, which handles requests serially, only if
+// there is no direct access.
 func (a *Client) Seen(ctx context.Context, stream string) (*server.StreamInfo, error) {
 	if info := a.Look(ctx, stream); info != nil {
 		return info, nil
@@ -48,8 +47,8 @@ func (a *Client) Seen(ctx context.Context, stream string) (*server.StreamInfo, e
 	return a.StreamInfo(ctx, stream)
 }
 
-// Current is Seen with the configuration that the stream goes by, though a full disk has kept it from being
-// written; in a cluster it may be as Leading has it. Nothing in it may be changed.
+// Current is like Seen, but returns the configuration in effect, even if a full disk kept it from being persisted. In a
+// cluster it may return the result of Leading. The result must not be modified.
 func (a *Client) Current(ctx context.Context, stream string) (*server.StreamInfo, error) {
 	if info := a.Leading(stream); info != nil && ctx.Err() == nil {
 		return info, nil
@@ -66,8 +65,8 @@ func (a *Client) Current(ctx context.Context, stream string) (*server.StreamInfo
 	return a.StreamInfo(ctx, stream)
 }
 
-// NewestAt is the newest message at a subject of a stream, as the stream's leader has
-// it, which has seen every one. Without any the error has CodeNoMessage.
+// NewestAt returns the newest message for a subject from the stream's leader. If there is none, the error has
+// CodeNoMessage.
 func (a *Client) NewestAt(ctx context.Context, stream, subject string) (*server.StoredMsg, error) {
 	if found, sure := a.LastFor(ctx, stream, subject); found != nil {
 		return found, nil
@@ -80,8 +79,8 @@ func (a *Client) NewestAt(ctx context.Context, stream, subject string) (*server.
 	return response.Message, err
 }
 
-// LastFor is the newest message at a subject of a stream, nil if there is none. It is
-// not sure where that has to be asked for.
+// LastFor returns the newest message for a subject from the local store, or nil. sure is false if an API request is
+// needed.
 func (a *Client) LastFor(ctx context.Context, stream, subject string) (last *server.StoredMsg, sure bool) {
 	store := a.Store(stream)
 	if store == nil || ctx.Err() != nil {
@@ -95,23 +94,21 @@ func (a *Client) LastFor(ctx context.Context, stream, subject string) (last *ser
 	return &server.StoredMsg{Subject: m.Subject, Sequence: m.Sequence, Header: m.Header, Data: m.Body, Time: time.Unix(0, m.Time).UTC()}, true
 }
 
-// SyncConfiguration brings a stream's configuration to the disk: the server leaves it to
-// the page cache, but what stands there decides what entries mean. A cluster's
-// server that holds no copy has nothing to flush.
+// SyncConfiguration syncs a stream's configuration to disk. The server leaves it in the page cache, but it determines
+// how entries are decoded. It does nothing on a clustered server without a copy.
 func (a *Client) SyncConfiguration(stream string) error {
 	if a.Alone && datafolder.HasCopy(a.Data, stream) {
-		return nil // the copy was made behind the flush, and takes its place if need be
+		return nil // the copy was made after a sync and can replace the original
 	}
 	if err := datafolder.SyncConfiguration(a.Data, stream); err != nil || !a.Alone {
-		return err // configurations are the cluster's knowledge
+		return err // a cluster keeps configurations in its meta group
 	}
 	defer a.copying.Lock(stream)()
 	return datafolder.CopyConfiguration(a.Data, stream)
 }
 
-// Create makes a stream; that somebody else was faster is no error. The error is a
-// *ConflictError where another one captures its subjects. The caller brings the configuration
-// to the disk (SyncConfiguration).
+// Create creates a stream, and succeeds if it already exists. It returns a *ConflictError if another stream captures
+// its subjects. The caller must call SyncConfiguration.
 func (a *Client) Create(ctx context.Context, want server.StreamConfig) error {
 	err := a.CreateStream(ctx, want)
 	switch {
@@ -123,15 +120,15 @@ func (a *Client) Create(ctx context.Context, want server.StreamConfig) error {
 	return err
 }
 
-// Infos are what the streams' leaders say. Those that are silent are left out, once nobody
-// has said anything more for patience.
+// Infos requests the info of several streams concurrently. It omits those that have not responded once no response has
+// arrived for timeout.
 func (a *Client) Infos(ctx context.Context, streams []string, patience time.Duration) (map[string]*server.StreamInfo, error) {
 	inbox := a.System.NewInbox()
 	answers, err := a.System.SubscribeSync(inbox + ".*")
 	if err != nil {
 		return nil, err
 	}
-	defer answers.Unsubscribe() // fails with the connection only
+	defer answers.Unsubscribe() // fails only if the connection is closed
 	awaited := map[string]string{}
 	for i, name := range streams {
 		reply := fmt.Sprintf("%s.%d", inbox, i)

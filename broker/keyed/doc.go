@@ -1,16 +1,13 @@
-// Package keyed leads messages to their queues by a header.
+// Package keyed routes messages to a log's queues by a header.
 //
 //	r := keyed.Open(cfg)
 //	r.Await()
 //	defer r.Close()
 //
-// The server finds a message's queue by the subject, and never looks at headers. Where
-// the key of a log is a header, each broker leads what its own clients publish to a
-// Router of its own, which publishes it again, unchanged, to the queue of its key. The
-// queue's stream answers the producer. A Router answers nobody but those whose queue is
-// closed; what is lost with it was never acknowledged.
+// The server's mappings can select a queue only by subject. If a log's key is a header, each broker maps its clients'
+// publishes to its own Router, which republishes them unchanged to the key's queue. The queue's stream acknowledges to
+// the producer. The Router replies only if the queue is closed, so a message lost with it was never acknowledged.
 //
-// What a producer publishes comes over one connection and leaves over another, in the
-// same order. They are apart since the server closes the first one if the Router is too
-// slow: then the next is opened when everything from it has left.
+// Messages arrive on one connection and leave, in order, on another. The connections are separate because the server
+// closes the inbound one if the Router is too slow. It is reopened after all its messages have been forwarded.
 package keyed

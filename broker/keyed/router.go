@@ -19,50 +19,49 @@ import (
 )
 
 const (
-	// patience is after how long a Router's server counts as silent. It is in the
-	// same process, so that a connection that is done is closed.
+	// connTimeout is the ping interval and write timeout. It is long because the server is in the same process, so a
+	// dead connection is always closed.
 	patience = 10 * time.Minute
-	// between lets the server be done with what a lost connection has sent: what the
-	// next one sends is to be stored behind that.
+	// reconnectDelay lets the server finish the messages of a lost connection, which must be stored before those of the
+	// next.
 	between = time.Second
-	// start is how long a Router is waited for, and itself waits for what is on its
-	// way when it leaves.
+	// waitTimeout limits the wait for a Router to start, and for its messages to drain when it stops.
 	start = 5 * time.Second
 )
 
-// Config says what a Router leads, and where.
+// Config configures a Router.
 type Config struct {
 	Log    geo.LogName
-	Topic  geo.Topic // one of the log's
+	Topic  geo.Topic // any one of the log's topics
 	Spread geo.Spread
-	// Hears stands in front of the subjects that are led here, Leads in front of a queue's number and
-	// Entrance behind that, before the message's own subject.
+	// InPrefix precedes the subjects of incoming messages. An outgoing subject consists of OutPrefix, the queue number,
+	// Entrance and the original subject.
 	Hears, Leads, Entrance string
-	Server                 func() *server.Server // the one that runs now
+	Server                 func() *server.Server // returns the running server
 	Account                string
-	Wire                   func() wire.Config // how to connect to it
+	Wire                   func() wire.Config // returns the connection settings
 	Logger                 *slog.Logger
 }
 
-// Router leads the messages of one log to their queues.
+// Router routes the messages of one log to its queues.
 type Router struct {
 	Config
 	away atomic.Pointer[[]geo.Queue]
 
-	ready     chan struct{} // closed when it hears for the first time
+	ready     chan struct{} // closed after the first subscription
 	readyOnce sync.Once
 	stop      context.CancelFunc
 	done      chan struct{}
 
 	out     *wire.Conn
-	streams private.Listeners // at the server to which out leads
+	streams private.Listeners // on the server that out is connected to
 
-	// Only lead uses what follows.
+	// Only route uses the fields below.
 	subject []byte
 	next    int
 }
 
-// Open has a Router serve until Close.
+// Open starts a Router, which runs until Close.
 func Open(cfg Config) *Router {
 	ctx, stop := context.WithCancel(context.Background())
 	r := &Router{Config: cfg, ready: make(chan struct{}), stop: stop, done: make(chan struct{})}
@@ -74,11 +73,10 @@ func Open(cfg Config) *Router {
 	return r
 }
 
-// SetAway says by which queues a message without a key passes.
+// SetAway sets the queues that messages without a key avoid.
 func (r *Router) SetAway(queues []geo.Queue) { r.away.Store(&queues) }
 
-// Await returns when the Router hears, or some seconds are over: until it does, clients are told
-// "no responders".
+// Await waits up to a few seconds until the Router has subscribed. Until it has, clients get "no responders".
 func (r *Router) Await() {
 	select {
 	case <-r.ready:
@@ -87,23 +85,23 @@ func (r *Router) Await() {
 	}
 }
 
-// Close returns when what has come was led to its queue.
+// Close stops the Router after it has forwarded the messages received.
 func (r *Router) Close() {
 	r.stop()
 	<-r.done
 }
 
-// run serves until ctx ends, and returns when what has come was led to its queue.
+// run serves until ctx is cancelled, reconnecting after errors.
 func (r *Router) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		if err := r.serve(ctx); err != nil && ctx.Err() == nil {
-			r.Logger.Info("messages are not led to their queues for a moment", "log", string(r.Log), "err", err)
+			r.Logger.Info("routing of messages to their queues is briefly interrupted", "log", string(r.Log), "err", err)
 		}
 		sleep.For(ctx, between)
 	}
 }
 
-// serve returns when the connection to the queues is lost.
+// serve runs until the outbound connection is lost.
 func (r *Router) serve(ctx context.Context) (err error) {
 	if r.out, err = r.dial(ctx); err != nil {
 		return err
@@ -114,7 +112,7 @@ func (r *Router) serve(ctx context.Context) (err error) {
 		return err
 	}
 	if r.streams, err = private.ListenersOf(app); err != nil {
-		r.Logger.Debug("clients may not hear at once that a queue is closed", "log", string(r.Log), "err", err)
+		r.Logger.Debug("clients may time out on a closed queue instead of failing immediately", "log", string(r.Log), "err", err)
 	}
 	for ctx.Err() == nil && r.out.Err() == nil {
 		if err := r.hear(ctx); err != nil {
@@ -124,13 +122,13 @@ func (r *Router) serve(ctx context.Context) (err error) {
 	return r.out.Err()
 }
 
-// hear leads messages until a connection is lost, or nobody is to be led any more.
+// receive routes messages until a connection is lost or ctx is cancelled.
 func (r *Router) hear(ctx context.Context) error {
 	in, err := r.dial(ctx)
 	if err != nil {
 		return err
 	}
-	defer in.Close() // waits for the message in hand
+	defer in.Close() // waits for the current message
 	if _, err = in.Subscribe(r.Hears+">", r.lead); err == nil {
 		err = in.Ping(ctx)
 	}
@@ -148,7 +146,7 @@ func (r *Router) hear(ctx context.Context) error {
 	}
 }
 
-// leave returns when what has come so far is in the queues.
+// drain waits until the messages received so far have reached the queues.
 func (r *Router) leave(in *wire.Conn) error {
 	ctx, cancel := context.WithTimeout(context.Background(), start)
 	defer cancel()
@@ -164,11 +162,10 @@ func (r *Router) dial(ctx context.Context) (*wire.Conn, error) {
 	return wire.Dial(ctx, cfg)
 }
 
-// noResponders is what the server says where nobody listens.
+// noResponders is the server's status for a subject without subscribers.
 var noResponders = []byte("NATS/1.0 503\r\n\r\n")
 
-// lead publishes a message to its queue. One without a key goes to any queue that takes
-// something.
+// route publishes a message to its queue. A message without a key goes to any open queue.
 func (r *Router) lead(m *wire.Msg) {
 	queue, keyed := r.queueOf(m.Header)
 	for range r.Spread.Queues {
@@ -182,12 +179,12 @@ func (r *Router) lead(m *wire.Msg) {
 		queue = (queue + 1) % geo.Queue(r.Spread.Queues)
 	}
 	if len(m.Reply) > 0 {
-		_ = r.out.PublishParts(wire.Pub{Subject: m.Reply, Header: noResponders}) // else the client hears nothing, and tries again
+		_ = r.out.PublishParts(wire.Pub{Subject: m.Reply, Header: noResponders}) // on failure the client times out and retries
 	}
 }
 
-// queueOf is a message's queue, or where to begin with one that has no key: such a
-// message goes to the same queue each time it is sent, which knows its id.
+// queueOf returns a message's queue, or the first queue to try if it has no key. Retries with the same message ID go to
+// the same queue, which deduplicates them.
 func (r *Router) queueOf(header []byte) (queue geo.Queue, keyed bool) {
 	if key := entry.Value(header, r.Spread.Header); len(key) > 0 {
 		return r.Spread.OfKey(key), true
@@ -199,8 +196,7 @@ func (r *Router) queueOf(header []byte) (queue geo.Queue, keyed bool) {
 	return geo.Queue(r.next % r.Spread.Queues), false
 }
 
-// takes tells whether a queue's stream takes messages of a subject, and makes the one by
-// which they go there.
+// accepts builds the outgoing subject in r.subject and reports whether the queue's stream captures it.
 func (r *Router) takes(queue geo.Queue, keyed bool, subject []byte) bool {
 	if away := *r.away.Load(); !keyed && len(away) < r.Spread.Queues && slices.Contains(away, queue) {
 		return false

@@ -1,10 +1,10 @@
-// Package leads moves what a broker leads in its cluster to others: streams, consumers, and the cluster's own
-// state. [Reports] tell who leads each log and where it ends, without asking.
+// Package leads transfers a broker's Raft leaderships, of streams, consumers and the meta group, to other brokers.
+// [Reports] tracks the leader and end of each log without API requests.
 //
 //	l := leads.Of("us-east-1", api)
-//	err := l.HandOver(ctx, fit, told) // before it stops
-//	moved, err := l.EvenOut(ctx, fit) // while all are there
+//	err := l.HandOver(ctx, fit, progress) // before the broker stops
+//	moved, err := l.EvenOut(ctx, fit) // while all brokers are up
 //
-// A lead goes only to a broker that has caught up, and to whoever leads least. Producers meet a refusal or two
-// meanwhile, and lose nothing. Who leads afterwards is for the cluster to say: each call looks again.
+// A leadership goes to the caught-up broker with the fewest. Producers may see a rejection or two, but lose nothing.
+// The cluster's election has the final say, so each call queries the current leaders.
 package leads

@@ -14,35 +14,34 @@ import (
 	"geomq/geo"
 )
 
-// ErrStillLeads goes to who has a broker hand over its leads: no other broker can take
-// the rest now. Ask again when the others have caught up.
-var ErrStillLeads = errors.New("no other broker can take over what this one leads")
+// ErrStillLeads is returned by HandOver if no other broker can take over the remaining streams. Retry when the others
+// have caught up.
+var ErrStillLeads = errors.New("no other broker can take over this broker's leaderships")
 
-// Leads are what one broker of a cluster leads.
+// Leads manages the leaderships of one broker in a cluster.
 type Leads struct {
 	api  *jsapi.Client
 	name string
 }
 
-// Of is the broker of a name, asked by its own Client.
+// Of returns the Leads of the named broker, whose client is api.
 func Of(name string, api *jsapi.Client) *Leads { return &Leads{api, name} }
 
-// lead is a Raft group that has a leader and could have another: a stream, or a
-// consumer of one.
+// lead is the leadership of a replicated stream or consumer.
 type lead struct {
-	group  string // the end of the API's subject
+	group  string // the step-down endpoint
 	leader string
 	fit    []string // brokers that could take over
 }
 
-// move gives a lead to another broker.
+// move transfers a leadership to another broker.
 type move struct {
 	lead
 	to string
 }
 
-// handOvers are the moves that take every lead from a broker: each to whoever leads
-// least by then. What nobody can take stays.
+// handOvers plans the transfer of all of a broker's leaderships, each to the candidate that then has the fewest. It
+// skips those without a candidate.
 func handOvers(leads []lead, from string) []move {
 	held := map[string]int{}
 	for _, one := range leads {
@@ -60,8 +59,8 @@ func handOvers(leads []lead, from string) []move {
 	return moves
 }
 
-// evening is the move by which a broker gives a lead to one that has at least two
-// fewer; false where there is none. fit is asked only about such a one.
+// balancingMove returns a transfer to a broker with at least two fewer leaderships, if there is one. fit is called only
+// for such brokers.
 func evening(leads []lead, from string, fit func(string) bool) (move, bool) {
 	held := map[string]int{}
 	for _, one := range leads {
@@ -77,12 +76,11 @@ func evening(leads []lead, from string, fit func(string) bool) (move, bool) {
 	return move{}, false
 }
 
-// streamLeads are the leads of the cluster's streams. Brokers that fit refuses, or
-// that have not caught up, can't take one.
+// streamLeads returns the leaderships of the cluster's streams. Candidates must be caught up and accepted by fit.
 func (l *Leads) streamLeads(ctx context.Context, fit func(broker string) bool) ([]lead, error) {
 	streams, err := l.sharedStreams(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("list who leads in %s: %w", l.api.Cluster, err)
+		return nil, fmt.Errorf("list the stream leaders in %s: %w", l.api.Cluster, err)
 	}
 	var leads []lead
 	for _, info := range streams {
@@ -91,8 +89,7 @@ func (l *Leads) streamLeads(ctx context.Context, fit func(broker string) bool) (
 	return leads, nil
 }
 
-// sharedStreams are those of several copies for which a broker speaks, in the order of their
-// names.
+// sharedStreams returns the replicated streams that respond, sorted by name.
 func (l *Leads) sharedStreams(ctx context.Context) (shared []*server.StreamInfo, err error) {
 	var names []string
 	err = jsapi.Retry(ctx, func() error {
@@ -111,7 +108,7 @@ func (l *Leads) sharedStreams(ctx context.Context) (shared []*server.StreamInfo,
 	return shared, err
 }
 
-// Silence is how long who leads a stream may say nothing before it counts as dead.
+// LeaderTimeout is how long a stream's leader may be unresponsive before it counts as dead.
 const Silence = time.Second
 
 func newLead(group string, cluster *server.ClusterInfo, fit func(string) bool) lead {
@@ -128,7 +125,7 @@ func newLead(group string, cluster *server.ClusterInfo, fit func(string) bool) l
 	return l
 }
 
-// consumerLeads are those of all consumers of the cluster's streams.
+// consumerLeads returns the leaderships of the consumers of replicated streams.
 func (l *Leads) consumerLeads(ctx context.Context, fit func(string) bool) ([]lead, error) {
 	streams, err := l.sharedStreams(ctx)
 	var leads []lead
@@ -148,15 +145,14 @@ func (l *Leads) consumerLeads(ctx context.Context, fit func(string) bool) ([]lea
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("list who leads consumers in %s: %w", l.api.Cluster, err)
+		return nil, fmt.Errorf("list the consumer leaders in %s: %w", l.api.Cluster, err)
 	}
 	return leads, nil
 }
 
-// HandOver gives everything that this broker leads to others that fit accepts, and
-// tells how many streams are through, of how many. Producers of a log meet a refusal
-// or two while it has no leader, some 100 ms. What nobody could take is an error that
-// wraps ErrStillLeads, and is tried again by the next call.
+// HandOver transfers all of this broker's leaderships to brokers that fit accepts, and reports the number of streams
+// done to progress. Producers may see one or two rejections while a log has no leader, for about 100 ms. If some
+// streams could not be transferred, the error wraps ErrStillLeads and the next call retries them.
 func (l *Leads) HandOver(ctx context.Context, fit func(broker string) bool, told func(done, total int)) error {
 	if l.api.Alone {
 		return nil
@@ -183,7 +179,7 @@ func (l *Leads) HandOver(ctx context.Context, fit func(broker string) bool, told
 	}
 	if s := l.api.Server(); s != nil && s.JetStreamIsLeader() {
 		if _, err := l.api.System.RequestWithContext(ctx, jsapi.RawPrefix+"META.LEADER.STEPDOWN", nil); err != nil {
-			return fmt.Errorf("hand over the lead of %s: %w", l.api.Cluster, err)
+			return fmt.Errorf("transfer the meta leadership of %s: %w", l.api.Cluster, err)
 		}
 	}
 	return l.stillLeads(ctx)
@@ -191,7 +187,7 @@ func (l *Leads) HandOver(ctx context.Context, fit func(broker string) bool, told
 
 func anybody(string) bool { return true }
 
-// stillLeads returns ErrStillLeads where this broker leads a stream.
+// stillLeads returns ErrStillLeads if this broker leads any stream.
 func (l *Leads) stillLeads(ctx context.Context) error {
 	leads, err := l.streamLeads(ctx, anybody)
 	if err != nil {
@@ -209,8 +205,7 @@ func (l *Leads) stillLeads(ctx context.Context) error {
 	return nil
 }
 
-// EvenOut gives one stream's lead to a broker that leads at least two fewer, and
-// tells whether there was one.
+// EvenOut transfers the leadership of one stream to a broker that leads at least two fewer, and reports whether it did.
 func (l *Leads) EvenOut(ctx context.Context, fit func(broker string) bool) (moved bool, err error) {
 	leads, err := l.streamLeads(ctx, anybody)
 	if err != nil {
@@ -223,7 +218,7 @@ func (l *Leads) EvenOut(ctx context.Context, fit func(broker string) bool) (move
 	return true, l.carryOut(ctx, m)
 }
 
-// TakeLead has this broker lead a log of several copies, instead of whoever does.
+// TakeLead makes this broker the leader of a replicated log.
 func (l *Leads) TakeLead(ctx context.Context, id geo.CommitLog) error {
 	return l.carryOut(ctx, move{lead{group: "STREAM.LEADER.STEPDOWN." + id.Stream()}, l.name})
 }
@@ -234,7 +229,7 @@ func (l *Leads) carryOut(ctx context.Context, m move) error {
 	request := server.JSApiLeaderStepdownRequest{Placement: &server.Placement{Preferred: m.to}}
 	err := l.api.Call(ctx, m.group, request, nil)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return nil // nobody leads it any more, or somebody else does, who doesn't answer for us
+		return nil // the group has lost its leader, or has a new one that missed the request
 	}
 	if err != nil {
 		return fmt.Errorf("hand over %s to %s: %w", m.group, m.to, err)
@@ -242,5 +237,5 @@ func (l *Leads) carryOut(ctx context.Context, m move) error {
 	return nil
 }
 
-// handOverPatience bounds one hand-over.
+// transferTimeout limits one leadership transfer.
 const handOverPatience = 2 * time.Second

@@ -14,7 +14,7 @@ func TestLeadsAreSpreadEvenly(t *testing.T) {
 	for _, m := range handOvers(leads, "a") {
 		to = append(to, m.group+" to "+m.to)
 	}
-	// c has nothing yet, then both have one, and what nobody can take stays.
+	// c leads nothing at first, and s5 has no candidate.
 	if want := []string{"s1 to c", "s2 to b", "s3 to c"}; !slices.Equal(to, want) {
 		t.Errorf("a hands over %q, want %q", to, want)
 	}
@@ -24,7 +24,7 @@ func TestLeadsAreSpreadEvenly(t *testing.T) {
 	if m, uneven := evening(leads, "a", func(to string) bool { return to != "b" }); !uneven || m.to != "c" {
 		t.Errorf("a gives %+v, though b is not fit", m)
 	}
-	if m, uneven := evening(leads, "b", func(string) bool { t.Error("others are asked in vain"); return true }); uneven {
+	if m, uneven := evening(leads, "b", func(string) bool { t.Error("fit was called unnecessarily"); return true }); uneven {
 		t.Errorf("b, which leads one, gives %+v", m)
 	}
 	if m, uneven := evening([]lead{{"s1", "a", []string{"b"}}, {"s2", "a", []string{"b"}}, {"s3", "b", []string{"a"}}}, "a", anybody); uneven {

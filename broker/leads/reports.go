@@ -14,52 +14,51 @@ import (
 	"geomq/geo/sleep"
 )
 
-// Every node of a cluster has to know of each log, several times a second, who leads it and where it
-// ends. JetStream's API takes a third of a millisecond for each answer. So each broker reports all
-// logs that it leads in one message. A report is whole, and replaces the one before: where one is
-// lost or late, or a broker's version sends none, whoever needs it asks the API.
+// Every node needs each log's leader and end several times a second, and the JetStream API takes about 0.3 ms per
+// request. Each broker therefore reports all the logs that it leads in one message, which replaces its previous report.
+// If a report is lost or late, or an older version sends none, callers fall back to the API.
 
 const (
-	// ReportPause parts two reports of a broker.
+	// ReportInterval is the time between two reports of a broker.
 	ReportPause = 150 * time.Millisecond
-	// reportSubject is in the system account, where no client is.
+	// reportSubject is in the system account, which has no clients.
 	reportSubject = "$GEOMQ.LEADS"
 )
 
-// Report is what a broker has said of a log that it leads, with a majority of its copies.
+// Report is a broker's statement about a log that it leads with a quorum.
 type Report struct {
 	Broker string
 	End    geo.Offset
-	At     time.Time // when it came; zero: nobody has reported the log
+	At     time.Time // time of arrival; zero if the log has not been reported
 }
 
-// Recent tells whether the report holds until the next one.
+// Recent reports whether the report is still valid.
 func (r Report) Recent() bool { return time.Since(r.At) < 2*ReportPause }
 
-// message is a broker's report as it is sent.
+// message is the wire format of a broker's report.
 type message struct {
 	Broker string                `json:"broker"`
 	Ends   map[string]geo.Offset `json:"ends"` // by stream
 	at     time.Time
 }
 
-// Reports are those of a cluster's other brokers. They may be used by any number of goroutines.
+// Reports holds the reports of a cluster's other brokers. It is safe for concurrent use.
 type Reports struct {
 	name    string
 	news    chan struct{}
 	stop    func()
 	sending sync.WaitGroup
 
-	mu   sync.Mutex         // guards what follows
+	mu   sync.Mutex         // guards last
 	last map[string]message // by broker
 }
 
-// NewReports are those that the broker of a name gets once it has begun to Exchange them.
+// NewReports returns the Reports of the named broker, which are empty until Exchange.
 func NewReports(name string) *Reports {
 	return &Reports{name: name, news: make(chan struct{}, 1), stop: func() {}, last: map[string]message{}}
 }
 
-// Exchange sends this broker's reports and takes those of others, until Close.
+// Exchange starts sending and receiving reports until Close.
 func (r *Reports) Exchange(api *jsapi.Client) error {
 	_, err := api.System.Subscribe(reportSubject, func(m *nats.Msg) { r.take(m.Data) })
 	if err != nil {
@@ -69,15 +68,15 @@ func (r *Reports) Exchange(api *jsapi.Client) error {
 	r.stop = stop
 	r.sending.Go(func() {
 		for sleep.For(ctx, ReportPause) {
-			if api.System.IsConnected() { // else it would be kept, and come when it is not true any more
-				_ = api.System.Publish(reportSubject, r.own(api)) // others ask then
+			if api.System.IsConnected() { // a buffered report would be stale on arrival
+				_ = api.System.Publish(reportSubject, r.own(api)) // on failure, other brokers use the API
 			}
 		}
 	})
 	return nil
 }
 
-// own is this broker's report.
+// own encodes this broker's report.
 func (r *Reports) own(api *jsapi.Client) []byte {
 	m := message{Broker: r.name, Ends: map[string]geo.Offset{}}
 	for info := range api.AllLeading() {
@@ -85,7 +84,7 @@ func (r *Reports) own(api *jsapi.Client) []byte {
 			m.Ends[info.Config.Name] = geo.Offset(info.State.LastSeq)
 		}
 	}
-	body, _ := json.Marshal(m) // texts and numbers
+	body, _ := json.Marshal(m) // cannot fail: only strings and numbers
 	return body
 }
 
@@ -109,8 +108,8 @@ func (r *Reports) take(body []byte) {
 	}
 }
 
-// Of is the newest report of a log. Where two are recent the lead has just moved, and it is that
-// of who is further.
+// Of returns the newest report of a log. If two are recent, leadership has just moved, and the one with the higher end
+// wins.
 func (r *Reports) Of(id geo.CommitLog) (found Report) {
 	stream := id.Stream()
 	r.mu.Lock()
@@ -129,10 +128,10 @@ func (r *Reports) Of(id geo.CommitLog) (found Report) {
 	return found
 }
 
-// News has something for its one reader when a report has come in which a log has grown.
+// News returns a channel that is signalled when a report changes a log's end. It supports one receiver.
 func (r *Reports) News() <-chan struct{} { return r.news }
 
-// Close ends Exchange.
+// Close stops sending reports.
 func (r *Reports) Close() {
 	r.stop()
 	r.sending.Wait()

@@ -9,7 +9,7 @@ import (
 	"geomq/geo"
 )
 
-// TestReportsFollowALog plays what a broker hears while a log grows, changes its leader and loses it.
+// The reports describe a log that grows, changes its leader and loses it.
 func TestReportsFollowALog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		id := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
@@ -21,7 +21,7 @@ func TestReportsFollowALog(t *testing.T) {
 			story  string
 			after  time.Duration
 			heard  string
-			leader string // empty: it has to be asked for
+			leader string // empty if unknown
 			end    geo.Offset
 			news   bool
 		}{

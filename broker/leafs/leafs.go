@@ -1,10 +1,9 @@
-// Package leafs finds out which NATS servers are attached to a region as leaf nodes, and which of their streams
-// take what lies in logs.
+// Package leafs finds the leaf nodes that are attached to a region, and their streams that capture the topics of logs.
 //
-//	all, err := leafs.Look(ctx, conn, s, topics)
+//	all, err := leafs.List(ctx, conn, s, topics)
 //
-// An attached server answers at $SYS.REQ.USER.INFO who it is, and names its streams where its JetStream has a domain.
-// It may take part of a second to answer, so Look is no question to ask often. Whoever doesn't answer isn't there.
+// A leaf node identifies itself at $SYS.REQ.USER.INFO, and lists its streams if its JetStream has a domain. List waits
+// for replies, so do not call it often. Leaf nodes that do not reply are omitted.
 package leafs
 
 import (
@@ -19,29 +18,29 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// patience is how long attached servers may take. Several answer one question.
+// replyTimeout is how long replies are collected. Several servers may reply to one request.
 const patience = time.Second
 
-// Leaf is one of them.
+// Leaf describes a leaf node.
 type Leaf struct {
 	Name, ID string
-	// Domain is that of its JetStream.
+	// Domain is its JetStream domain.
 	Domain string
-	// Streams of that domain take topics of logs, so that messages are stored twice.
+	// Streams lists its streams that capture topics of logs, so that messages are stored twice.
 	Streams []string
-	// Unknown says that there may be such streams: something there listens to topics, and JetStream without a domain
-	// can't be asked.
+	// Unknown is set if there may be such streams: the leaf node subscribes to the topics, but its JetStream has no
+	// domain and cannot be queried.
 	Unknown bool
 }
 
-// Look asks those that are attached to s; the region's other brokers may have more.
+// List returns the leaf nodes attached to s. The region's other brokers may have more.
 func Look(ctx context.Context, conn *nats.Conn, s *server.Server, topics []string) (all []Leaf, err error) {
 	if s.NumLeafNodes() == 0 {
 		return nil, nil
 	}
 	told, err := s.Leafz(&server.LeafzOptions{Subscriptions: true})
 	if err != nil {
-		return nil, fmt.Errorf("ask leaf nodes: %w", err)
+		return nil, fmt.Errorf("query leaf nodes: %w", err)
 	}
 	answers, err := ask(ctx, conn, "$SYS.REQ.USER.INFO", []byte("{}"))
 	if err != nil {
@@ -57,7 +56,7 @@ func Look(ctx context.Context, conn *nats.Conn, s *server.Server, topics []strin
 		}
 		at := slices.IndexFunc(told.Leafs, func(l *server.LeafInfo) bool { return l.Name == who.Name })
 		if at < 0 {
-			continue // one of our own, or attached to another broker
+			continue // one of the region's brokers, or attached to another broker
 		}
 		leaf := Leaf{Name: who.Name, ID: who.ID, Domain: who.Domain}
 		if heard := heard(told.Leafs[at].Subs, topics); len(heard) > 0 && who.JetStream {
@@ -74,7 +73,7 @@ func Look(ctx context.Context, conn *nats.Conn, s *server.Server, topics []strin
 	return all, nil
 }
 
-// heard are the topics to which somebody listens who has these subscriptions.
+// subscribed returns the topics that overlap any of the subscriptions.
 func heard(subscriptions, topics []string) (all []string) {
 	for _, topic := range topics {
 		if slices.ContainsFunc(subscriptions, func(subject string) bool { return server.SubjectsCollide(subject, topic) }) {
@@ -84,11 +83,11 @@ func heard(subscriptions, topics []string) (all []string) {
 	return all
 }
 
-// taking are the streams of a domain that take something of topics.
+// capturing returns the streams of a domain that capture any of the topics.
 func taking(ctx context.Context, conn *nats.Conn, domain string, topics []string) (names []string, err error) {
 	var questions [][]byte
 	for _, topic := range topics {
-		question, _ := json.Marshal(server.JSApiStreamNamesRequest{Subject: topic}) // text: can't fail
+		question, _ := json.Marshal(server.JSApiStreamNamesRequest{Subject: topic}) // cannot fail: only strings
 		questions = append(questions, question)
 	}
 	answers, err := ask(ctx, conn, "$JS."+domain+".API.STREAM.NAMES", questions...)
@@ -102,17 +101,18 @@ func taking(ctx context.Context, conn *nats.Conn, domain string, topics []string
 	return slices.Compact(names), err
 }
 
-// ask collects what servers answer. They may not publish to our own inboxes.
+// gather sends requests and collects the replies. It uses a default inbox, because leaf nodes may not publish to
+// geomq's.
 func ask(ctx context.Context, conn *nats.Conn, subject string, questions ...[]byte) (answers [][]byte, err error) {
 	inbox := nats.NewInbox()
 	sub, err := conn.SubscribeSync(inbox)
 	if err != nil {
-		return nil, fmt.Errorf("ask leaf nodes (%s): %w", subject, err)
+		return nil, fmt.Errorf("query leaf nodes (%s): %w", subject, err)
 	}
-	defer func() { _ = sub.Unsubscribe() }() // a connection that is closed has none
+	defer func() { _ = sub.Unsubscribe() }() // fails only if the connection is closed
 	for _, question := range questions {
 		if err := conn.PublishRequest(subject, inbox, question); err != nil {
-			return nil, fmt.Errorf("ask leaf nodes (%s): %w", subject, err)
+			return nil, fmt.Errorf("query leaf nodes (%s): %w", subject, err)
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)

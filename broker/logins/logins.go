@@ -16,47 +16,47 @@ import (
 	"geomq/geo/users"
 )
 
-// Config is what Logins have to know of their broker.
+// Config describes the broker that Logins serves.
 type Config struct {
-	Server func() *server.Server // the one that runs now
-	// Account names that of a team.
+	Server func() *server.Server // returns the running server
+	// Account returns the name of a team's account.
 	Account func(team string) string
-	// Plain is the password by which geomq itself connects with the rights of the unlisted.
+	// Plain is the password with which geomq connects as an unlisted client.
 	Plain string
-	// Keys are the secrets by which links and the cluster's other brokers may connect, see SetKeys.
+	// Keys are the secrets with which links and the cluster's other brokers may connect. See SetKeys.
 	Keys [][]byte
 	// RequireCertificate says that the broker's TLS listener admits only clients with a certificate.
 	RequireCertificate bool
 	Log                *slog.Logger
 }
 
-// Logins are who may connect to a broker.
+// Logins authenticates the connections to a broker.
 type Logins struct {
 	cfg Config
 
-	mu        sync.Mutex       // guards what follows
-	directory *users.Directory // nil: everybody has the same rights
+	mu        sync.Mutex       // guards the fields below
+	directory *users.Directory // nil if all clients have the same permissions
 	keys      [][]byte
-	ours      map[string]*server.User // geomq's own
-	unlisted  *server.User            // whose rights they have
-	open      map[uint64]login        // connections, by the server's numbers; some are gone
-	room      int                     // how many there may be until those are taken out
+	ours      map[string]*server.User // geomq's internal users
+	unlisted  *server.User            // permissions of unlisted clients
+	open      map[uint64]login        // by connection ID; may include closed connections
+	room      int                     // size of open at which closed connections are pruned
 	seen      visits
 }
 
-// login is how somebody came in.
+// login records how a connection authenticated.
 type login struct {
-	user  *users.User // nil: the unlisted
+	user  *users.User // nil for an unlisted client
 	visit visit
-	key   []byte // by which another node did; nil: it was none
+	key   []byte // the key that another node used, or nil
 }
 
-// New is for brokers whose users are in directory; nil: there are none, and everybody may connect.
+// New returns Logins for the users in directory. If it is nil, anyone may connect.
 func New(cfg Config, directory *users.Directory) *Logins {
 	return &Logins{cfg: cfg, directory: directory, keys: cfg.Keys, seen: visits{}}
 }
 
-// Before has the server that opts are for ask l who may connect.
+// Before installs l as the authenticator in opts.
 func (l *Logins) Before(opts *server.Options) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -71,7 +71,7 @@ func (l *Logins) Before(opts *server.Options) {
 	opts.CustomClientAuthentication = l
 	if l.directory != nil {
 		opts.AlwaysEnableNonce = true
-		opts.NoAuthUser = "" // else clients in Java and Python keep to themselves who they are
+		opts.NoAuthUser = "" // otherwise the Java and Python clients send no credentials
 	}
 }
 
@@ -97,7 +97,7 @@ func (l *Logins) Check(c server.ClientAuthentication) bool {
 			return false
 		}
 		if !l.enter(c, directory, login{user: user, visit: v}) {
-			continue // by the next directory, then
+			continue // the directory has changed; check again
 		}
 		if user != nil && user.BrokerTeam() != "" {
 			return l.admit(c, user.Name, l.cfg.Account(user.BrokerTeam()), teamPermissions(user))
@@ -125,7 +125,7 @@ func (l *Logins) now() *users.Directory {
 	return l.directory
 }
 
-// own is the user of geomq's own who connects, or nil.
+// own returns the internal user that the credentials identify, or nil.
 func (l *Logins) own(shown *server.ClientOpts) *server.User {
 	l.mu.Lock()
 	u := l.ours[shown.Username]
@@ -136,7 +136,7 @@ func (l *Logins) own(shown *server.ClientOpts) *server.User {
 	return u
 }
 
-// node is the user as whom another node connects, with a key that counts, or nil.
+// node returns the user of another node that presents a current key, or nil.
 func (l *Logins) node(c server.ClientAuthentication) *server.User {
 	shown := c.GetOpts()
 	if shown.Username != access.Link && shown.Username != access.System || shown.Nkey != "" {
@@ -153,8 +153,7 @@ func (l *Logins) node(c server.ClientAuthentication) *server.User {
 	return nil
 }
 
-// SetKeys has other nodes connect by these secrets, and cuts off who came by another one: links open new
-// sessions at once.
+// SetKeys replaces the keys of other nodes and closes connections that used a removed key. Links reconnect immediately.
 func (l *Logins) SetKeys(keys [][]byte) {
 	l.mu.Lock()
 	l.keys = keys
@@ -175,12 +174,12 @@ func (l *Logins) disconnect(ids []uint64) {
 	}
 }
 
-// admit gives a connection its account.
+// admit binds a connection to its account.
 func (l *Logins) admit(c server.ClientAuthentication, name, account string, may *server.Permissions) bool {
 	to, err := l.cfg.Server().LookupAccount(account)
 	if err != nil {
-		l.cfg.Log.Error("a user can't connect, since its account is missing at this broker", "user", name, "account", account, "error", err)
-		private.Tell(c, refusal+"the team of this user is not ready at this broker, try again")
+		l.cfg.Log.Error("a user cannot connect because its account is missing on this broker", "user", name, "account", account, "error", err)
+		private.Tell(c, refusal+"this user's team is not ready on this broker; try again")
 		return false
 	}
 	if c.Kind() == server.LEAF {
@@ -190,7 +189,7 @@ func (l *Logins) admit(c server.ClientAuthentication, name, account string, may 
 	return true
 }
 
-// refusal begins what clients are told. Their libraries know it by these words.
+// refusal starts each error sent to a rejected client. Client libraries match this text.
 const refusal = "Authorization Violation: "
 
 func (l *Logins) refuse(c server.ClientAuthentication, v visit, why string) {
@@ -202,7 +201,7 @@ func (l *Logins) refuse(c server.ClientAuthentication, v visit, why string) {
 	}
 }
 
-// enter notes who came in, if that was judged by the newest directory.
+// enter records a login, unless the directory has changed since it was checked.
 func (l *Logins) enter(c server.ClientAuthentication, judgedBy *users.Directory, entered login) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -216,7 +215,7 @@ func (l *Logins) enter(c server.ClientAuthentication, judgedBy *users.Directory,
 	return true
 }
 
-// note needs mu.
+// track records an open connection. The caller must hold l.mu.
 func (l *Logins) note(id uint64, entered login) {
 	l.open[id] = entered
 	if len(l.open) > l.room {
@@ -224,10 +223,10 @@ func (l *Logins) note(id uint64, entered login) {
 	}
 }
 
-// fewest is how many connections are noted before it is looked which are gone.
+// minPruneAt is the minimum number of tracked connections at which closed ones are pruned.
 const fewest = 1000
 
-// forget takes out connections that are gone. Needs mu.
+// prune drops closed connections. The caller must hold l.mu.
 func (l *Logins) forget() {
 	s := l.cfg.Server()
 	for id := range l.open {
@@ -238,8 +237,8 @@ func (l *Logins) forget() {
 	l.room = max(fewest, 2*len(l.open))
 }
 
-// Set goes by another directory, and cuts off whom it treats otherwise than before. They may come back
-// as who they are now.
+// Set replaces the directory and disconnects the clients whose permissions change. They may reconnect with the new
+// ones.
 func (l *Logins) Set(directory *users.Directory) {
 	l.mu.Lock()
 	l.directory = directory
@@ -253,7 +252,7 @@ func (l *Logins) Set(directory *users.Directory) {
 	l.disconnect(out)
 }
 
-// stays tells whether a connection would get the same rights again.
+// stays reports whether a connection would get the same permissions again.
 func (l *Logins) stays(in login, directory *users.Directory) bool {
 	if in.key != nil {
 		return true
@@ -263,6 +262,6 @@ func (l *Logins) stays(in login, directory *users.Directory) bool {
 		return user == nil && no == ""
 	}
 	now, listed := directory.User(in.user.Name)
-	now.Admin = in.user.Admin // which is for orders
+	now.Admin = in.user.Admin // Admin applies only to operations
 	return listed && now == *in.user
 }

@@ -9,8 +9,8 @@ import (
 	"geomq/geo/users"
 )
 
-// prove finds out who connects: nil is one of the unlisted. no says why somebody is refused, the same to who
-// has a wrong name and to who has a wrong password.
+// authenticate returns the connecting user, or nil for an unlisted client. A non-empty reason rejects the client. It is
+// the same for a wrong name and a wrong password.
 func (l *Logins) prove(d *users.Directory, c server.ClientAuthentication, v visit) (user *users.User, no string) {
 	shown := c.GetOpts()
 	nameless := shown.Username == "" || shown.Username == access.Client
@@ -32,7 +32,7 @@ func (l *Logins) prove(d *users.Directory, c server.ClientAuthentication, v visi
 	return user, no
 }
 
-// byCertificate is prove for a client without a password or an nkey.
+// byCertificate authenticates a client without a password or an nkey.
 func (l *Logins) byCertificate(d *users.Directory, v visit) (user *users.User, no string) {
 	user = d.BySubject(v.certificate)
 	if v.forwarded != nil && !v.forwarded.Trusted {
@@ -50,7 +50,7 @@ func (l *Logins) byCertificate(d *users.Directory, v visit) (user *users.User, n
 	case user != nil:
 		return user, ""
 	case d.RefusesUnlisted():
-		return nil, "only users who are listed may connect"
+		return nil, "only listed users may connect"
 	case v.forwarded != nil && v.certificate == "" && l.cfg.RequireCertificate:
 		return nil, "this broker requires a certificate and the gateway received none; present one and set tls.client_ca at the gateway, or use a password or an nkey"
 	}

@@ -9,27 +9,27 @@ import (
 )
 
 const (
-	// lately is for how long who came is remembered, and mostSeen how many are.
+	// visitRetention is how long unlisted clients are remembered, and maxVisits how many.
 	lately   = 24 * time.Hour
 	mostSeen = 1000
-	// longestName is as much as is kept of what a client calls itself.
+	// maxNameLen is the length to which client-supplied names are truncated.
 	longestName = 100
 )
 
-// Visitor is a program that came without being listed.
+// Visitor is a client that connected, or tried to, without being listed as a user.
 type Visitor struct {
-	// Address is the host that it came from; behind a gateway, that one's.
+	// Address is the client's host, or that of its gateway.
 	Address string
-	// Client is what the program calls its connection, User how it wanted to log in, and Certificate the
-	// subject of what it has shown; or nothing.
+	// Client is the connection name, User the login name, and Certificate the subject of its certificate. Each may be
+	// empty.
 	Client, User, Certificate string
-	// Refused says why it was turned away; empty: it came in.
+	// Refused is the reason for rejecting the client, or empty if it was admitted.
 	Refused string
-	// Last is when it came last; now, if it is there.
+	// Last is the time of its last connection, or the current time if it is connected.
 	Last time.Time
 }
 
-// visit is a connection as it introduces itself.
+// visit is the identity that a connection presents.
 type visit struct {
 	address, client, user string
 	// certificate is the subject of the client's certificate, and peer that of the TLS connection's. They differ
@@ -38,17 +38,17 @@ type visit struct {
 	forwarded         *users.Forwarded
 }
 
-// visits are those lately.
-type visits map[Visitor]time.Time // with no Last
+// visits records when each unlisted client was last seen.
+type visits map[Visitor]time.Time // keys have a zero Last
 
-// visitor is v without what tells one connection of a program from the next.
+// visitor returns v without the details that differ between connections of one client.
 func (v visit) visitor(refused string) Visitor {
 	return Visitor{Address: v.address, Client: clip(v.client), User: clip(v.user), Certificate: clip(v.certificate), Refused: refused}
 }
 
 func clip(text string) string { return text[:min(len(text), longestName)] }
 
-// note tells whether the visitor is a new one.
+// record records a visit and reports whether the client is new.
 func (vs visits) note(v visit, refused string) bool {
 	who := v.visitor(refused)
 	_, known := vs[who]
@@ -59,7 +59,7 @@ func (vs visits) note(v visit, refused string) bool {
 	return !known
 }
 
-// forget makes room: the oldest half goes.
+// evict drops the older half.
 func (vs visits) forget() {
 	var times []time.Time
 	for _, at := range vs {
@@ -73,14 +73,14 @@ func (vs visits) forget() {
 	}
 }
 
-// Seen are those who came in the last day without being listed, the newest first.
+// Seen returns the unlisted clients of the last 24 hours, newest first.
 func (l *Logins) Seen() (all []Visitor) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.forget()
 	for _, login := range l.open {
 		if login.user == nil && login.key == nil {
-			l.seen.note(login.visit, "") // it is there
+			l.seen.note(login.visit, "") // still connected
 		}
 	}
 	for who, at := range l.seen {

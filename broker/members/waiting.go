@@ -16,48 +16,49 @@ import (
 	"geomq/broker/wire"
 )
 
-// Subject is where requests go; like publicAPI, outside of "geomq.".
+// Subject is the prefix to which pull requests are mapped. It is outside "geomq." because permissions are checked after
+// mapping.
 const Subject = "GEOMQ.NEXT."
 
-// mostWaiting bounds how many requests are kept; others wait in their paused consumers.
+// maxWaiting limits the held requests. Further ones wait in their paused consumers.
 const mostWaiting = 10_000
 
-// Config says where members are, and which.
+// Config configures a Waiting.
 type Config struct {
-	// Cluster is the domain that requests may name.
+	// Cluster is the JetStream domain that requests may use.
 	Cluster string
-	// Groups are names of consumers that take turns from the start on.
+	// Groups are the consumer names whose members are held back from the start.
 	Groups []string
 	// IsGroup reports whether the consumer of such a name on a stream belongs to the group; nil: always.
 	IsGroup func(stream, name string) bool
-	Server  func() *server.Server // the one that runs now
+	Server  func() *server.Server // returns the running server
 	// Dial opens a connection as the agent.
 	Dial func(ctx context.Context, name string) (*wire.Conn, error)
 }
 
-// Waiting keeps members of groups waiting.
+// Waiting holds back the pull requests of group members.
 type Waiting struct {
 	cfg       Config
-	conn      *nats.Conn // the agent's, which hands requests on; set by Serve
+	conn      *nats.Conn // the agent's connection, for forwarding; set by Serve
 	isVirtual func(stream string) bool
 
-	mu       sync.Mutex      // guards what follows
-	groups   map[string]bool // names of consumers that take turns
+	mu       sync.Mutex      // guards the fields below
+	groups   map[string]bool // consumer names that need admission
 	admitted map[Consumer]bool
 	waiting  map[Consumer]map[*request]bool
 	count    int
 	speaks   *wire.Conn
 }
 
-// New makes a Waiting, to which Lead and Serve bring requests.
+// New returns a Waiting. Call Redirect and Serve to receive requests.
 func New(cfg Config) *Waiting {
 	w := &Waiting{cfg: cfg, groups: map[string]bool{}, admitted: map[Consumer]bool{}, waiting: map[Consumer]map[*request]bool{}}
 	w.Add(cfg.Groups)
 	return w
 }
 
-// Add has members of more groups wait until they are admitted. It tells whether they are the
-// first, who need Lead.
+// Add adds groups whose members must wait for admission. It reports whether they are the first, in which case the
+// caller must call Redirect.
 func (w *Waiting) Add(groups []string) (first bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -68,20 +69,20 @@ func (w *Waiting) Add(groups []string) (first bool) {
 	return first
 }
 
-// Consumer is one of a stream.
+// Consumer identifies a consumer of a stream.
 type Consumer struct{ Stream, Name string }
 
-// request is one that waits.
+// request is a held pull request.
 type request struct {
 	Consumer
 	msg   *nats.Msg
 	asks  server.JSApiConsumerGetNextRequest
-	until time.Time // zero: for ever
+	until time.Time // zero if it never expires
 	timer *time.Timer
 }
 
-// Lead leads requests for entries of an account here. Mappings of the server's own for the same
-// requests have to come behind these.
+// Redirect maps an account's pull requests to Subject. The server's own mappings for those requests must come after
+// these.
 func (w *Waiting) Lead(app *server.Account) error {
 	for _, prefix := range []string{jsapi.Prefix, "$JS." + w.cfg.Cluster + ".API."} {
 		if err := app.AddMapping(prefix+jsapi.NextEndpoint+"*.*", Subject+"{{wildcard(1)}}.{{wildcard(2)}}"); err != nil {
@@ -91,7 +92,7 @@ func (w *Waiting) Lead(app *server.Account) error {
 	return nil
 }
 
-// Used tells whether any group takes turns.
+// Used reports whether any group needs admission.
 func (w *Waiting) Used() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -105,7 +106,7 @@ func (w *Waiting) Serve(conn *nats.Conn, isVirtual func(stream string) bool) err
 	return err
 }
 
-// take keeps a request or hands it on.
+// handle holds or forwards a request.
 func (w *Waiting) take(m *nats.Msg) {
 	stream, consumer, _ := strings.Cut(strings.TrimPrefix(m.Subject, Subject), ".")
 	if w.isVirtual(stream) {
@@ -117,14 +118,14 @@ func (w *Waiting) take(m *nats.Msg) {
 	}
 }
 
-// keep is false for whoever may go to the consumer.
+// hold holds a request, or returns false if it should be forwarded.
 func (w *Waiting) keep(v *request) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if m := v.msg; !w.groups[v.Name] || w.admitted[v.Consumer] || w.count >= mostWaiting || m.Reply == "" {
 		return false
 	}
-	if json.Unmarshal(v.msg.Data, &v.asks) != nil { // none, or a mere number, which waits for ever
+	if json.Unmarshal(v.msg.Data, &v.asks) != nil { // empty or a plain batch size; never expires
 		v.asks = server.JSApiConsumerGetNextRequest{}
 	}
 	if v.asks.NoWait && v.asks.Expires == 0 {
@@ -143,7 +144,7 @@ func (w *Waiting) keep(v *request) bool {
 	return true
 }
 
-// next is when there is something to say to v, or to find out whether it is still there.
+// next returns the delay until the next heartbeat, expiry or interest check.
 func (v *request) next() time.Duration {
 	wait := time.Minute
 	if v.asks.Heartbeat > 0 {
@@ -155,7 +156,7 @@ func (v *request) next() time.Duration {
 	return max(wait, time.Millisecond)
 }
 
-// look says what is due.
+// onTimer expires a request or sends its heartbeat.
 func (w *Waiting) look(v *request) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -174,28 +175,28 @@ func (w *Waiting) look(v *request) {
 	}
 }
 
-// forget needs the lock.
+// remove drops a held request. The caller must hold w.mu.
 func (w *Waiting) forget(v *request) {
 	v.timer.Stop()
 	delete(w.waiting[v.Consumer], v)
 	w.count--
 }
 
-// there tells whether anybody listens for the answer.
+// hasInterest reports whether the request's reply subject has a subscriber.
 func (w *Waiting) there(v *request) bool {
 	app, err := w.cfg.Server().LookupAccount(datafolder.AppAccount)
 	return err != nil || app.SubscriptionInterest(v.msg.Reply)
 }
 
-// say answers as the server would, in words that only a connection of our own can send.
-// Whoever has gone doesn't hear it, and asks again after any loss.
+// sendStatus sends a status message as the server would, which requires a wire connection. Errors are ignored, because
+// members repeat lost requests.
 func (w *Waiting) say(v *request, status string) {
 	if voice := w.voice(); voice != nil {
 		_ = voice.Publish(v.msg.Reply, "", []byte("NATS/1.0 "+status+"\r\n\r\n"), nil)
 	}
 }
 
-// voice is the connection for answers, nil while there is none. Needs the lock.
+// statusConn returns the connection for status messages, or nil if dialling fails. The caller must hold w.mu.
 func (w *Waiting) voice() *wire.Conn {
 	if w.speaks != nil && w.speaks.Err() == nil {
 		return w.speaks
@@ -210,7 +211,7 @@ func (w *Waiting) voice() *wire.Conn {
 	return conn
 }
 
-// Close ends the connection for answers.
+// Close drops the held requests and closes the status connection.
 func (w *Waiting) Close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -224,20 +225,20 @@ func (w *Waiting) Close() {
 	}
 }
 
-// handOn brings a request to its consumer.
+// forward sends a request to its consumer.
 func (w *Waiting) handOn(v *request) {
 	m := &nats.Msg{Subject: jsapi.RawPrefix + jsapi.NextEndpoint + v.Stream + "." + v.Name, Reply: v.msg.Reply, Header: v.msg.Header, Data: v.msg.Data}
 	if !v.until.IsZero() {
 		v.asks.Expires = max(time.Until(v.until), time.Millisecond)
 		if v.asks.Heartbeat*2 > v.asks.Expires {
-			v.asks.Heartbeat = 0 // the server wants it so
+			v.asks.Heartbeat = 0 // the server rejects a longer heartbeat
 		}
-		m.Data, _ = json.Marshal(v.asks) // numbers: can't fail
+		m.Data, _ = json.Marshal(v.asks) // cannot fail: only numbers
 	}
-	_ = w.conn.PublishMsg(m) // else the client asks again, as after any loss
+	_ = w.conn.PublishMsg(m) // on failure the client repeats the request
 }
 
-// Admit lets the members of a consumer in, and hands on what waits.
+// Admit admits a consumer's members and forwards their held requests.
 func (w *Waiting) Admit(p Consumer) {
 	w.mu.Lock()
 	w.admitted[p] = true
@@ -252,21 +253,21 @@ func (w *Waiting) Admit(p Consumer) {
 	}
 }
 
-// Shut has members wait from now on.
+// Shut holds back a consumer's members from now on.
 func (w *Waiting) Shut(p Consumer) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	delete(w.admitted, p)
 }
 
-// Keeps tells whether members of a consumer wait here, and none is let in.
+// Holds reports whether a consumer's members are being held back.
 func (w *Waiting) Keeps(p Consumer) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.groups[p.Name] && !w.admitted[p]
 }
 
-// Present counts who waits and is still there.
+// Present counts the held requests that still have a subscriber.
 func (w *Waiting) Present(p Consumer) (n int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -9,9 +9,8 @@ import (
 	"geomq/geo"
 )
 
-// SetGaps records which offsets an operator has accepted as lacking here, in
-// place of what was recorded before. Those before the log's first offset are
-// left out.
+// SetGaps replaces the set of offsets that an operator has accepted as missing here. Offsets before the log's first are
+// dropped.
 func (l *Log) SetGaps(ctx context.Context, gaps geo.Ranges) error {
 	err := l.stream.Change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
 		kept := gaps.Intersect(geo.Range{First: geo.Offset(info.State.FirstSeq), Last: ^geo.Offset(0) - 1})
@@ -23,8 +22,7 @@ func (l *Log) SetGaps(ctx context.Context, gaps geo.Ranges) error {
 	return nil
 }
 
-// Gaps returns what SetGaps recorded. The error is ErrMetadata where that can't be
-// read.
+// Gaps returns the offsets recorded by SetGaps. The error is ErrMetadata if they cannot be parsed.
 func (l *Log) Gaps(ctx context.Context) (geo.Ranges, error) {
 	info, err := l.stream.Seen(ctx)
 	if err != nil {

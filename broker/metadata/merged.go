@@ -7,7 +7,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// Merged is what SetMerged has kept with a merged view; empty if nothing.
+// Merged returns the position stored by SetMerged, or "".
 func (l *Log) Merged(ctx context.Context) (string, error) {
 	info, err := l.stream.Seen(ctx)
 	if err != nil {
@@ -16,13 +16,13 @@ func (l *Log) Merged(ctx context.Context) (string, error) {
 	return info.Config.Metadata[merged], nil
 }
 
-// SetMerged keeps a text with a merged view. When it returns, that survives a power cut.
+// SetMerged durably stores the position of a merged view.
 func (l *Log) SetMerged(ctx context.Context, text string) error {
 	err := l.stream.Change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
 		return With(info.Config, merged, text), nil
 	})
 	if err != nil {
-		return fmt.Errorf("note how far %s is: %w", l.id, err)
+		return fmt.Errorf("record the position of %s: %w", l.id, err)
 	}
 	return nil
 }

@@ -12,59 +12,55 @@ import (
 
 // Keys in a stream's metadata.
 const (
-	// FormKey says how entries are stored.
+	// FormKey is the storage format of entries.
 	FormKey = "geomq.form"
 	// EpochsKey is the log's epoch table.
 	EpochsKey = "geomq.epochs"
-	// FencedKey says that an origin is fenced, and which limits it had.
+	// FencedKey marks a fenced origin and saves its retention limits.
 	FencedKey = "geomq.fenced"
-	// EscapedKey are the ranges of an origin that were pulled back from other
-	// holders and stand there as in a replica.
+	// EscapedKey lists the ranges of an origin that were restored from other holders and are stored as in a replica.
 	EscapedKey = "geomq.escaped"
-	// SpreadKey says how the log of which an origin is a queue is spread over its
-	// queues; a sole queue has none.
+	// SpreadKey is the queue assignment of a log with several queues.
 	SpreadKey = "geomq.spread"
-	// TopicsKey are the topics of such a log, which the stream's subjects don't
-	// tell.
+	// TopicsKey lists the topics of such a log, which are not the stream's subjects.
 	TopicsKey = "geomq.topics"
-	// promise says how far a log may be, see Promise.
+	// promise bounds the log's end. See Promise.
 	promise = "geomq.promise"
-	// DoubtKey says whose loss of power may have taken acknowledged entries, see Doubt.
+	// DoubtKey names the broker whose power failure may have lost acknowledged entries. See Doubt.
 	DoubtKey = "geomq.doubt"
-	// merged says how far a merged view is whose last entry is gone.
+	// merged is the position of a merged view whose last entry was removed.
 	merged = "geomq.merged"
-	// GapsKey are the ranges that an operator accepted as lacking here.
+	// GapsKey lists the ranges that an operator has accepted as missing here.
 	GapsKey = "geomq.gaps"
-	// RetiredKey says why an origin is closed to producers for good.
+	// RetiredKey is the reason why an origin is permanently closed to producers.
 	RetiredKey = "geomq.retired"
-	// TakenKey is what is remembered of a stream of another server whose messages an origin
-	// takes over, and TakingKey why it is closed to producers until it has.
+	// TakenKey is the state of a migration from another server's stream, and TakingKey the reason why the origin is
+	// closed until it completes.
 	TakenKey  = "geomq.taken"
 	TakingKey = "geomq.taking"
 )
 
-// ErrMetadata says that what a stream's metadata tells of the log can't be
-// read: somebody else wrote it. Nothing is guessed; restore the metadata.
-var ErrMetadata = errors.New("unreadable metadata of a stream")
+// ErrMetadata means that a log's stream metadata cannot be parsed, because something other than geomq modified it. The
+// metadata must be restored.
+var ErrMetadata = errors.New("invalid stream metadata")
 
-// Log is a CommitLog that is remembered something of.
+// Log reads and writes a CommitLog's metadata.
 type Log struct {
 	id     geo.CommitLog
 	stream Stream
 }
 
-// Stream is a log's. Change survives a power cut when it has returned.
+// Stream gives access to a log's stream. Change must be durable when it returns.
 type Stream struct {
-	// Info is the leader's word, Seen the same by the shortest way.
+	// Info queries the leader. Seen uses local state where possible.
 	Info, Seen func(context.Context) (*server.StreamInfo, error)
 	Change     func(context.Context, func(*server.StreamInfo) (server.StreamConfig, error)) error
 }
 
-// Of is a log whose configuration is that of a stream.
+// Of returns the Log for id.
 func Of(id geo.CommitLog, stream Stream) Log { return Log{id, stream} }
 
-// With is cfg with one value of its metadata changed, or taken out where
-// value is empty.
+// With returns a copy of cfg with one metadata value set, or removed if value is empty.
 func With(cfg server.StreamConfig, key, value string) server.StreamConfig {
 	cfg.Metadata = maps.Clone(cfg.Metadata)
 	if cfg.Metadata == nil {
@@ -77,7 +73,7 @@ func With(cfg server.StreamConfig, key, value string) server.StreamConfig {
 	return cfg
 }
 
-// WithRangesCut is cfg with a set of ranges in its metadata cut to r.
+// WithRangesCut returns a copy of cfg in which the ranges under key are limited to r.
 func WithRangesCut(cfg server.StreamConfig, key string, r geo.Range) (server.StreamConfig, error) {
 	set, err := ParseRanges(cfg.Metadata[key])
 	if err != nil {

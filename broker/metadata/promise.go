@@ -9,12 +9,11 @@ import (
 	"geomq/geo"
 )
 
-// What a broker of a cluster alone knows of a log's end stands in the stream's
-// configuration, too, which all brokers know: should that one lose its disk, or another one
-// lead the log, it can still be told how far the log may have been.
+// A broker's checkpoint of a log's end is also stored in the stream's configuration, which all brokers have. The bound
+// therefore survives the loss of that broker's disk and a change of leader.
 
-// Promise returns what Promised was told last: the log had come to seen, and nothing
-// behind ceiling had been acknowledged. Both are 0 where it was told nothing.
+// Promise returns the values of the last Promised: the log had reached seen, and nothing after ceiling was
+// acknowledged. Both are 0 if none were recorded.
 func (l *Log) Promise(ctx context.Context) (seen, ceiling geo.Offset, err error) {
 	info, err := l.stream.Info(ctx)
 	if err != nil {
@@ -23,20 +22,19 @@ func (l *Log) Promise(ctx context.Context) (seen, ceiling geo.Offset, err error)
 	return promiseOf(&info.Config)
 }
 
-// Promised has the cluster know that the log has come to seen, and that nothing behind
-// ceiling is acknowledged before the next call has returned. A promise is never lowered.
-// After an error the one before stands, or this one.
+// Promised records in the cluster that the log has reached seen, and that nothing after ceiling will be acknowledged
+// before the next call returns. The bound is never lowered. After an error either bound may be in effect.
 func (l *Log) Promised(ctx context.Context, seen, ceiling geo.Offset) error {
 	err := l.stream.Change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
 		return WithPromise(info.Config, seen, ceiling)
 	})
 	if err != nil {
-		return fmt.Errorf("tell the cluster how far %s is: %w", l.id, err)
+		return fmt.Errorf("record the offset bound of %s in the cluster: %w", l.id, err)
 	}
 	return nil
 }
 
-// WithPromise is c with a promise, unless it has a higher one.
+// WithPromise returns c with the given bound, unless it has a higher one.
 func WithPromise(c server.StreamConfig, seen, ceiling geo.Offset) (server.StreamConfig, error) {
 	had, top, err := promiseOf(&c)
 	if err != nil || ceiling <= top {

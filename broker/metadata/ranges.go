@@ -8,7 +8,7 @@ import (
 	"geomq/geo"
 )
 
-// Sets of offsets stand in a stream's metadata as "5-9,12-12".
+// FormatRanges encodes a set of offsets as in "5-9,12-12".
 
 func FormatRanges(set geo.Ranges) string {
 	parts := make([]string, len(set))
@@ -18,7 +18,7 @@ func FormatRanges(set geo.Ranges) string {
 	return strings.Join(parts, ",")
 }
 
-// ParseRanges reads what FormatRanges wrote; the error wraps ErrMetadata.
+// ParseRanges decodes the output of FormatRanges. The error wraps ErrMetadata.
 func ParseRanges(text string) (geo.Ranges, error) {
 	var set geo.Ranges
 	for part := range strings.SplitSeq(text, ",") {
@@ -36,7 +36,7 @@ func ParseRanges(text string) (geo.Ranges, error) {
 			return nil, fmt.Errorf("%w: %q is not first-last", ErrMetadata, part)
 		}
 		if n := len(set); n > 0 && set[n-1].Last >= r.First {
-			return nil, fmt.Errorf("%w: %q comes behind a later one", ErrMetadata, part)
+			return nil, fmt.Errorf("%w: %q is out of order", ErrMetadata, part)
 		}
 		set = set.Add(r)
 	}

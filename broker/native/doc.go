@@ -1,15 +1,7 @@
-// Package native is what geomq is measured against: two plain NATS servers, each
-// with JetStream in a domain of its own, joined by a leafnode connection with s2
-// compression, and JetStream's own mirror between them. Nothing of geomq is in
-// the path.
+// Package native is the baseline for geomq's benchmarks: two plain NATS servers in separate JetStream domains,
+// connected as hub and leaf node with s2 compression, with a JetStream mirror between them. No geomq code is in the
+// data path.
 //
-// Guarantees. Streams are on files with one replica and the server's defaults
-// for syncing, as a log of flush async is.
-//
-// Concurrency. A Server is safe for concurrent use.
-//
-// Failure. What can't be started or created is an error; the servers write no
-// log.
-//
-// To test against it, open a hub and a leaf in two temporary folders.
+// Streams use file storage, one replica and the server's default sync policy, like a log with flush async. A Server is
+// safe for concurrent use and writes no log. To use it, open a hub and a leaf in two temporary directories.
 package native

@@ -2,6 +2,5 @@ package native
 
 import "errors"
 
-// ErrStart goes to who opens a Server that does not come up: the folder or the
-// machine is at fault, the text says what the server reported.
+// ErrStart is wrapped by the error of a Server that fails to start.
 var ErrStart = errors.New("the server did not start")

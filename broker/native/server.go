@@ -19,7 +19,7 @@ const (
 	hubDomain  = "hub"
 	leafDomain = "leaf"
 	loopback   = "127.0.0.1"
-	// startPatience bounds how long a server may take to start.
+	// startTimeout limits a server's startup.
 	startPatience = 30 * time.Second
 )
 
@@ -32,8 +32,7 @@ type Server struct {
 	closing sync.Once
 }
 
-// OpenHub starts the server that holds the origin, with its store in data, and
-// returns once it takes connections.
+// OpenHub starts the server for the origin, with its store in data, and waits until it accepts connections.
 func OpenHub(data string) (*Server, error) {
 	opts := options(data, hubDomain)
 	opts.LeafNode.Host, opts.LeafNode.Port = loopback, server.RANDOM_PORT
@@ -41,8 +40,8 @@ func OpenHub(data string) (*Server, error) {
 	return open(opts)
 }
 
-// OpenLeaf starts a server with a leafnode connection to each of hubs, host:port, and
-// returns once it takes connections.
+// OpenLeaf starts a server with a leaf node connection to each host:port in hubs, and waits until it accepts
+// connections.
 func OpenLeaf(data string, hubs ...string) (*Server, error) {
 	opts := options(data, leafDomain)
 	for _, hub := range hubs {
@@ -87,15 +86,15 @@ func (s *Server) connect() (err error) {
 	return err
 }
 
-// URL is where clients connect.
+// URL returns the client URL.
 func (s *Server) URL() string { return s.server.ClientURL() }
 
-// LeafAddr is where a hub takes leafnode connections, as host:port.
+// LeafAddr returns the host:port at which a hub accepts leaf nodes.
 func (s *Server) LeafAddr() string {
 	return net.JoinHostPort(loopback, strconv.Itoa(s.opts.LeafNode.Port))
 }
 
-// CreateOrigin makes a stream on files that captures subjects.
+// CreateOrigin creates a file-backed stream that captures subjects.
 func (s *Server) CreateOrigin(ctx context.Context, name string, subjects ...string) error {
 	_, err := s.js.CreateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: subjects, Storage: jetstream.FileStorage})
 	if err != nil {
@@ -104,8 +103,7 @@ func (s *Server) CreateOrigin(ctx context.Context, name string, subjects ...stri
 	return nil
 }
 
-// AwaitHub returns when a leaf reaches the JetStream of its hub, so that a mirror
-// would begin at once; or with ctx's error.
+// AwaitHub waits until a leaf can reach its hub's JetStream, so that a mirror would start immediately.
 func (s *Server) AwaitHub(ctx context.Context) error {
 	for {
 		_, err := s.conn.RequestWithContext(ctx, "$JS."+hubDomain+".API.INFO", nil)
@@ -122,7 +120,7 @@ func (s *Server) AwaitHub(ctx context.Context) error {
 	}
 }
 
-// CreateMirror makes a mirror on files of the hub's stream name.
+// CreateMirror creates a file-backed mirror of the hub's stream name.
 func (s *Server) CreateMirror(ctx context.Context, name string) error {
 	_, err := s.js.CreateStream(ctx, jetstream.StreamConfig{
 		Name: name, Storage: jetstream.FileStorage,
@@ -134,8 +132,7 @@ func (s *Server) CreateMirror(ctx context.Context, name string) error {
 	return nil
 }
 
-// Close stops the server and waits until its files are closed. Calling it again
-// does nothing.
+// Close stops the server and waits until its files are closed. It is idempotent.
 func (s *Server) Close() error {
 	s.closing.Do(func() {
 		if s.conn != nil {

@@ -1,21 +1,20 @@
-// Package own lets clients have streams, KV buckets and object stores of their own beside geomq's logs.
+// Package own lets clients create their own streams, KV buckets and object stores alongside geomq's logs.
 //
-//	streams := own.New(api)
-//	err := streams.Take(topics) // whenever a log has some
-//	err = streams.Serve()
+//	streams := own.New(api, infos, "", virtual)
+//	streams.Reserve(topics) // for each log
+//	err := streams.Serve()
 //
 // # Rules
 //
-// Requests of account APP that change a stream end at access.JudgedAPI in the system account. There the
-// agent judges them: what concerns a client's own stream goes on to JetStream as that client's request, and
-// everything else is refused at once, by an error that says what to do instead. Only a client itself counts
-// as who asks: JetStream publishes what it stores, and its answers, to whatever subject a request names.
+// Requests from account APP that change a stream are redirected to access.InterceptAPI in the system account, where the
+// agent checks them. A request for a client's own stream is forwarded to JetStream on the client's behalf. Any other is
+// rejected with an error that names the alternative. Only requests from client connections are accepted, because
+// JetStream publishes stored messages and responses to any reply subject.
 //
-// No stream of a client takes or publishes what may lie in a log, or is geomq's own. An own stream lives in
-// one region, with the guarantees that JetStream gives.
+// A client's stream may neither capture nor republish to a log's topics or geomq's own subjects. It exists in one
+// region and has JetStream's guarantees.
 //
 // # Concurrency
 //
-// All methods may be called from any goroutine. Take returns when no stream is being made any more that
-// was judged before it.
+// All methods are safe for concurrent use. Reserve waits for the stream creations that were checked before it.
 package own

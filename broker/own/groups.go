@@ -25,7 +25,7 @@ func (s *Streams) ServeGroups(prefix string, isGroup func(stream, name string) b
 		stream, names, _ := strings.Cut(names, ".")
 		name, _, _ := strings.Cut(names, ".")
 		if asker.Account != datafolder.AppAccount || asker.User == access.Agent || !isGroup(stream, name) {
-			s.ask(m, endpoint)
+			s.forward(m, endpoint)
 			return
 		}
 		s.bind(m, stream, name)

@@ -14,12 +14,12 @@ import (
 // reserved are subjects of geomq and of NATS itself.
 var reserved = []string{"geomq.>", "GEOMQ.>", "$JS.>", "$SYS.>", "_INBOX.>", "_R_.>"}
 
-// Refuse says why geomq itself doesn't do something.
+// Refuse returns the API error for a request that geomq rejects.
 func Refuse(format string, args ...any) *server.ApiError {
 	return &server.ApiError{Code: 403, ErrCode: jsapi.CodeRefused, Description: fmt.Sprintf(format, args...)}
 }
 
-// Refusal is an answer of JetStream's API that has an error.
+// Refusal wraps an error in a JetStream API response.
 func Refusal(why *server.ApiError) server.ApiResponse {
 	return server.ApiResponse{Type: "io.nats.jetstream.api.v1.system_response", Error: why}
 }
@@ -27,22 +27,22 @@ func Refusal(why *server.ApiError) server.ApiResponse {
 // FromClient reports whether a request comes from a connection, and not from JetStream itself.
 func FromClient(info server.ClientInfo) bool { return info.Kind == "Client" || info.Kind == "Leafnode" }
 
-// Belongs tells whether a stream of that name is geomq's.
+// IsInternal reports whether a stream name is reserved for geomq.
 func Belongs(stream string) bool {
 	return strings.Contains(stream, "@") || strings.HasPrefix(strings.ToUpper(stream), "GEOMQ")
 }
 
-// request is what a client wants of JetStream's API.
+// request is a parsed JetStream API request.
 type request struct {
 	endpoint string
-	verb     string // as the endpoint begins
+	verb     string // the endpoint without the names
 	stream   string
 }
 
-// verbs are what clients may ask for of their own streams, with how many names follow.
+// verbs lists the operations that clients may perform on their own streams, and how many names follow each.
 var verbs = map[string]int{"STREAM.CREATE": 1, "STREAM.UPDATE": 1, "STREAM.DELETE": 1, "STREAM.PURGE": 1, "STREAM.MSG.DELETE": 1, "CONSUMER.PAUSE": 2}
 
-// parse is false for what clients may not ask for at all.
+// parse returns false for endpoints that clients may not use.
 func parse(endpoint string) (request, bool) {
 	for verb, names := range verbs {
 		rest, found := strings.CutPrefix(endpoint, verb+".")
@@ -53,10 +53,10 @@ func parse(endpoint string) (request, bool) {
 	return request{}, false
 }
 
-// makes tells whether a stream is made or changed.
+// configures reports whether the request creates or updates a stream.
 func (r request) makes() bool { return r.verb == "STREAM.CREATE" || r.verb == "STREAM.UPDATE" }
 
-// instead is what to do in place of what a client wants to do to a log.
+// alternative returns advice for a client that sends this request for a log.
 func (r request) instead() string {
 	switch log, _, _ := strings.Cut(r.stream, "@"); r.verb {
 	case "STREAM.PURGE":
@@ -66,16 +66,16 @@ func (r request) instead() string {
 	case "STREAM.MSG.DELETE":
 		return "use geomq log delete " + r.stream
 	case "CONSUMER.PAUSE":
-		return "geomq pauses its consumers itself, so stop what reads by this one"
+		return "geomq pauses its consumers itself; stop the application that uses this one instead"
 	}
 	return "use the node's configuration: geomq config reference"
 }
 
-// judge says why a request is refused, or nothing. Taken are the topics of logs, apart says that logs are in
-// another account.
+// validate returns the reason for rejecting a request, or nil. taken lists the topics of logs, and inTeam is set if the
+// client is in a team's account.
 func judge(r request, body []byte, taken []string, apart bool) *server.ApiError {
 	if Belongs(r.stream) {
-		return Refuse("%s is geomq's and every region's: %s", r.stream, r.instead())
+		return Refuse("%s is managed by geomq and shared by all regions: %s", r.stream, r.instead())
 	}
 	if !r.makes() {
 		return nil
@@ -87,36 +87,36 @@ func judge(r request, body []byte, taken []string, apart bool) *server.ApiError 
 	sources := cfg.Sources
 	if cfg.Mirror != nil {
 		if Belongs(cfg.Mirror.Name) && !apart {
-			return Refuse("a mirror of %s would answer in its place: name it as a source, which works", cfg.Mirror.Name)
+			return Refuse("a mirror of %s would answer direct gets in its place: use it as a source instead", cfg.Mirror.Name)
 		}
 		sources = append(sources, cfg.Mirror)
 	}
 	for _, s := range sources {
 		if apart && s != nil && Belongs(s.Name) {
-			return Refuse("%s can't take from %s, which is outside of your team: read that by a consumer", r.stream, s.Name)
+			return Refuse("%s cannot source from %s, which is outside your team: read it with a consumer", r.stream, s.Name)
 		}
 		if s != nil && (s.External != nil || s.Consumer != nil) {
-			return Refuse("%s can't take from %s by another account, domain or consumer: name a stream of this region alone", r.stream, s.Name)
+			return Refuse("%s cannot source from %s through another account, domain or consumer: name a stream of this region directly", r.stream, s.Name)
 		}
 	}
 	subjects := cfg.Subjects
 	if len(subjects) == 0 && len(sources) == 0 {
-		subjects = []string{r.stream} // JetStream has it so
+		subjects = []string{r.stream} // JetStream's default
 	}
 	for _, subject := range subjects {
 		if topic := touched(subject, taken); topic != "" {
-			return &server.ApiError{Code: 400, ErrCode: jsapi.CodeSubjectOverlap, Description: fmt.Sprintf("subjects overlap with an existing stream: %s takes %s, which geomq keeps in a log or for itself (%s)", r.stream, subject, topic)}
+			return &server.ApiError{Code: 400, ErrCode: jsapi.CodeSubjectOverlap, Description: fmt.Sprintf("subjects overlap with an existing stream: %s captures %s, which geomq reserves for a log or for itself (%s)", r.stream, subject, topic)}
 		}
 	}
 	if cfg.RePublish != nil {
 		if to := cmp.Or(cfg.RePublish.Destination, ">"); touched(to, taken) != "" {
-			return Refuse("%s would publish again to %s, which geomq keeps in a log or for itself (%s)", r.stream, to, touched(to, taken))
+			return Refuse("%s would republish to %s, which geomq reserves for a log or for itself (%s)", r.stream, to, touched(to, taken))
 		}
 	}
 	return nil
 }
 
-// touched is what a client's subject has in common with geomq's, or nothing.
+// overlapping returns a reserved subject that overlaps subject, or "".
 func touched(subject string, taken []string) string {
 	for _, all := range [][]string{taken, reserved} {
 		for _, topic := range all {

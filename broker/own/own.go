@@ -19,48 +19,47 @@ import (
 	"geomq/geo"
 )
 
-// Streams answers clients that make and change streams of their own.
+// Streams serves the requests with which clients manage their own streams.
 type Streams struct {
 	api     *jsapi.Client
 	infos   func(endpoint string, answer []byte) []byte
 	virtual *virtual.Server
-	// making is held for reading while a request is judged and carried out, and for writing
-	// while topics are taken.
+	// mu is held for reading while a request is checked and executed, and for writing while topics are reserved.
 	making sync.RWMutex
 	taken  []string
-	shut   string // why no stream may be made or changed; empty: they may
+	shut   string // why streams may not be created or updated, or empty
 }
 
-// Stream is one of a client's.
+// Stream is a stream that a client has created.
 type Stream struct {
-	Team     string // whose account it is in; empty: that of the logs
+	Team     string // empty for the logs' account
 	Name     string
 	Subjects []geo.Topic
 	Sources  []string // names of streams
 	Bytes    uint64
 }
 
-// New is for the streams of the broker that api asks. Infos makes of an answer about streams what clients
-// may know, shut is why they may have none of their own, or nothing.
+// New returns the Streams of the broker that api queries. infos redacts stream info responses. A non-empty shut is the
+// reason why clients may not create streams.
 func New(api *jsapi.Client, infos func(endpoint string, answer []byte) []byte, shut string, virtual *virtual.Server) *Streams {
 	return &Streams{api: api, infos: infos, shut: shut, virtual: virtual}
 }
 
-// Shut has no stream made or changed from now on, for a reason that is told to clients; empty lets them
-// again. Deleting and purging go on.
+// Shut rejects the creation and update of streams with the given reason, or allows them again if it is empty. Deleting
+// and purging remain possible.
 func (s *Streams) Shut(why string) {
 	s.making.Lock()
 	defer s.making.Unlock()
 	s.shut = why
 }
 
-// String names it among those of all teams.
+// String returns the stream's name, qualified by its team.
 func (s Stream) String() string { return strings.TrimPrefix(s.Team+"/"+s.Name, "/") }
 
-// List has all of them that are in the logs' account, as far as their leaders answer.
+// List returns the clients' streams in the logs' account whose leaders respond.
 func (s *Streams) List(ctx context.Context) ([]Stream, error) { return list(ctx, s.api, "") }
 
-// ListOf has those of a team.
+// ListOf is List for a team's account.
 func (s *Streams) ListOf(ctx context.Context, team, account string) ([]Stream, error) {
 	return list(ctx, s.api.In(account), team)
 }
@@ -86,7 +85,7 @@ func list(ctx context.Context, api *jsapi.Client, team string) (all []Stream, er
 	return all, err
 }
 
-// namesOf are those of clients' streams that take something of a subject; empty: of all.
+// namesOf returns the clients' streams that overlap subject, or all if it is empty.
 func namesOf(ctx context.Context, api *jsapi.Client, subject string) (names []string, err error) {
 	for offset := 0; ; {
 		request := server.JSApiStreamNamesRequest{ApiPagedRequest: server.ApiPagedRequest{Offset: offset}, Subject: subject}
@@ -105,8 +104,7 @@ func namesOf(ctx context.Context, api *jsapi.Client, subject string) (names []st
 	}
 }
 
-// Serve answers until the system connection is closed. Every broker of a cluster does, each request
-// goes to one.
+// Serve handles requests until the system connection is closed. The brokers of a cluster form a queue group.
 func (s *Streams) Serve() error {
 	return s.Listen(access.JudgedAPI, []string{">"}, func(m *nats.Msg, endpoint string, asker server.ClientInfo) {
 		switch {
@@ -119,14 +117,14 @@ func (s *Streams) Serve() error {
 	})
 }
 
-// Listen has requests of clients for these endpoints of JetStream, which come to the system account below a prefix,
-// answered.
+// Listen calls answer for client requests to these JetStream endpoints, which arrive in the system account below
+// prefix.
 func (s *Streams) Listen(prefix string, endpoints []string, answer func(m *nats.Msg, endpoint string, asker server.ClientInfo)) error {
 	for _, endpoint := range endpoints {
 		_, err := s.api.System.QueueSubscribe(prefix+endpoint, "geomq", func(m *nats.Msg) {
 			var asker server.ClientInfo
 			if json.Unmarshal([]byte(m.Header.Get(server.ClientInfoHdr)), &asker) == nil && m.Reply != "" {
-				go answer(m, strings.TrimPrefix(m.Subject, prefix), asker) // making a stream takes a cluster a while
+				go answer(m, strings.TrimPrefix(m.Subject, prefix), asker) // creating a stream is slow in a cluster
 			}
 		})
 		if err != nil {
@@ -136,7 +134,7 @@ func (s *Streams) Listen(prefix string, endpoints []string, answer func(m *nats.
 	return s.api.System.Flush()
 }
 
-// Take keeps topics of logs from clients' streams.
+// Reserve prevents clients' streams from capturing topics.
 func (s *Streams) Take(topics []geo.Topic) {
 	s.making.Lock()
 	defer s.making.Unlock()
@@ -154,14 +152,14 @@ func (s *Streams) InLog(subject string) bool {
 	return slices.ContainsFunc(s.taken, func(topic string) bool { return geo.Topic(topic).Matches(subject) })
 }
 
-// Release lets clients' streams have topics again, as when the bucket is gone whose they were.
+// Release undoes Reserve, for example when a bucket is deleted.
 func (s *Streams) Release(topics []geo.Topic) {
 	s.making.Lock()
 	defer s.making.Unlock()
 	s.taken = slices.DeleteFunc(s.taken, func(t string) bool { return slices.Contains(topics, geo.Topic(t)) })
 }
 
-// Touching are the streams of clients that take something of these topics.
+// Overlapping returns the clients' streams that capture any of the topics.
 func (s *Streams) Touching(ctx context.Context, topics []geo.Topic) (names []string, err error) {
 	for _, topic := range topics {
 		some, err := namesOf(ctx, s.api, string(topic))
@@ -174,30 +172,30 @@ func (s *Streams) Touching(ctx context.Context, topics []geo.Topic) (names []str
 	return slices.Compact(names), nil
 }
 
-// Answer judges what somebody asks of JetStream, and has it carried out in the asker's account.
+// Answer checks a JetStream request and executes it in the caller's account.
 func (s *Streams) Answer(m *nats.Msg, endpoint string, asker server.ClientInfo) {
 	if !jsapi.IsJudged(endpoint) {
-		s.ask(m, endpoint)
+		s.forward(m, endpoint)
 		return
 	}
 	if !FromClient(asker) {
-		return // JetStream itself carries it, for somebody who named this as a reply subject
+		return // published by JetStream, because a client used this endpoint as a reply subject
 	}
 	if access.Tells(endpoint) {
-		s.ask(m, endpoint)
+		s.forward(m, endpoint)
 		return
 	}
 	if asker.User == access.Agent {
-		return // an answer of ours, to a client that named this as a reply subject: we ask elsewhere
+		return // geomq's own response to a client that used this endpoint as a reply subject
 	}
 	r, known := parse(endpoint)
 	if !known {
-		s.refuse(m, Refuse("clients can't ask a geomq node for that; see geomq --help"))
+		s.refuse(m, Refuse("geomq does not allow clients to make this request; see geomq --help"))
 		return
 	}
 	s.making.RLock()
 	defer s.making.RUnlock()
-	if bucket, shared := everywhere(r.stream, s.taken); shared && asker.Account == datafolder.AppAccount { // a team's lie in its own
+	if bucket, shared := everywhere(r.stream, s.taken); shared && asker.Account == datafolder.AppAccount { // a team's buckets are in its own account
 		s.join(m, r, bucket)
 		return
 	}
@@ -209,11 +207,11 @@ func (s *Streams) Answer(m *nats.Msg, endpoint string, asker server.ClientInfo) 
 		s.refuse(m, no)
 		return
 	}
-	s.ask(m, endpoint)
+	s.forward(m, endpoint)
 }
 
-// ask has JetStream answer as if nobody stood between.
-func (s *Streams) ask(m *nats.Msg, endpoint string) {
+// forward passes a request to JetStream and relays the response.
+func (s *Streams) forward(m *nats.Msg, endpoint string) {
 	answer, err := s.Ask(m.Header, endpoint, m.Data)
 	if err != nil {
 		s.refuse(m, Unavailable)
@@ -222,10 +220,10 @@ func (s *Streams) ask(m *nats.Msg, endpoint string) {
 	_ = m.Respond(answer) // the client may be gone
 }
 
-// Unavailable is said where JetStream says nothing.
+// Unavailable is the error for a request that JetStream did not answer.
 var Unavailable = &server.ApiError{Code: 503, ErrCode: 10008, Description: "JetStream system temporarily unavailable"}
 
-// Ask asks JetStream for whom the header names.
+// Request sends a JetStream request on behalf of the client identified in header.
 func (s *Streams) Ask(header nats.Header, endpoint string, body []byte) ([]byte, error) {
 	if refusal, err := s.checkDetails(header, endpoint, body); refusal != nil || err != nil {
 		return refusal, err
@@ -270,6 +268,6 @@ func (s *Streams) checkDetails(header nats.Header, endpoint string, body []byte)
 }
 
 func (s *Streams) refuse(m *nats.Msg, why *server.ApiError) {
-	answer, _ := json.Marshal(Refusal(why)) // numbers and text: can't fail
+	answer, _ := json.Marshal(Refusal(why)) // cannot fail: only numbers and strings
 	_ = m.Respond(answer)
 }

@@ -39,7 +39,7 @@ func (s *Streams) AnswerVirtual(m *nats.Msg, endpoint string, c virtual.Caller) 
 // virtualSource returns the name of a virtual stream that a stream's configuration takes messages from, or "".
 func (s *Streams) virtualSource(config []byte, c virtual.Caller) string {
 	var cfg server.StreamConfig
-	_ = json.Unmarshal(config, &cfg) // judge reports invalid JSON
+	_ = json.Unmarshal(config, &cfg) // validate reports invalid JSON
 	for _, source := range append(cfg.Sources, cfg.Mirror) {
 		if source != nil && source.External == nil && s.virtual.Has(c, source.Name) {
 			return source.Name

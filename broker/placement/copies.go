@@ -7,23 +7,21 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// Copy is what one broker of a cluster holds of a stream.
+// Copy is one broker's copy of a stream.
 type Copy struct {
 	Broker string
 	Leads  bool
-	// InSync tells whether it has everything that the leader has, as far as the
-	// leader has heard in the last moments.
+	// InSync is set if the copy has recently been reported as current.
 	InSync bool
-	// Behind is how many writes it has yet to confirm to the leader.
+	// Behind is the number of writes that it has not yet confirmed to the leader.
 	Behind uint64
-	// Offline says that the leader's broker has no connection to it.
+	// Offline is set if the leader cannot reach it.
 	Offline bool
-	// Silent is for how long an Offline one has said nothing.
+	// Silent is how long an Offline copy has been unreachable.
 	Silent time.Duration
 }
 
-// Copies are those of a stream as that broker is told, the leader's first; one that stands alone
-// has one.
+// Copies returns a stream's copies, the leader's first. A standalone broker has one.
 func Copies(info *server.StreamInfo, broker string) []Copy {
 	leader := Leader(info, broker)
 	var all []Copy
@@ -41,12 +39,11 @@ func Copies(info *server.StreamInfo, broker string) []Copy {
 	return all
 }
 
-// copyOf is a follower's copy, by the word of who has led for ledFor. For up to a minute and a
-// half the server takes a broker that was killed for one that is well or behind, and one that is
-// back for stopped; its leader knows when it answered last.
+// copyOf converts the report of a leader that has led for ledFor. It relies on the time of the follower's last
+// response, because the server's own status can be wrong for up to 90 s after a broker is killed or returns.
 func copyOf(peer *server.PeerInfo, ledFor time.Duration) Copy {
 	c := Copy{Broker: peer.Name, InSync: peer.Current, Behind: peer.Lag, Silent: peer.Active}
-	if peer.Active == 0 { // it has never answered this leader
+	if peer.Active == 0 { // it has never responded to this leader
 		c.Silent = ledFor
 	}
 	if c.Silent < Silence {
@@ -57,12 +54,12 @@ func copyOf(peer *server.PeerInfo, ledFor time.Duration) Copy {
 	return c
 }
 
-// Silence is the silence after which a follower, which answers two to four times a second,
-// is out of reach.
+// FollowerTimeout is the time without a response after which a follower is unreachable. Followers respond two to four
+// times a second.
 const Silence = 1500 * time.Millisecond
 
-// LedFor is how long a stream has been led by the broker that leads it now, by that broker's
-// clock; for a single copy, without end.
+// LedFor returns how long the current leader has led a stream, by that broker's clock. For a single copy it is
+// unbounded.
 func LedFor(info *server.StreamInfo) time.Duration {
 	if info.Cluster == nil || info.Cluster.LeaderSince == nil {
 		return math.MaxInt64
@@ -70,7 +67,7 @@ func LedFor(info *server.StreamInfo) time.Duration {
 	return info.TimeStamp.Sub(*info.Cluster.LeaderSince)
 }
 
-// Leader is the server that leads a stream; a single copy is led by its host.
+// Leader returns the server that leads a stream, which is broker if it is standalone.
 func Leader(info *server.StreamInfo, broker string) string {
 	if info.Cluster != nil {
 		return info.Cluster.Leader

@@ -7,8 +7,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// TestWhichCopyIsOutOfReach: one that was killed is, long before the server says so; one
-// that catches up isn't, nor one that is back and that the server still takes for stopped.
+// A killed follower is offline long before the server says so. One that is catching up is not, nor is one that has
+// returned but that the server still reports as offline.
 func TestWhichCopyIsOutOfReach(t *testing.T) {
 	for name, c := range map[string]struct {
 		peer    server.PeerInfo

@@ -1,10 +1,10 @@
-// Package placement says which brokers of a cluster keep a CommitLog, and changes that.
+// Package placement reports and changes which brokers of a cluster store a CommitLog.
 //
 //	l := placement.Of(cfg)
-//	err := l.Move(ctx, "us-east-2")                    // the sole copy
-//	err = l.MoveCopy(ctx, "us-east-1", "us-east-2")    // one of several
+//	err := l.Move(ctx, "us-east-2")                 // the only copy
+//	err = l.MoveCopy(ctx, "us-east-1", "us-east-2") // one of several
 //	err = l.KeepCopies(ctx, 3)
 //
-// Producers and readers go on meanwhile, and a log's seals go where it goes. Each call returns when the copies are
-// whole, and finishes what was broken off before.
+// Producers and readers continue during a change, and a log's seals move with it. Each call waits until the copies are
+// complete, and resumes an interrupted change.
 package placement

@@ -11,8 +11,8 @@ import (
 	"geomq/broker/seals"
 )
 
-// In a cluster, a log of which there is one copy has a home: the broker that keeps
-// it. Each broker has a tag of its own by which JetStream places streams.
+// Tag is the prefix of each broker's unique placement tag. In a cluster, a single-copy log is pinned by this tag to one
+// broker, its home.
 
 const Tag = "home:"
 
@@ -23,7 +23,7 @@ func At(name string) *server.Placement {
 	return &server.Placement{Tags: []string{Tag + name}}
 }
 
-// HomeOf is the broker named by a placement, if any.
+// HomeOf returns the broker that a placement names, or "".
 func HomeOf(p *server.Placement) string {
 	if p == nil {
 		return ""
@@ -36,13 +36,12 @@ func HomeOf(p *server.Placement) string {
 	return ""
 }
 
-// Home names the broker that is to keep the log's sole copy; empty where there are
-// several copies, or where the server chose.
+// Home returns the broker to which the log's only copy is pinned. It is empty for a replicated log, or if the server
+// chose the broker.
 func (l *Log) Home() string { return HomeOf(l.cfg.Placement) }
 
-// Move has another broker of the cluster keep a log of which there is one copy, and
-// returns when it does. Producers and readers go on meanwhile. Moving it where it is
-// does nothing, and finishes a move that was broken off.
+// Move moves a single-copy log to another broker and waits until it is there. Producers and readers continue meanwhile.
+// It is idempotent and resumes an interrupted move.
 func (l *Log) Move(ctx context.Context, to string) error {
 	err := jsapi.Retry(ctx, func() error { return l.changeHome(ctx, to) })
 	if err == nil {
@@ -64,7 +63,7 @@ func (l *Log) changeHome(ctx context.Context, to string) error {
 	return l.cfg.Change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
 		next := info.Config
 		if next.Replicas > 1 {
-			return next, fmt.Errorf("%w: %d brokers keep it", ErrCopies, next.Replicas)
+			return next, fmt.Errorf("%w: it is stored on %d brokers", ErrCopies, next.Replicas)
 		}
 		next.Placement = At(to)
 		return next, nil
@@ -81,7 +80,7 @@ func (l *Log) moveSeals(ctx context.Context, to string) error {
 	return l.cfg.API.UpdateStream(ctx, next)
 }
 
-// awaitMove returns when a stream is led where it is to be, and kept there alone.
+// awaitMove waits until to is the leader and has the only copy of the stream.
 func (l *Log) awaitMove(ctx context.Context, stream, to string) error {
 	return jsapi.Retry(ctx, func() error {
 		info, err := l.cfg.API.StreamInfo(ctx, stream)

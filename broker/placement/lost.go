@@ -10,8 +10,8 @@ import (
 	"geomq/broker/jsapi"
 )
 
-// dropLost removes the log's consumers for which nobody answers: those that one broker alone kept, which is away, such as
-// a reader's own. The cluster waits for them before it gives up a copy, and the log would stay closed as long.
+// dropLost deletes the log's unresponsive consumers, such as a reader's single-copy consumer on a broker that is down.
+// The cluster waits for them before it removes a copy, and the log would stay closed meanwhile.
 func (l *Log) dropLost(ctx context.Context) error {
 	var list server.JSApiConsumerListResponse
 	if err := l.cfg.API.Read(ctx, "CONSUMER.LIST."+l.cfg.ID.Stream(), server.JSApiConsumersRequest{}, &list); err != nil {
@@ -19,8 +19,8 @@ func (l *Log) dropLost(ctx context.Context) error {
 	}
 	for _, name := range list.Missing {
 		err := l.cfg.API.Call(ctx, "CONSUMER.DELETE."+l.cfg.ID.Stream()+"."+name, nil, nil)
-		if err != nil && !errors.Is(err, context.DeadlineExceeded) && !jsapi.HasCode(err, jsapi.CodeConsumerNotFound) { // its leader would answer
-			return fmt.Errorf("remove the consumer %s of %s, whose broker is away: %w", name, l.cfg.ID, err)
+		if err != nil && !errors.Is(err, context.DeadlineExceeded) && !jsapi.HasCode(err, jsapi.CodeConsumerNotFound) { // the response would come from its leader
+			return fmt.Errorf("remove the consumer %s of %s, whose broker is unreachable: %w", name, l.cfg.ID, err)
 		}
 	}
 	return nil

@@ -12,9 +12,8 @@ import (
 	"geomq/broker/seals"
 )
 
-// MoveCopy has one broker of the cluster keep a log's copy in another one's place, and
-// returns when it has everything. Producers and readers go on meanwhile, and there is never
-// a copy less than before. After an error or a crash, call it again.
+// MoveCopy moves one copy of a log between brokers and waits until it is complete. Producers and readers continue
+// meanwhile, and the number of copies never drops. Repeat it after an error or a crash.
 func (l *Log) MoveCopy(ctx context.Context, from, to string) error {
 	for _, stream := range []string{l.cfg.ID.Stream(), seals.Stream(l.cfg.ID)} {
 		if err := l.moveCopy(ctx, stream, from, to); err != nil {
@@ -24,7 +23,7 @@ func (l *Log) MoveCopy(ctx context.Context, from, to string) error {
 	return nil
 }
 
-// moveCopy asks once, and again where the cluster has forgotten it.
+// moveCopy requests the move, and repeats the request if the cluster loses it.
 func (l *Log) moveCopy(ctx context.Context, stream, from, to string) error {
 	return jsapi.Retry(ctx, func() error {
 		info, err := l.cfg.API.StreamInfo(ctx, stream)
@@ -38,7 +37,7 @@ func (l *Log) moveCopy(ctx context.Context, stream, from, to string) error {
 		case whole && !keeps(from):
 			return nil
 		case whole:
-			// The new broker is named by its own tag, which counts for this move only.
+			// The tag selects the target broker for this move only.
 			request := server.JSApiMetaServerStreamMoveRequest{Server: from, Tags: At(to).Tags}
 			err = l.cfg.API.Call(ctx, "ACCOUNT.STREAM.MOVE."+datafolder.AppAccount+"."+stream, request, nil)
 		}

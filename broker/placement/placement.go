@@ -12,29 +12,29 @@ import (
 	"geomq/geo/sleep"
 )
 
-// ErrCopies goes to who moves the sole copy of a log of which there are several.
-var ErrCopies = errors.New("not possible for a log of several copies")
+// ErrCopies is returned by Move for a replicated log.
+var ErrCopies = errors.New("not possible for a log with several copies")
 
-// Config says which log is looked after.
+// Config identifies the log and its dependencies.
 type Config struct {
 	ID geo.CommitLog
-	// Broker is the name of the one that is asked, by API.
+	// Broker is the name of the broker that API queries.
 	Broker string
 	API    *jsapi.Client
-	// Neighbours are the brokers that this one is connected to, itself included.
+	// Neighbours returns the connected brokers, including this one.
 	Neighbours func() ([]string, error)
-	// Replicas is how many copies there are to be.
+	// Replicas returns the desired number of copies.
 	Replicas  func() int
 	Placement *server.Placement
 	Change    func(context.Context, func(*server.StreamInfo) (server.StreamConfig, error)) error
-	// OpenSeals has so many brokers keep the log's seals.
+	// OpenSeals sets the number of copies of the log's seals.
 	OpenSeals func(ctx context.Context, copies int) error
 }
 
-// Log is a CommitLog whose copies are placed.
+// Log manages the placement of a CommitLog's copies.
 type Log struct{ cfg Config }
 
-// Of is the log of a Config.
+// Of returns the Log for cfg.
 func Of(cfg Config) Log { return Log{cfg} }
 
 func pause(ctx context.Context, d time.Duration) error {

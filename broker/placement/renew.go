@@ -13,31 +13,29 @@ import (
 )
 
 const (
-	// copiesPause parts two looks at how far the copies of a stream are.
+	// pollInterval is the time between checks of a stream's copies.
 	copiesPause = 100 * time.Millisecond
-	// sealsPatience is for how long a log's own copies wait for those of its seals.
+	// sealsTimeout limits the wait for the copies of a log's seals.
 	sealsPatience = 30 * time.Second
-	// removalPause is given to brokers to remove the files of a copy, which goes on
-	// after the cluster has forgotten it.
+	// removalDelay gives brokers time to remove a copy's files, which continues after the cluster has dropped it.
 	removalPause = time.Second
-	// awayPatience is how long a change of copies may take before it goes on without brokers that are away.
+	// offlineTimeout is how long a change of copies waits for unreachable brokers.
 	awayPatience = 5 * time.Second
 )
 
-// RenewCopies makes all other copies of a fenced log inside the cluster anew from
-// the leader's, and returns when a majority has one. After a power cut of several
-// machines a broker's stream may hold entries that the cluster's Raft log has lost;
-// JetStream then takes later ones at the same offsets for those, and the copies
-// differ for good. A log that is kept once is left alone. A crash on the way leaves
-// a single copy, until OpenOrigin or KeepCopies asks for more; and so do brokers that
-// are away, if JetStream can't place copies without them.
+// RenewCopies rebuilds all other copies of a fenced log from the leader's, and waits until a majority is complete.
+// After a power failure on several machines, a broker's stream may hold entries that the Raft log has lost. JetStream
+// would mistake them for later entries at the same offsets, and the copies would diverge permanently.
+//
+// It does nothing for a single-copy log. A crash leaves one copy until OpenOrigin or KeepCopies requests more. So do
+// unreachable brokers, if JetStream cannot place the copies without them.
 func (l *Log) RenewCopies(ctx context.Context) error {
 	if l.cfg.Replicas() <= 1 {
 		return nil
 	}
-	for alone := false; !alone; { // unless a broker that opens the log has asked for all copies meanwhile
+	for alone := false; !alone; { // repeat if a broker that opens the log has requested all copies meanwhile
 		if err := l.setCopies(ctx, 1, 1); err != nil {
-			return fmt.Errorf("give up the other copies of %s: %w", l.cfg.ID, err)
+			return fmt.Errorf("remove the other copies of %s: %w", l.cfg.ID, err)
 		}
 		if err := pause(ctx, removalPause); err != nil {
 			return err
@@ -51,13 +49,12 @@ func (l *Log) RenewCopies(ctx context.Context) error {
 	return nil
 }
 
-// KeepCopies has so many of the cluster's brokers keep the log and its seals from now on. Who
-// is new among them copies what the others have, while the log is read and written. The seals
-// come first, and are whole before the log follows: its copies tell whether all is done. While
-// too few brokers are connected it fails at once.
+// KeepCopies sets the number of copies of the log and its seals. New copies catch up while the log stays in use. The
+// seals are completed first, so the state of the log's copies shows when the change is done. It fails immediately if
+// too few brokers are connected.
 func (l *Log) KeepCopies(ctx context.Context, copies int) error {
 	if err := l.connected(copies); err != nil {
-		return fmt.Errorf("have %d brokers keep %s: %w", copies, l.cfg.ID, err)
+		return fmt.Errorf("keep %d copies of %s: %w", copies, l.cfg.ID, err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, sealsPatience)
 	defer cancel()
@@ -79,13 +76,13 @@ func (l *Log) KeepCopies(ctx context.Context, copies int) error {
 		})
 	}
 	if err != nil {
-		return fmt.Errorf("have %d brokers keep %s: %w", copies, l.cfg.ID, err)
+		return fmt.Errorf("keep %d copies of %s: %w", copies, l.cfg.ID, err)
 	}
 	return nil
 }
 
-// setCopies returns when so many copies are asked for, and enough of them are whole. Brokers
-// that open the log meanwhile ask for as many as are configured; it then asks again.
+// setCopies requests a number of copies and waits until enough are complete. It repeats the request if a broker that
+// opens the log resets the number.
 func (l *Log) setCopies(ctx context.Context, copies, enough int) error {
 	late := time.Now().Add(awayPatience)
 	for whole, away := 0, false; ; {
@@ -99,14 +96,14 @@ func (l *Log) setCopies(ctx context.Context, copies, enough int) error {
 		if err == nil && whole >= enough {
 			return nil
 		}
-		if jsapi.HasCode(err, jsapi.CodeNoPeers) && l.connected(copies) != nil { // they get theirs when they are back
+		if jsapi.HasCode(err, jsapi.CodeNoPeers) && l.connected(copies) != nil { // the missing brokers get their copies when they return
 			return err
 		}
 		if time.Now().After(late) {
 			if jsapi.HasCode(err, jsapi.CodeNoPeers) {
 				return err
 			}
-			if away { // who is only slow keeps its consumers
+			if away { // a broker that is only slow keeps its consumers
 				if err := l.dropLost(ctx); err != nil && !jsapi.Temporary(err) {
 					return err
 				}
@@ -122,17 +119,16 @@ func (l *Log) setCopies(ctx context.Context, copies, enough int) error {
 	}
 }
 
-// connected says that too few brokers are for so many copies.
+// connected returns an error if fewer than copies brokers are connected.
 func (l *Log) connected(copies int) error {
 	near, err := l.cfg.Neighbours()
 	if err == nil && len(near) < copies {
-		err = fmt.Errorf("%d are connected", len(near))
+		err = fmt.Errorf("only %d brokers are connected", len(near))
 	}
 	return err
 }
 
-// Settled counts the copies that are whole, the leader's included; none while
-// the cluster is still changing whose they are.
+// Settled counts the complete copies, including the leader's. It returns 0 during a membership change.
 func Settled(info *server.StreamInfo, want int) int {
 	if info.Config.Replicas != want || info.Cluster == nil || info.Cluster.Desired != nil || len(info.Cluster.Replicas) != want-1 {
 		return 0

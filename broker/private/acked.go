@@ -13,31 +13,30 @@ import (
 	"geomq/geo"
 )
 
-// JetStream's API tells how many entries a consumer has open, but not which. They
-// are in the file in which the server keeps the consumer's state, written at most
-// ten times a second and replaced as a whole.
+// The JetStream API reports how many entries a consumer has unacknowledged, but not which. They are in the consumer's
+// state file, which the server replaces atomically at most ten times a second.
 
-// ErrAcked goes to readers of a consumer's state that this version can't read, as of
-// another nats-server. Positions stay in their region then.
-var ErrAcked = errors.New("unreadable state of a consumer")
+// ErrAcked is returned for a consumer state in an unknown format, as from another nats-server version. Group positions
+// are then not replicated.
+var ErrAcked = errors.New("unreadable consumer state")
 
-// Acked is what a consumer's members have done: everything up to Last but what is
-// Open, or was GivenUp. It is behind by 100 ms at most. Both ascend.
+// Acked is a consumer's acknowledgement state, at most 100 ms old. Every offset up to Last is acknowledged, except
+// those in Open and GivenUp, which are sorted.
 type Acked struct {
 	Last geo.Offset
 	Open []geo.Offset // delivered and not acknowledged
-	// Held is when a member last asked for more time for one of Open, or else when the newest of
-	// them was stored: the server writes that down for a delivery. It is to the second, and zero where
-	// none is open but what members put off beyond the ack wait.
+	// Held is the time of the last in-progress ack for an entry in Open, or else the storage time of the newest one,
+	// which the server records for a delivery. Its resolution is one second. It is zero if all open entries have been
+	// delayed beyond the ack wait.
 	Held time.Time
-	// GivenUp was delivered as often as it may be. It stays here until AckGivenUp, or
-	// until the log no longer has it.
+	// GivenUp lists the entries that have reached the delivery limit. They remain until AckGivenUp, or until the log
+	// removes them.
 	GivenUp []geo.Offset
 	// Deliveries counts deliveries, including repeated ones, since the consumer was created or reset.
 	Deliveries uint64
 }
 
-// Undone is what is Open or GivenUp, ascending.
+// Undone returns the sorted union of Open and GivenUp.
 func (a *Acked) Undone() []geo.Offset {
 	if len(a.GivenUp) == 0 {
 		return a.Open
@@ -47,14 +46,13 @@ func (a *Acked) Undone() []geo.Offset {
 	return undone
 }
 
-// Stamp tells whether a consumer's state may be another one.
+// Stamp is a cheap fingerprint of a consumer's state.
 type Stamp struct {
 	at   time.Time
 	size int64
 }
 
-// AckedStamp changes when ReadAcked does, for the consumer of that name of the stream in folder.
-// It costs next to nothing.
+// AckedStamp returns a value that changes whenever the result of ReadAcked does. dir is the stream's directory.
 func AckedStamp(folder, name string) Stamp {
 	info, err := os.Stat(ackedFile(folder, name))
 	if err != nil {
@@ -63,8 +61,8 @@ func AckedStamp(folder, name string) Stamp {
 	return Stamp{info.ModTime(), info.Size()}
 }
 
-// ReadAcked reads how far a consumer is. One to which nothing has happened yet has done
-// nothing, nor has one whose state a power cut took: the server begins anew with an empty file.
+// ReadAcked reads a consumer's state. It is empty for an unused consumer, and for one whose file a power failure
+// emptied, which the server also treats as new.
 func ReadAcked(folder, name string) (Acked, error) {
 	b, err := os.ReadFile(ackedFile(folder, name))
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(b) == 0 {
@@ -76,8 +74,8 @@ func ReadAcked(folder, name string) (Acked, error) {
 	return parseAcked(b)
 }
 
-// EmptyTorn empties the state of a consumer if it is damaged: the server would not load the
-// consumer, nor let it be made again. No server may run. A state in another server's form stays.
+// ResetCorrupt truncates a consumer's state file if it is corrupt, because the server would neither load the consumer
+// nor let it be recreated. No server may be running. A file of another format version is kept.
 func EmptyTorn(folder, name string) error {
 	b, err := os.ReadFile(ackedFile(folder, name))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -97,19 +95,22 @@ func ackedFile(folder, name string) string { return filepath.Join(folder, "obs",
 const (
 	ackedMagic   = 22
 	ackedVersion = 2
-	// mostOpen is more than any consumer may have open.
+	// maxOpen exceeds the unacknowledged entries of any consumer.
 	mostOpen = 1 << 20
 )
 
-// parseAcked reads, as variable-length numbers behind two bytes: the acknowledged
-// floor as the consumer and the stream count it, what was delivered last likewise, and
-// the number of open entries; where there are any, the time of writing in seconds, and
-// for each its offset above the floor, its delivery above the floor, and how long ago that
-// was. The number of repeated entries follows, and for each its offset above the floor and
-// a count; an entry is taken out there when it is acknowledged.
+// parseAcked decodes a state file. Two header bytes are followed by varints:
+//
+//   - the ack floor and the last delivery, each as consumer and stream sequence
+//   - the number of pending entries and, if there are any, the write time in seconds
+//   - for each pending entry: its offset and delivery relative to the floor, and its age
+//   - the number of redelivered entries
+//   - for each of those: its offset relative to the floor, and a count
+//
+// An entry leaves the redelivered list when it is acknowledged.
 func parseAcked(b []byte) (Acked, error) {
 	if len(b) < 2 || b[0] != ackedMagic || b[1] != ackedVersion {
-		return Acked{}, fmt.Errorf("%w: it is of no form that is known here", ErrAcked)
+		return Acked{}, fmt.Errorf("%w: unknown format", ErrAcked)
 	}
 	b = b[2:]
 	next := func() uint64 {
@@ -125,7 +126,7 @@ func parseAcked(b []byte) (Acked, error) {
 	floor := next()
 	deliveries, last, count := next(), next(), next()
 	if len(b) == 0 || last < floor || count > mostOpen {
-		return Acked{}, fmt.Errorf("%w: it ends too early, or contradicts itself", ErrAcked)
+		return Acked{}, fmt.Errorf("%w: it is truncated or inconsistent", ErrAcked)
 	}
 	open := make(map[uint64]bool, count)
 	var written int64
@@ -142,13 +143,13 @@ func parseAcked(b []byte) (Acked, error) {
 		open[seq] = true
 	}
 	if len(b) == 0 || uint64(len(open)) != count {
-		return Acked{}, fmt.Errorf("%w: it ends within its %d open entries", ErrAcked, count)
+		return Acked{}, fmt.Errorf("%w: it is truncated within its %d pending entries", ErrAcked, count)
 	}
 	givenUp := map[uint64]bool{}
 	for range next() {
-		seq := floor + next() // a sum that overflows is meant to: it may lie below
+		seq := floor + next() // overflow is intended: the offset may be below the floor
 		if len(b) == 0 {
-			return Acked{}, fmt.Errorf("%w: it ends within its repeated entries", ErrAcked)
+			return Acked{}, fmt.Errorf("%w: it is truncated within its redelivered entries", ErrAcked)
 		}
 		if next(); !open[seq] {
 			givenUp[seq] = true
@@ -157,10 +158,10 @@ func parseAcked(b []byte) (Acked, error) {
 	return Acked{Last: geo.Offset(last), Open: sortedOffsets(open), Held: held, GivenUp: sortedOffsets(givenUp), Deliveries: deliveries}, nil
 }
 
-// signed is a number whose lowest bit is its sign, as encoding/binary writes them.
+// signed decodes a zigzag-encoded varint value.
 func signed(u uint64) int64 { return int64(u>>1) ^ -int64(u&1) }
 
-// sortedOffsets are the keys of a map of sequences.
+// sortedOffsets returns the sorted keys of a map of sequences.
 func sortedOffsets[V any](sequences map[uint64]V) []geo.Offset {
 	offsets := make([]geo.Offset, 0, len(sequences))
 	for seq := range sequences {

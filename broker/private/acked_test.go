@@ -28,7 +28,7 @@ func TestAStateOfAnotherServerIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := ReadAcked(folder, "X"); (err != nil) != (b[0] == 22 && len(b) > 1 && b[1] == 3) {
-			t.Errorf("%v, which is damaged or another server's, is left as it was or emptied: %v", b, err)
+			t.Errorf("%v: want a corrupt file emptied and another version's kept: %v", b, err)
 		}
 	}
 }

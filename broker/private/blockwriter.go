@@ -13,30 +13,30 @@ import (
 	"geomq/geo/entry"
 )
 
-// A store writes every message by itself, which is most of the work of a replica that
-// catches up. A blockWriter has it write many at once, and holds its lock until they are written:
-// nobody reads an entry, and no index names one, that a crash could still take away.
+// A store makes one write per message, which dominates the cost of catching up a replica. A blockWriter batches the
+// writes and holds the store's lock until they are done, so that no reader or index sees an entry that a crash could
+// still lose.
 
-// blockWriter is the way to a store that one stream alone writes.
+// blockWriter writes batches to the file store of a single-copy stream.
 type blockWriter struct {
 	store unsafe.Pointer
-	added int // bytes that an entry takes beside its own, at most
+	added int // maximum storage overhead per entry, in bytes
 
-	mu       *sync.RWMutex // the store's, guards what follows; held behind the stream's
-	each     *bool         // every message is written by itself
+	mu       *sync.RWMutex // the store's; guards the fields below; acquired after the stream's
+	each     *bool         // the store writes each message immediately
 	state    *server.StreamState
 	unsaved  *int // changes since the store's index was written
 	cfg      *server.FileStoreConfig
 	told     *server.StorageUpdateHandler
-	newest   *unsafe.Pointer // the block that is written
-	size     uintptr         // where a block has its size
-	subjects []string        // scratch: of what was taken
+	newest   *unsafe.Pointer // the active block
+	size     uintptr         // offset of the size field in a block
+	subjects []string        // reused buffer: subjects of the stored entries
 }
 
 func blockWriterOf(store server.StreamStore, added int) (*blockWriter, error) {
 	v := reflect.ValueOf(store)
 	if v.Kind() != reflect.Pointer || v.Type().String() != "*server.fileStore" {
-		return nil, fmt.Errorf("%w: a %s is no file store", ErrOther, v.Type())
+		return nil, fmt.Errorf("%w: %s is not a file store", ErrOther, v.Type())
 	}
 	b, parts := &blockWriter{store: v.UnsafePointer(), added: added}, v.Elem()
 	err := errors.Join(part(parts, "mu", &b.mu), part(parts, "fip", &b.each), part(parts, "state", &b.state),
@@ -46,18 +46,18 @@ func blockWriterOf(store server.StreamStore, added int) (*blockWriter, error) {
 	}
 	block := parts.FieldByName("lmb")
 	if !block.IsValid() || block.Kind() != reflect.Pointer || block.Type().Elem().Kind() != reflect.Struct {
-		return nil, fmt.Errorf("%w: a file store has no newest block", ErrOther)
+		return nil, fmt.Errorf("%w: field lmb not found", ErrOther)
 	}
 	size, ok := block.Type().Elem().FieldByName("rbytes")
 	if !ok || size.Type.Kind() != reflect.Uint64 {
-		return nil, fmt.Errorf("%w: a block has no size", ErrOther)
+		return nil, fmt.Errorf("%w: field rbytes not found", ErrOther)
 	}
 	b.newest, b.size = (*unsafe.Pointer)(block.Addr().UnsafePointer()), size.Offset
 	return b, nil
 }
 
-// take has the stream take as many entries as fit into its store's newest block, and tells how
-// many those are. They are written when it returns; after an error none of them is there.
+// append stores as many entries as fit into the active block and returns their number. They are written when it
+// returns. After an error none of them is stored.
 func (b *blockWriter) take(w *Writer, form Form, entries []entry.Entry, now int64) (int, error) {
 	if b == nil || len(entries) == 0 {
 		return 0, nil
@@ -72,12 +72,12 @@ func (b *blockWriter) take(w *Writer, form Form, entries []entry.Entry, now int6
 	return len(b.subjects), nil
 }
 
-// extend does for the stream what it does itself with a message that it takes.
+// extend stores entries and updates the stream's state as the server would.
 func (b *blockWriter) extend(w *Writer, form Form, entries []entry.Entry, now int64) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if *w.raft != nil || *w.last != uint64(entries[0].Offset)-1 {
-		return nil // it says itself what is wrong
+		return nil // the regular write path reports the error
 	}
 	bytes, err := b.write(w, form, entries, now)
 	if err != nil {
@@ -93,7 +93,7 @@ func (b *blockWriter) extend(w *Writer, form Form, entries []entry.Entry, now in
 	return nil
 }
 
-// write leaves in b.subjects under which subjects it has written entries.
+// write stores entries and records their subjects in b.subjects.
 func (b *blockWriter) write(w *Writer, form Form, entries []entry.Entry, now int64) (bytes uint64, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -101,17 +101,17 @@ func (b *blockWriter) write(w *Writer, form Form, entries []entry.Entry, now int
 	for n := range entries {
 		room := b.room() - b.most(&entries[n])
 		if room < 0 {
-			break // with none taken: what follows leaves room for the next
+			break // only for the first entry: each later one is known to fit
 		}
 		last := n+1 == len(entries) || b.most(&entries[n+1]) > room
 		subject, header, body := form.Stored(&entries[n])
 		b.subjects = append(b.subjects, string(subject))
-		*b.each = last // writes those before, too
+		*b.each = last // also writes the buffered entries
 		err := storeRaw(b.store, b.subjects[n], header, body, uint64(entries[n].Offset), w.age(&entries[n], now), 0, false)
 		*b.each = true
 		if err != nil {
-			// The store has counted what it could not write, and writes nothing more. Without
-			// an index it counts anew when it is opened again.
+			// The store has counted entries that it could not write, and accepts no more writes. Without a saved index
+			// it recounts when it is reopened.
 			*b.state, *b.unsaved = before, 0
 			return 0, err
 		}
@@ -122,7 +122,7 @@ func (b *blockWriter) write(w *Writer, form Form, entries []entry.Entry, now int
 	return b.state.Bytes - before.Bytes, nil
 }
 
-// room is how many bytes fit into the newest block. Needs mu.
+// space returns the free bytes in the active block. The caller must hold b.mu.
 func (b *blockWriter) room() int {
 	if *b.newest == nil {
 		return 0
@@ -130,5 +130,5 @@ func (b *blockWriter) room() int {
 	return int(b.cfg.BlockSize) - int(atomic.LoadUint64((*uint64)(unsafe.Add(*b.newest, b.size))))
 }
 
-// most is how many bytes an entry takes in a store at most.
+// maxSize returns an upper bound on an entry's stored size.
 func (b *blockWriter) most(e *entry.Entry) int { return e.Size() + len(e.Subject) + b.added }

@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// TestEntriesThatCantBeWrittenAreNotThere: those that were to be written together with
-// them were counted already.
+// The store has already counted the batch's earlier entries when the write fails.
 func TestEntriesThatCantBeWrittenAreNotThere(t *testing.T) {
 	folder := t.TempDir()
 	s, _ := begun(t, folder)
@@ -16,7 +15,7 @@ func TestEntriesThatCantBeWrittenAreNotThere(t *testing.T) {
 	}
 	field(field(reflect.ValueOf(w.store).Elem(), "lmb").Elem(), "mockWriteErr").SetBool(true)
 	if taken, err := w.blocks.take(w, plain{}, made(301, 400), 400); err == nil {
-		t.Fatalf("the disk refused to write, and %d are taken", taken)
+		t.Fatalf("the write failed, but %d entries were accepted", taken)
 	}
 	if last := w.End(); last != 300 {
 		t.Errorf("it ends at %d", last)

@@ -1,44 +1,43 @@
-// Package private is all that geomq uses of nats-server beside what that exports: it finds the
-// embedded server's own parts by reflection, links its functions by name, and reads a file of
-// its own. Through the public API, most of the work for an entry is to carry it between two
-// parts of one process. JetStream's own mirrors don't pay for that either.
+// Package private contains all of geomq's use of nats-server internals: fields found by reflection, functions linked by
+// name, and one of the server's file formats. Through the public API, most of the cost of an entry is moving it between
+// two parts of one process, which JetStream's own mirrors also avoid.
 //
 //	store, err := private.StoreOf(s, "APP", "ORDERS@us-east")
-//	if err != nil { ... } // ask JetStream's API instead
+//	if err != nil { ... } // fall back to the JetStream API
 //
-// # What it touches
+// # Internals used
 //
-// A broker refuses to start unless CheckVersion accepts the server's version. Fields are also compared
-// with their expected types; a mismatch is ErrOther, and fails a test:
+// A broker refuses to start unless CheckVersion accepts the server's version. The types of fields are checked too. A
+// mismatch returns ErrUnsupported and fails a test:
 //
-//	What                               File            Test
-//	a stream's store and configuration stream.go       TestTheServersStoresAreFound
-//	all streams, their Raft groups     stream.go       TestTheServersStoresAreFound
-//	the bytes that the server stores   stream.go       broker.TestStoredIncludesStreamsOfTeams
-//	a message that a store loads       message.go      TestTheServersStoresAreFound
-//	loading messages together          loader.go       TestTheServersFunctionsAreKnown, TestTheServersStoresAreFound
-//	storing and proposing an entry     writer.go       TestTheServersFunctionsAreKnown, TestTheServersStoresAreFound
-//	writing entries together           blockwriter.go  TestTheServersFunctionsAreKnown, TestTheServersStoresAreFound
-//	skipping many offsets at once      skip.go         TestTheServersFunctionsAreKnown, TestTheServersStoresAreFound
-//	when a store flushes               policy.go       TestTheServersStoresAreFound
-//	flushing entries together          flusher.go      TestTheServersStoresAreFound
-//	syncing a new block's directory    dirsync.go      chaos.TestSlowNewBlockFilesSurviveAPowerCut
-//	message ids for deduplication      ids.go          TestTheServersFunctionsAreKnown, TestTheServersIDsAreThere
-//	the subscribers of a subject       listeners.go    TestTheServersListenersAreFound
-//	subscriptions of connections       subscribers.go  TestSubscribersExcludeStreams
-//	removing imports                   imports.go      TestTheServersFunctionsAreKnown
-//	delivering messages to clients     courier.go      TestTheServersFunctionsAreKnown
-//	receiving messages in process      subscribe.go    TestTheServersFunctionsAreKnown, TestSubscribeReceivesMessagesInProcess
-//	the reason for refusing a client   refusal.go      TestTheServersFunctionsAreKnown
-//	election timeouts                  election.go     TestTheServersElectionTimesAreThere
-//	a consumer's state, o.dat          acked.go        TestTheServersConsumersAreRead
+//	Internal                            File            Test
+//	a stream's store and configuration  stream.go       TestServerStoreLayout
+//	all streams and their Raft groups   stream.go       TestServerStoreLayout
+//	the server's storage usage          stream.go       broker.TestStoredIncludesStreamsOfTeams
+//	a loaded message                    message.go      TestServerStoreLayout
+//	loading messages in batches         loader.go       TestServerFunctionSignatures, TestServerStoreLayout
+//	storing and proposing an entry      writer.go       TestServerFunctionSignatures, TestServerStoreLayout
+//	writing entries in batches          blockwriter.go  TestServerFunctionSignatures, TestServerStoreLayout
+//	skipping a range of offsets         skip.go         TestServerFunctionSignatures, TestServerStoreLayout
+//	a store's sync policy               policy.go       TestServerStoreLayout
+//	group commit                        flusher.go      TestServerStoreLayout
+//	syncing a new block's directory     dirsync.go      chaos.TestSlowNewBlockFilesSurviveAPowerCut
+//	message IDs for deduplication       ids.go          TestServerFunctionSignatures, TestServerMessageIDLayout
+//	the subscribers of a subject        listeners.go    TestServerSublistLayout
+//	subscriptions of connections        subscribers.go  TestSubscribersExcludeStreams
+//	removing imports                    imports.go      TestServerFunctionSignatures
+//	delivering messages to clients      courier.go      TestServerFunctionSignatures
+//	receiving messages in process       subscribe.go    TestServerFunctionSignatures, TestSubscribeReceivesMessagesInProcess
+//	the reason for rejecting a client   refusal.go      TestServerFunctionSignatures
+//	election timeouts                   election.go     TestServerElectionVariablesExist
+//	a consumer's state, o.dat           acked.go        TestServerConsumerStateFormat
 //
-// To update nats-server, add its version to knownServers in version.go and run these tests: a failure
-// names the file to update. The functions that are linked by name are in functions.go.
+// To upgrade nats-server, add its version to knownServers in version.go and run these tests. A failure names the file
+// to update. The linked functions are in functions.go.
 //
 // # Concurrency and failure
 //
-// Everything takes the locks that the server takes for the same. A Writer belongs to one
-// goroutine at a time, all else to any number. What was found is good until its server stops or
-// the stream is removed: then it refuses, and is to be found anew.
+// Every access takes the same locks as the server. A Writer belongs to one goroutine at a time, and everything else is
+// safe for concurrent use. A handle is valid until its server stops or its stream is removed. It then fails and must be
+// looked up again.
 package private

@@ -5,13 +5,10 @@ import (
 	_ "unsafe" // for go:linkname
 )
 
-// How soon the brokers of a region replace a dead leader. By its own times the
-// server waits 4 to 9 seconds after the leader's last sign of life, which comes
-// every second or two; it has no option for them, so its variables are set here,
-// before any server starts. The proportions are the server's: a leader has to miss
-// two signs at least before anybody stands for election. An election that wasn't
-// necessary costs a fraction of a second and no entry, since Raft's safety rests on
-// terms and majorities, not on time.
+// Raft timing for a region's brokers. By default the server starts an election 4 to 9 seconds after the leader's last
+// heartbeat, which is sent every one to two seconds. There is no option for this, so init sets the server's variables.
+// The ratios are unchanged: a leader must miss at least two heartbeats. A spurious election costs a fraction of a
+// second and loses nothing, because Raft's safety does not depend on timing.
 const (
 	signOfLife       = 250 * time.Millisecond
 	shortestPatience = 1 * time.Second
@@ -27,8 +24,8 @@ var serverMinElection time.Duration
 //go:linkname serverMaxElection github.com/nats-io/nats-server/v2/server.maxElectionTimeout
 var serverMaxElection time.Duration
 
-// serversOwn are the server's times, read before they are set: a variable that a new
-// version of it doesn't have is 0, and what is set then nobody reads.
+// serverDefaults are the server's values before init. A variable that a new version has removed reads as 0, and setting
+// it has no effect.
 var serversOwn = [...]time.Duration{serverHeartbeat, serverMinElection, serverMaxElection}
 
 func init() {

@@ -8,31 +8,29 @@ import (
 	"geomq/geo"
 )
 
-// Flusher has a store that brings every message to the disk wait for the end of several, as
-// the server itself has it wait for that of an atomic batch: each takes a disk's write, and
-// a log that was away for long would never catch up. What changes the stream's configuration,
-// as who lets producers in, has the store flush every message again. A nil one does nothing.
+// Flusher switches a store from syncing each message to group commit, as the server does for atomic batches. With one
+// sync per entry, a replica that is far behind would never catch up. Updating the stream's configuration, as unfencing
+// does, restores per-message syncing. A nil Flusher does nothing.
 type Flusher struct {
 	Store server.StreamStore
 	*Policy
-	// through is up to where all is on the disk.
+	// through is the newest offset that is synced.
 	through atomic.Uint64
 }
 
-// FlusherOf is nil where the store doesn't flush every message, or is made otherwise than
-// expected.
+// FlusherOf returns nil if the store does not sync every message or the server version is unsupported.
 func FlusherOf(store server.StreamStore) *Flusher {
 	p, err := PolicyOf(store)
 	if err != nil || !p.Always() {
 		return nil
 	}
 	f := &Flusher{Store: store, Policy: p}
-	f.Asked.Store(true) // first: at any moment it does one or the other
+	f.Asked.Store(true) // first, so that one of the two modes is always on
 	f.Each.Store(false)
 	return f
 }
 
-// Flush returns when all that the store has taken up to an offset is on the disk.
+// Flush syncs all stored messages up to through to disk.
 func (f *Flusher) Flush(through geo.Offset) error {
 	if f == nil || uint64(through) <= f.through.Load() {
 		return nil
@@ -40,7 +38,7 @@ func (f *Flusher) Flush(through geo.Offset) error {
 	var state server.StreamState
 	f.Store.FastState(&state)
 	f.Asked.Store(true) // the stream's configuration may have changed meanwhile
-	f.Each.Store(true)  // else its index is flushed as well, which can be made again
+	f.Each.Store(true)  // otherwise the index, which can be rebuilt, is synced too
 	if err := f.Store.FlushAllPending(); err != nil {
 		return err
 	}
@@ -49,13 +47,12 @@ func (f *Flusher) Flush(through geo.Offset) error {
 	return nil
 }
 
-// End has the store flush every message again, and what it took since the last flush:
-// another writer goes on from there.
+// End syncs the pending messages, on which the next writer builds, and restores per-message syncing.
 func (f *Flusher) End() {
 	if f == nil {
 		return
 	}
-	_ = f.Flush(^geo.Offset(0)) // an error of the store stays, and meets the next one who writes
+	_ = f.Flush(^geo.Offset(0)) // the store keeps the error and returns it to the next writer
 	f.Each.Store(true)
 	f.Asked.Store(false)
 }

@@ -14,10 +14,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// TestTheServersFunctionsAreKnown reads how the functions that geomq calls without the
-// compiler's help are declared in the server that this is built with. With another
-// declaration a call would write nonsense. Where it fails, bring functions.go up to date, and
-// knownServers behind it.
+// TestServerFunctionSignatures checks the declarations of the functions that geomq links by name, which the compiler
+// cannot verify. A mismatch would corrupt data. If it fails, update functions.go and then knownServers.
 func TestTheServersFunctionsAreKnown(t *testing.T) {
 	if err := CheckVersion(server.VERSION); err != nil {
 		t.Error(err)

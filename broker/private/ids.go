@@ -8,27 +8,26 @@ import (
 	"unsafe"
 )
 
-// ID is what the server remembers of a message that its producer gave a Nats-Msg-Id: with that it
-// knows the message again when it is sent once more.
+// ID is the server's deduplication record for a message with a Nats-Msg-Id.
 type ID struct {
 	Text   string `server:"id"`
 	Offset uint64 `server:"seq"`
 	Stored int64  `server:"ts"`
 }
 
-// Remember has the stream know ids, the oldest first, beside those that it knows.
+// Remember adds ids, oldest first, to the stream's deduplication records.
 func (s Stream) Remember(ids []ID) error {
-	var mu *sync.Mutex // guards what follows
-	var first *int     // of those in known that have yet to be forgotten
+	var mu *sync.Mutex // guards first and known
+	var first *int     // index of the oldest unexpired record in known
 	err := errors.Join(part(s.at.Elem(), "ddMu", &mu), part(s.at.Elem(), "ddindex", &first))
 	known := field(s.at.Elem(), "ddarr")
 	if err != nil || !known.IsValid() || known.Type().String() != "[]*server.ddentry" || !alike(known.Type().Elem().Elem(), reflect.TypeFor[ID]()) {
-		return errors.Join(err, fmt.Errorf("%w: it remembers ids in another way", ErrOther))
+		return errors.Join(err, fmt.Errorf("%w: field ddarr has an unexpected layout", ErrOther))
 	}
 	mu.Lock()
 	defer mu.Unlock()
 	all := (*[]unsafe.Pointer)(known.Addr().UnsafePointer())
-	newer := (*all)[*first:] // they stay behind the older ones: the server forgets from the front, and looks at the end for those under way
+	newer := (*all)[*first:] // keep these last: the server expires from the front and looks for in-flight IDs at the end
 	*all, *first = nil, 0
 	for i := range ids {
 		if findID(s.at.UnsafePointer(), ids[i].Text) == nil {

@@ -9,16 +9,16 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// Listeners tells whether a stream takes messages of a subject. What the server says
-// itself counts clients that listen to everything as well, who may not hear this one.
+// Listeners checks whether a stream captures a subject. The server's own check also counts clients with wildcard
+// subscriptions, which may be denied that subject.
 type Listeners struct {
 	app    *server.Account
-	all    *server.Sublist // nil where there is no way to it
-	found  uintptr         // where a match has its subscriptions
-	listed uintptr         // where one of those has its subject
+	all    *server.Sublist // nil if it is not accessible
+	found  uintptr         // offset of the subscriptions in a match
+	listed uintptr         // offset of the subject in a subscription
 }
 
-// ListenersOf looks into an account. After an error, clients are counted, too.
+// ListenersOf returns an account's Listeners. After an error they fall back to the server's check.
 func ListenersOf(app *server.Account) (l Listeners, err error) {
 	l.app = app
 	all, err := lockedField(reflect.ValueOf(app), "sl")
@@ -27,18 +27,18 @@ func ListenersOf(app *server.Account) (l Listeners, err error) {
 	}
 	found, ok := reflect.TypeFor[server.SublistResult]().FieldByName("psubs")
 	if !ok || found.Type.Kind() != reflect.Slice || found.Type.Elem().Kind() != reflect.Pointer || found.Type.Elem().Elem().Kind() != reflect.Struct {
-		return l, fmt.Errorf("%w: a match has no list of subscriptions", ErrOther)
+		return l, fmt.Errorf("%w: field psubs not found", ErrOther)
 	}
 	listed, ok := found.Type.Elem().Elem().FieldByName("subject")
 	if !ok || listed.Type != reflect.TypeFor[[]byte]() {
-		return l, fmt.Errorf("%w: a subscription has no subject", ErrOther)
+		return l, fmt.Errorf("%w: field subject not found", ErrOther)
 	}
 	l.found, l.listed = found.Offset, listed.Offset
 	l.all, _ = all.Interface().(*server.Sublist)
 	return l, nil
 }
 
-// At tells whether somebody listens to a subject whose own begins with prefix.
+// At reports whether subject matches a subscription that begins with prefix.
 func (l *Listeners) At(subject []byte, prefix string) bool {
 	if l.all == nil {
 		return l.app.SubscriptionInterest(string(subject))

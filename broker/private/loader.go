@@ -9,19 +9,18 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// loadedTogether is how many messages a Loader loads under one lock: a producer who waits for it
-// waits less than 0.1 ms.
+// loadBatch is the number of messages loaded per lock acquisition. It delays a producer by less than 0.1 ms.
 const loadedTogether = 64
 
-// Loader loads messages that were stored lately, in the order in which they were. Who stores waits for
-// it, so it locks the store once for many messages. The nil Loader loads nothing.
+// Loader loads recently stored messages in order. It blocks writers, so it takes the store's lock once for many
+// messages. A nil Loader loads nothing.
 type Loader struct {
 	store unsafe.Pointer
 	mu    *sync.RWMutex // the store's
 	held  int           // messages loaded since mu was taken
 }
 
-// LoaderOf returns ErrOther where messages have to be loaded one by one.
+// LoaderOf returns a Loader, or ErrUnsupported if messages must be loaded individually.
 func LoaderOf(store server.StreamStore) (*Loader, error) {
 	v := reflect.ValueOf(store)
 	if v.Kind() != reflect.Pointer || v.Type().String() != "*server.fileStore" {
@@ -34,8 +33,8 @@ func LoaderOf(store server.StreamStore) (*Loader, error) {
 	return l, nil
 }
 
-// Load has m take the message of that number. The error is server.ErrStoreEOF behind the last one; after
-// any other, ask the store. Until Release, nothing may be asked of it.
+// Load loads a message into m. It returns server.ErrStoreEOF after the last one. On any other error, fall back to the
+// store, which must not be called before Release.
 func (l *Loader) Load(number uint64, m *server.StoreMsg) error {
 	if l == nil {
 		return ErrOther
@@ -51,7 +50,7 @@ func (l *Loader) Load(number uint64, m *server.StoreMsg) error {
 	return err
 }
 
-// Release lets others store. It may be called at any time.
+// Release unlocks the store. It may be called at any time.
 func (l *Loader) Release() {
 	if l != nil && l.held > 0 {
 		l.held = 0

@@ -8,31 +8,30 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// Message is a server.StoreMsg, whose fields nobody else can read.
+// Message has the layout of server.StoreMsg, whose fields are unexported.
 type Message struct {
 	Subject  string `server:"subj"`
 	Header   []byte `server:"hdr"`
 	Body     []byte `server:"msg"`
-	Buffer   []byte `server:"buf"` // what Header and Body point into; made anew where it is too short
+	Buffer   []byte `server:"buf"` // backs Header and Body; reallocated if too short
 	Sequence uint64 `server:"seq"`
 	Time     int64  `server:"ts"`
 }
 
-// See gives m's fields, where a store was found.
+// AsMessage exposes the fields of m. It is valid only if StoreOf has succeeded.
 func See(m *server.StoreMsg) *Message { return (*Message)(unsafe.Pointer(m)) }
 
-// SubjectBytes is Subject itself: the store makes one for each message that it loads.
+// SubjectBytes returns Subject without copying. The store allocates a subject for each loaded message.
 func (m *Message) SubjectBytes() []byte {
 	return unsafe.Slice(unsafe.StringData(m.Subject), len(m.Subject))
 }
 
-// readable tells whether See is right about the server this is built with.
+// layoutMatches reports whether Message matches the linked server's StoreMsg.
 var readable = sync.OnceValue(func() bool {
 	return alike(reflect.TypeFor[server.StoreMsg](), reflect.TypeFor[Message]())
 })
 
-// alike tells whether a struct has the fields at the same places that another one is
-// tagged with.
+// sameLayout reports whether a has the field names in b's tags, with the same types and offsets.
 func alike(a, b reflect.Type) bool {
 	if a.Kind() != reflect.Struct || a.NumField() != b.NumField() || a.Size() != b.Size() {
 		return false

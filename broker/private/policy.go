@@ -10,19 +10,18 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// A server has one policy of when messages reach the disk, for all its streams. So that a
-// log with flush sync doesn't slow the others, it brings everything there at once, and the
-// stores of the others are told not to. A store that is opened anew does so again.
+// The server has one sync policy for all streams. If any log uses flush sync, the server syncs always, and geomq
+// disables that for the stores of the other logs. A reopened store syncs always again.
 
-// Policy is when a store's messages reach the disk.
+// Policy is a store's sync policy.
 type Policy struct {
 	mu    *sync.RWMutex // the store's, guards cfg
 	cfg   *server.FileStoreConfig
-	Each  *atomic.Bool // the store flushes with every message
-	Asked *atomic.Bool // it does when FlushAllPending is called
+	Each  *atomic.Bool // the store syncs after every message
+	Asked *atomic.Bool // the store syncs on FlushAllPending
 }
 
-// PolicyOf finds a store's.
+// PolicyOf returns a store's Policy.
 func PolicyOf(store server.StreamStore) (*Policy, error) {
 	v := reflect.ValueOf(store)
 	if v.Kind() != reflect.Pointer || v.Elem().Kind() != reflect.Struct {
@@ -33,15 +32,14 @@ func PolicyOf(store server.StreamStore) (*Policy, error) {
 		part(parts, "syncAlways", &p.Each), part(parts, "syncOnFlush", &p.Asked))
 }
 
-// Always tells whether messages are on the disk before they are acknowledged. What changes
-// the stream's configuration leaves that as it is.
+// Always reports whether messages are synced before they are acknowledged. Configuration updates do not affect it.
 func (p *Policy) Always() bool {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	return p.cfg.SyncAlways
 }
 
-// Relax has the store leave it to the system when messages reach the disk.
+// Relax disables per-message syncing.
 func (p *Policy) Relax() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -19,7 +19,7 @@ import (
 
 const stream = "EVENTS"
 
-// begun starts a server, with its store in folder, that has a stream of subjects "events.>".
+// startServer starts a server with its store in dir and a stream for "events.>".
 func begun(t *testing.T, folder string) (*server.Server, jetstream.JetStream) {
 	t.Helper()
 	s, err := server.NewServer(&server.Options{DontListen: true, NoLog: true, NoSigs: true, JetStream: true, StoreDir: folder, SyncAlways: true})
@@ -48,7 +48,7 @@ func stop(s *server.Server) {
 	s.WaitForShutdown()
 }
 
-// plain keeps entries as they are.
+// plain stores entries unchanged.
 type plain struct{}
 
 func (plain) Stored(e *entry.Entry) (subject, header, body []byte) {
@@ -84,9 +84,8 @@ func writerOf(t *testing.T, s *server.Server) *Writer {
 	return w
 }
 
-// TestTheServersStoresAreFound fails when a new version of nats-server keeps them
-// elsewhere, or hands messages on in another way. Logs are then read and written over
-// connections, which takes twice the processor's time.
+// TestServerStoreLayout fails if a new nats-server version changes how stores are found or messages are passed. Logs
+// would then be read and written over connections, at twice the CPU cost.
 func TestTheServersStoresAreFound(t *testing.T) {
 	s, js := begun(t, t.TempDir())
 	store, w := storeOf(t, s), writerOf(t, s)
@@ -105,13 +104,13 @@ func TestTheServersStoresAreFound(t *testing.T) {
 	}
 	ack, err := js.PublishMsg(t.Context(), &nats.Msg{Subject: "events.b", Header: nats.Header{"A": {"b"}}, Data: []byte("body")})
 	if err != nil || ack.Sequence != 1001 {
-		t.Fatalf("behind what was written and left out comes %+v, %v", ack, err)
+		t.Fatalf("the message after the write and the skip got %+v, %v", ack, err)
 	}
 	if info := Look(store); info == nil || info.Config.Name != stream || info.State.LastSeq != 1001 || info.State.Msgs != 11 {
 		t.Errorf("the stream looks like %+v: bring stream.go up to date", info)
 	}
 	if cfg, err := found.Config(); err != nil || cfg.Name != stream {
-		t.Errorf("the stream goes by %+v, %v: bring stream.go up to date", cfg, err)
+		t.Errorf("the stream's configuration is %+v, %v: bring stream.go up to date", cfg, err)
 	}
 	if names, err := Names(s, server.DEFAULT_GLOBAL_ACCOUNT); err != nil || len(names) != 1 || names[0] != stream {
 		t.Errorf("the streams are %q, %v: bring stream.go up to date", names, err)
@@ -139,7 +138,7 @@ func TestTheServersStoresAreFound(t *testing.T) {
 	}
 }
 
-// TestALoaderLetsOthersStore: a producer waits for a few messages, not for all that are loaded.
+// A producer waits for one batch, not for all messages that are loaded.
 func TestALoaderLetsOthersStore(t *testing.T) {
 	s, js := begun(t, t.TempDir())
 	store, w := storeOf(t, s), writerOf(t, s)
@@ -166,14 +165,14 @@ func TestALoaderLetsOthersStore(t *testing.T) {
 			}
 		}
 		if n < loadedTogether && len(stored) > 0 {
-			t.Fatal("it stores while messages are loaded")
+			t.Fatal("a message was stored while the Loader held the lock")
 		}
 	}
-	if err := <-stored; err != nil { // though the Loader goes on
+	if err := <-stored; err != nil { // although the Loader has not been released
 		t.Fatal(err)
 	}
 	if l.Release(); !errors.Is(l.Load(1000, &loaded), server.ErrStoreEOF) {
-		t.Error("it doesn't tell that nothing is stored any more")
+		t.Error("Load does not report the end of the store")
 	}
 	l.Release()
 	if _, err := js.Publish(t.Context(), "events.b", nil); err != nil {
@@ -181,7 +180,7 @@ func TestALoaderLetsOthersStore(t *testing.T) {
 	}
 }
 
-// TestTheServersListenersAreFound, else clients wait where a queue is closed.
+// Without it, clients would time out on a closed queue.
 func TestTheServersListenersAreFound(t *testing.T) {
 	s, js := begun(t, t.TempDir())
 	l, err := ListenersOf(s.GlobalAccount())
@@ -192,20 +191,18 @@ func TestTheServersListenersAreFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !l.At([]byte("geomq.heard.a"), "geomq.heard.") || l.At([]byte("geomq.heard.a"), "geomq.other.") || l.At([]byte("geomq.unheard"), "geomq.") {
-		t.Error("it doesn't tell who listens")
+		t.Error("At reports the wrong subscribers")
 	}
 }
 
-// TestTheServersElectionTimesAreThere, else a dead leader is replaced after its own 4 to 9
-// seconds: bring election.go up to date.
+// If this fails, replacing a dead leader takes the default 4 to 9 seconds. Update election.go.
 func TestTheServersElectionTimesAreThere(t *testing.T) {
 	if serversOwn != [...]time.Duration{time.Second, 4 * time.Second, 9 * time.Second} {
 		t.Errorf("they are %v", serversOwn)
 	}
 }
 
-// TestTheServersIDsAreThere, else producers' retries are stored twice after an origin got entries
-// back: bring ids.go up to date.
+// If this fails, retries of restored entries are stored twice. Update ids.go.
 func TestTheServersIDsAreThere(t *testing.T) {
 	s, js := begun(t, t.TempDir())
 	if _, err := js.Publish(t.Context(), "events.b", nil, jetstream.WithMsgID("own")); err != nil {
@@ -221,13 +218,12 @@ func TestTheServersIDsAreThere(t *testing.T) {
 	}
 	for id, offset := range map[string]uint64{"told": 7, "own": 1} {
 		if ack, err := js.Publish(t.Context(), "events.b", nil, jetstream.WithMsgID(id)); err != nil || !ack.Duplicate || ack.Sequence != offset {
-			t.Errorf("%s is taken for %+v, %v", id, ack, err)
+			t.Errorf("%s is acknowledged as %+v, %v", id, ack, err)
 		}
 	}
 }
 
-// TestTheServersConsumersAreRead, else a group's positions stay in their region: bring acked.go
-// up to date.
+// If this fails, group positions are not replicated. Update acked.go.
 func TestTheServersConsumersAreRead(t *testing.T) {
 	folder := t.TempDir()
 	s, js := begun(t, folder)

@@ -5,16 +5,15 @@ import (
 	"time"
 )
 
-// A lock that readers and a writer share goes to them in turn: who stores waits for each reader that had to
-// wait for it, and on a full machine that one has yet to get a processor, which takes it 10 to 30 ms. So
-// a reader of ours doesn't queue. It looks again after pause, and queues only after tries: a store
-// that is written to without a pause has to be read, too.
+// A writer of an RWMutex must wait for every reader that queued behind the previous write. On a saturated machine such
+// a reader can take 10 to 30 ms to be scheduled. geomq's readers therefore poll instead of queueing. They queue only
+// after maxTries, so that a continuously written store can still be read.
 const (
 	pause = time.Millisecond
 	tries = 50
 )
 
-// share locks mu for reading.
+// pollRLock locks mu for reading.
 func share(mu *sync.RWMutex) {
 	for range tries {
 		if mu.TryRLock() {
@@ -25,7 +24,7 @@ func share(mu *sync.RWMutex) {
 	mu.RLock()
 }
 
-// await returns when mu is free, as it most likely is for one of the server's functions right behind.
+// awaitUnlocked waits until mu is free, so that a server function called next is unlikely to queue for it.
 func await(mu *sync.RWMutex) {
 	share(mu)
 	mu.RUnlock()

@@ -7,8 +7,7 @@ import (
 	"time"
 )
 
-// TestAReaderDoesNotQueue: who writes again right after it has written finds the lock free, though somebody wants
-// to read. That one gets it during a pause.
+// A writer can relock immediately although a reader is waiting. The reader gets the lock when the writer pauses.
 func TestAReaderDoesNotQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.RWMutex
@@ -25,7 +24,7 @@ func TestAReaderDoesNotQueue(t *testing.T) {
 		mu.Unlock()
 		time.Sleep(2 * pause)
 		if mu.TryLock() {
-			t.Error("the reader has not got the lock though nobody writes")
+			t.Error("the reader did not get the free lock")
 		}
 	})
 }

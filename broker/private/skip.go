@@ -10,10 +10,9 @@ import (
 	"geomq/geo"
 )
 
-// Skip leaves out the offsets of r, which follow the stream's end, as the server does for
-// mirrors of its own: with one record, however many they are, that is on the disk by then
-// if everything acknowledged is. A stream that ends elsewhere is an *EndError. It does nothing
-// where the stream has copies at other brokers: that is for a Writer.
+// Skip skips the offsets in r with a single record, as the server does for its mirrors. The record follows the store's
+// sync policy. If r does not follow the stream's end, the error is an *EndError. Skip does nothing for a replicated
+// stream; use Writer.Skip.
 func (s Stream) Skip(r geo.Range) (done bool, err error) {
 	store, err := s.Store()
 	if err != nil {
@@ -22,10 +21,10 @@ func (s Stream) Skip(r geo.Range) (done bool, err error) {
 	lock, end, raft := field(s.at.Elem(), "mu"), field(s.at.Elem(), "lseq"), field(s.at.Elem(), "node")
 	if !lock.IsValid() || lock.Type() != reflect.TypeFor[sync.RWMutex]() ||
 		!end.IsValid() || end.Kind() != reflect.Uint64 || !raft.IsValid() || raft.Kind() != reflect.Interface {
-		return false, fmt.Errorf("%w: a stream has no such end", ErrOther)
+		return false, fmt.Errorf("%w: field mu, lseq or node not found", ErrOther)
 	}
 	mu := lock.Addr().Interface().(*sync.RWMutex)
-	mu.Lock() // nothing is stored meanwhile
+	mu.Lock() // blocks concurrent writes
 	defer mu.Unlock()
 	if !raft.IsNil() {
 		return false, nil
@@ -40,8 +39,8 @@ func (s Stream) Skip(r geo.Range) (done bool, err error) {
 	return true, nil
 }
 
-// Skip has every broker that keeps the stream leave out the offsets of r. They have
-// once End says so; that may never be where leads has become false.
+// Skip proposes to skip the offsets in r on all copies. End shows when it has been applied, which may never happen once
+// leads returns false.
 func (w *Writer) Skip(r geo.Range) (leads func() bool, err error) {
 	w.mu.RLock()
 	raft, term := *w.raft, *w.term

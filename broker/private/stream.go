@@ -10,14 +10,13 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// ErrOther goes to who asks for something that the server keeps elsewhere, or otherwise, than
-// this package knows. Go the slower way.
+// ErrUnsupported means that the server's internals do not have the expected layout. Callers fall back to the public
+// API.
 var ErrOther = errors.New("unsupported nats-server version")
 
-// The server shows its streams only to itself, so they are found by reflection, and everything
-// that is looked at on the way is compared with what is expected first.
+// The server does not export its streams, so they are found by reflection, and every type is checked before use.
 
-// Stream is one of the embedded server, in this process.
+// Stream is a stream of the in-process server.
 type Stream struct{ at reflect.Value }
 
 // StreamOf does what the server's lookupStream does, and takes the same locks.
@@ -30,7 +29,7 @@ func StreamOf(s *server.Server, account, name string) (Stream, error) {
 	return Stream{stream}, err
 }
 
-// Names are those of the streams of which the server has a copy.
+// Names returns the streams of which the server has a copy.
 func Names(s *server.Server, account string) (names []string, err error) {
 	jetStream, err := jetStreamOf(s, account)
 	if err != nil {
@@ -74,7 +73,7 @@ func jetStreamOf(s *server.Server, account string) (reflect.Value, error) {
 	return lockedField(reflect.ValueOf(found), "js")
 }
 
-// Raft is the server's part in the stream's Raft group; nil for a single copy.
+// Raft returns the stream's Raft node, or nil for a single copy.
 func (s Stream) Raft() (server.RaftNode, error) {
 	var mu *sync.RWMutex
 	var node *server.RaftNode
@@ -86,7 +85,7 @@ func (s Stream) Raft() (server.RaftNode, error) {
 	return *node, nil
 }
 
-// Store is what holds the stream's messages.
+// Store returns the stream's message store.
 func (s Stream) Store() (server.StreamStore, error) {
 	found, err := lockedField(s.at, "store")
 	if err != nil {
@@ -99,7 +98,7 @@ func (s Stream) Store() (server.StreamStore, error) {
 	return store, nil
 }
 
-// Config is what the stream goes by. Its store has another one where a change could not be written.
+// Config returns the configuration in effect. The store's differs if an update could not be written.
 func (s Stream) Config() (server.StreamConfig, error) {
 	var mu *sync.RWMutex
 	var cfg *server.StreamConfig
@@ -111,12 +110,11 @@ func (s Stream) Config() (server.StreamConfig, error) {
 	return *cfg, nil
 }
 
-// StoreOf is the shortest way to what a stream holds: it knows of purges and deletions, checks its
-// records' checksums, and is what consumers are served from. It refuses to read and write
-// once its server has been stopped or the stream removed. See gives what it loads.
+// StoreOf returns a stream's store, from which consumers are also served. It reflects purges and deletions and verifies
+// checksums. It fails once its server has stopped or the stream is removed. Use AsMessage to read loaded messages.
 func StoreOf(s *server.Server, account, stream string) (server.StreamStore, error) {
 	if !readable() {
-		return nil, fmt.Errorf("%w: its messages have other fields", ErrOther)
+		return nil, fmt.Errorf("%w: StoreMsg has an unexpected layout", ErrOther)
 	}
 	found, err := StreamOf(s, account, stream)
 	if err != nil {
@@ -125,8 +123,8 @@ func StoreOf(s *server.Server, account, stream string) (server.StreamStore, erro
 	return found.Store()
 }
 
-// Look is what a stream's info would say of its configuration and state, at a hundredth of the
-// cost; nil where it has to be asked for.
+// StoreInfo returns a stream's configuration and state at about 1 % of the cost of a stream info request, or nil if a
+// request is needed.
 func Look(store server.StreamStore) *server.StreamInfo {
 	at := reflect.ValueOf(store)
 	cfg, err := lockedField(at, "cfg")
@@ -143,8 +141,8 @@ func Look(store server.StreamStore) *server.StreamInfo {
 	return info
 }
 
-// lockedField is a copy of a field of the struct that v points to, read under its
-// lock "mu"; with a key, of what the map in that field holds. It is not nil.
+// lockedField returns a copy of a non-zero field of the struct that v points to, read under its lock "mu". With a key,
+// it returns that element of the map in the field.
 func lockedField(v reflect.Value, name string, key ...string) (reflect.Value, error) {
 	none := reflect.Value{}
 	if v.Kind() != reflect.Pointer || v.IsNil() || v.Elem().Kind() != reflect.Struct {
@@ -158,7 +156,7 @@ func lockedField(v reflect.Value, name string, key ...string) (reflect.Value, er
 	defer mu.RUnlock()
 	for _, k := range key {
 		if there.Kind() != reflect.Map || there.Type().Key().Kind() != reflect.String {
-			return none, fmt.Errorf("%w: %s of %s is no map", ErrOther, name, v.Type())
+			return none, fmt.Errorf("%w: %s of %s is not a map", ErrOther, name, v.Type())
 		}
 		there = there.MapIndex(reflect.ValueOf(k))
 	}
@@ -170,7 +168,7 @@ func lockedField(v reflect.Value, name string, key ...string) (reflect.Value, er
 	return copied, nil
 }
 
-// lockOf is the lock "mu" of the struct that v points to, or nil.
+// lockOf returns the lock "mu" of the struct that v points to, or nil.
 func lockOf(v reflect.Value) *sync.RWMutex {
 	lock := field(v.Elem(), "mu")
 	if !lock.IsValid() || lock.Type() != reflect.TypeFor[sync.RWMutex]() {
@@ -179,8 +177,7 @@ func lockOf(v reflect.Value) *sync.RWMutex {
 	return lock.Addr().Interface().(*sync.RWMutex)
 }
 
-// places has the index of each fieldName that was looked for: the server's structs have many fields, and
-// every look at a log's end needs several.
+// fieldIndexes caches field lookups. The server's structs are large, and each check of a log's end needs several.
 var places = struct {
 	sync.RWMutex
 	of map[fieldName][]int
@@ -191,7 +188,7 @@ type fieldName struct {
 	name string
 }
 
-// field is a field of an addressable struct as if it were exported.
+// field returns a field of an addressable struct as if it were exported.
 func field(v reflect.Value, name string) reflect.Value {
 	places.RLock()
 	index, known := places.of[fieldName{v.Type(), name}]
@@ -210,11 +207,11 @@ func field(v reflect.Value, name string) reflect.Value {
 	return reflect.NewAt(f.Type(), f.Addr().UnsafePointer()).Elem()
 }
 
-// part has at point to a field of a struct, if that is there and of the type.
+// fieldPtr sets *at to the address of a struct's field, if it exists and has type T.
 func part[T any](v reflect.Value, name string, at **T) error {
 	f := field(v, name)
 	if !f.IsValid() || f.Type() != reflect.TypeFor[T]() {
-		return fmt.Errorf("%w: a %s has no such %s", ErrOther, v.Type(), name)
+		return fmt.Errorf("%w: %s has no field %s of the expected type", ErrOther, v.Type(), name)
 	}
 	*at = (*T)(f.Addr().UnsafePointer())
 	return nil

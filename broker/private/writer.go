@@ -13,48 +13,47 @@ import (
 	"geomq/geo/entry"
 )
 
-// An entry goes into a stream by the function with which the server itself has one store
-// what its leader or its mirror's source has, at a sequence and with a time that are named.
-// So nothing has to stand in the entry's header for it, and it keeps its age.
+// Entries are stored with the function that the server uses for followers and mirrors, which takes an explicit sequence
+// and timestamp. Entries therefore need no header for these and keep their age.
 
-// ErrFollows goes to who writes into a stream of several copies that another broker leads.
+// ErrNotLeader is returned for a write to a replicated stream that another broker leads.
 var ErrFollows = errors.New("another broker leads the stream")
 
-// EndError goes to who writes an entry that does not follow the stream's end.
+// EndError reports an entry that does not follow the stream's last offset.
 type EndError struct{ Offset, End geo.Offset }
 
 func (e *EndError) Error() string {
 	return fmt.Sprintf("the stream ends at %d: offset %d was refused", e.End, e.Offset)
 }
 
-// Form says how a stream keeps an entry.
+// Form defines how a stream stores an entry.
 type Form interface {
-	// Stored is what the stream is going to hold. It is good until the next entry.
+	// Stored returns the stored form of e, which is valid until the next call.
 	Stored(e *entry.Entry) (subject, header, body []byte)
-	// TakenAt is the subject at which the stream takes what it stores under that one.
+	// TakenAt returns the ingest subject for a message that is stored under subject.
 	TakenAt(subject []byte) string
 }
 
-// Writer writes into a stream that this server keeps alone (Write) or leads (Propose). One
-// goroutine at a time writes.
+// Writer writes to a single-copy stream (Write) or a replicated one that this server leads (Propose). It is not safe
+// for concurrent use.
 type Writer struct {
 	stream unsafe.Pointer
 	store  server.StreamStore
-	blocks *blockWriter // nil where each entry is written by itself
-	newest int64        // the time of the last entry: within a stream it doesn't go back
+	blocks *blockWriter // nil if entries are written individually
+	newest int64        // timestamp of the last entry; timestamps never decrease within a stream
 
-	mu     *sync.RWMutex // the stream's, guards what follows; held before clMu
-	last   *uint64       // stored
-	active *bool         // it takes messages
+	mu     *sync.RWMutex // the stream's; guards the fields below; acquired before clMu
+	last   *uint64       // last stored sequence
+	active *bool         // the stream accepts messages
 	raft   *server.RaftNode
 	term   *uint64
 
-	clMu     *sync.Mutex // guards what follows
-	proposed *uint64     // the last one, failed ones included
+	clMu     *sync.Mutex // guards the fields below
+	proposed *uint64     // last proposed sequence, including failed proposals
 	failed   *uint64
 }
 
-// WriterOf finds the way into a stream.
+// WriterOf returns a Writer for a stream.
 func WriterOf(s *server.Server, account, stream string) (*Writer, error) {
 	found, err := StreamOf(s, account, stream)
 	if err != nil {
@@ -77,32 +76,31 @@ func WriterOf(s *server.Server, account, stream string) (*Writer, error) {
 	return w, nil
 }
 
-// Together has Write bring many entries to the store's file at once. The stream must have no
-// limits that remove entries, and Form adds some bytes to each at most. After an error each is
-// written by itself.
+// EnableBatching makes Write store many entries per file write. The stream must have no limits that remove entries, and
+// Form may add at most added bytes to an entry. After an error, entries are written individually.
 func (w *Writer) Together(added int) (err error) {
 	w.blocks, err = blockWriterOf(w.store, added)
 	return err
 }
 
-// Led tells whether the stream has copies at several brokers, one of which leads.
+// Replicated reports whether the stream has a Raft group.
 func (w *Writer) Led() bool {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
 	return *w.raft != nil
 }
 
-// leads tells whether this broker does.
+// leads reports whether this broker leads the stream.
 func (w *Writer) leads() bool {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
 	return *w.raft != nil && *w.active && (*w.raft).Leader()
 }
 
-// Store is the stream's.
+// Store returns the stream's store.
 func (w *Writer) Store() server.StreamStore { return w.store }
 
-// age is the time with which the stream keeps an entry.
+// timestamp returns the time with which an entry is stored.
 func (w *Writer) age(e *entry.Entry, now int64) int64 {
 	if e.Kept > 0 {
 		now = min(now, e.Kept)
@@ -111,22 +109,21 @@ func (w *Writer) age(e *entry.Entry, now int64) int64 {
 	return w.newest
 }
 
-// End is where the stream ends.
+// End returns the stream's last offset.
 func (w *Writer) End() geo.Offset {
 	var state server.StreamState
 	w.store.FastState(&state)
 	return geo.Offset(state.LastSeq)
 }
 
-// Write has a stream that this server keeps alone take entries. They are there when it
-// returns; after an error, those in front of what the error names.
+// Write stores entries in a single-copy stream. After an error, those before the offset in the error are stored.
 func (w *Writer) Write(form Form, entries []entry.Entry) error {
 	first, now := entries[0].Offset, time.Now().UnixNano()
-	if end := w.End(); end != first-1 || w.Led() { // an empty stream would begin wherever it is told to
+	if end := w.End(); end != first-1 || w.Led() { // an empty stream would accept any first sequence
 		return &EndError{Offset: first, End: end}
 	}
 	for len(entries) > 0 {
-		// The stream looks whether it may take the first; those behind it follow at once.
+		// The stream validates the first entry, and the following ones go directly to the store.
 		e := &entries[0]
 		subject, header, body := form.Stored(e)
 		err := storeMsg(w.stream, form.TakenAt(subject), "", header, body, uint64(e.Offset)-1, w.age(e, now), nil, true, true)
@@ -142,7 +139,7 @@ func (w *Writer) Write(form Form, entries []entry.Entry) error {
 	return nil
 }
 
-// refused is why the stream did not take the entry at an offset.
+// refused returns the error for a rejected entry.
 func (w *Writer) refused(offset geo.Offset, err error) error {
 	if end := w.End(); end != offset-1 {
 		return &EndError{Offset: offset, End: end}
@@ -150,7 +147,7 @@ func (w *Writer) refused(offset geo.Offset, err error) error {
 	return fmt.Errorf("offset %d: %w", offset, err)
 }
 
-// Propose has the brokers that keep the stream take an entry. Its leader answers at reply.
+// Propose proposes an entry to the stream's Raft group. The leader acknowledges at reply.
 func (w *Writer) Propose(form Form, e *entry.Entry, reply string) error {
 	subject, header, body := form.Stored(e)
 	return w.agree(geo.Range{First: e.Offset, Last: e.Offset}, func(before uint64) []byte {
@@ -158,12 +155,11 @@ func (w *Writer) Propose(form Form, e *entry.Entry, reply string) error {
 	})
 }
 
-// agree proposes a record to the brokers that keep the stream, behind all that was proposed
-// before, which it is made for. With it the stream has come through the offsets of r.
+// propose proposes a record that covers the offsets in r. record receives the last proposed sequence.
 func (w *Writer) agree(r geo.Range, record func(before uint64) []byte) error {
 	w.mu.RLock()
 	raft, last, term, active := *w.raft, *w.last, *w.term, *w.active
-	w.clMu.Lock() // before the stream can go on
+	w.clMu.Lock() // before the stream can advance
 	defer w.clMu.Unlock()
 	w.mu.RUnlock()
 	if raft == nil || !active || !raft.Leader() {

@@ -11,27 +11,25 @@ import (
 	"geomq/geo/entry"
 )
 
-// backlog reads what a log holds already, out of the server's store. It is used
-// by one goroutine.
+// backlog reads stored entries directly from the server's store. It is not safe for concurrent use.
 type backlog struct {
 	store server.StreamStore
-	young *private.Loader // for entries that were stored lately; nil: there is none
+	young *private.Loader // loads recent entries; may be nil
 	next  geo.Offset
 	form  form
-	share int // bytes at once
+	share int // bytes per read
 	msg   server.StoreMsg
 	lent  segment
-	err   error // what comes behind what was returned last
+	err   error // returned after the entries that were read before it
 }
 
-// read returns the next entries, none behind the log's end. They are valid until
-// the following call.
+// read returns the next entries, or none at the log's end. They are valid until the next call.
 func (b *backlog) read() ([]entry.Entry, error) {
 	if b.err != nil {
 		return nil, b.err
 	}
 	b.lent.reset()
-	if cap(b.lent.bytes) > 2*b.share { // grown by some large entry
+	if cap(b.lent.bytes) > 2*b.share { // grown by a large entry
 		b.lent.bytes = nil
 	}
 	for b.lent.size < b.share {
@@ -47,7 +45,7 @@ func (b *backlog) read() ([]entry.Entry, error) {
 			b.lent.lend(m)
 		}
 	}
-	b.young.Release() // the form may have to be asked for
+	b.young.Release() // decoding may query the server
 	entries, err := b.lent.canonical(&b.form)
 	if err != nil {
 		b.err = err
@@ -58,15 +56,14 @@ func (b *backlog) read() ([]entry.Entry, error) {
 	return nil, b.err
 }
 
-// near says that what follows was stored lately.
+// useLoader switches to the loader for recently stored entries.
 func (b *backlog) near() {
 	if b.young == nil {
-		b.young, _ = private.LoaderOf(b.store) // without it messages are loaded one by one
+		b.young, _ = private.LoaderOf(b.store) // without it, messages are loaded individually
 	}
 }
 
-// load reads the next message. Where an offset holds none, it goes on to the next
-// that does, as a consumer would.
+// load reads the next message, skipping holes as a consumer would.
 func (b *backlog) load() error {
 	m := private.See(&b.msg)
 	m.Buffer = b.lent.bytes[len(b.lent.bytes):]
@@ -85,13 +82,13 @@ func (b *backlog) load() error {
 	return nil
 }
 
-// lend adds a message that the store has put behind the segment's bytes, or
-// elsewhere if there wasn't room.
+// addLoaded adds a message that the store has loaded into the segment's spare capacity, or into a new buffer if that
+// was too small.
 func (s *segment) lend(m *private.Message) {
 	if free := s.bytes[len(s.bytes):cap(s.bytes)]; len(m.Buffer) <= len(free) {
 		s.bytes = s.bytes[:len(s.bytes)+len(m.Buffer)]
 	} else {
-		s.bytes = make([]byte, 0, 2*cap(s.bytes)+len(m.Buffer)) // for those to come
+		s.bytes = make([]byte, 0, 2*cap(s.bytes)+len(m.Buffer)) // for later messages
 	}
 	e := entry.Entry{Offset: geo.Offset(m.Sequence), Time: m.Time, Kept: m.Time, Subject: m.SubjectBytes(), Body: m.Body}
 	if len(m.Header) > 0 {

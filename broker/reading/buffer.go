@@ -5,10 +5,9 @@ import (
 	"geomq/broker/wire"
 )
 
-// How entries pass from the connection's goroutine, which fills segments, to the
-// caller's, which is lent one at a time.
+// The connection's goroutine fills segments, and the caller borrows one at a time.
 
-// swap takes back what was lent and lends the oldest segment.
+// swap releases the borrowed segment and returns the oldest buffered one.
 func (r *Reader) swap() (*segment, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -26,7 +25,7 @@ func (r *Reader) swap() (*segment, error) {
 	return r.lent, nil
 }
 
-// giveBack frees the window of what was lent and asks for more. Needs the lock.
+// release frees the borrowed segment and requests more entries. The caller must hold r.mu.
 func (r *Reader) giveBack() {
 	if r.lent == nil {
 		return
@@ -37,7 +36,7 @@ func (r *Reader) giveBack() {
 	r.ask()
 }
 
-// take stores a delivery. Needs the lock.
+// add buffers a delivery. The caller must hold r.mu.
 func (r *Reader) take(d jsapi.Delivery, m *wire.Msg, size int) {
 	r.buffered += size
 	r.filling.add(d, m.Subject, m.Header, m.Body, size)
@@ -57,7 +56,7 @@ func (r *Reader) empty() *segment {
 	return &segment{}
 }
 
-// ring wakes a waiting Next. Needs the lock.
+// notify wakes a waiting Next. The caller must hold r.mu.
 func (r *Reader) ring() {
 	if r.waiting {
 		r.waiting = false

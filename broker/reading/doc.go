@@ -1,25 +1,25 @@
-// Package reading delivers the entries of a CommitLog in order, out of one embedded server.
+// Package reading reads the entries of a CommitLog in order from an embedded server.
 //
 //	r, err := reading.Open(ctx, log, from, 4<<20)
 //	entries, err := r.Next(ctx)
 //
 // # Guarantees
 //
-// Entries come in canonical form (package entry), whichever role the log has here, and in the order of their
-// offsets. Offsets that are skipped hold no entry. An idle Reader delivers a new entry as soon as it is
-// stored. A Replay is a Reader that takes a short cut while it is far behind: it reads the server's own store.
+// Entries are returned in offset order and in canonical form (package entry), for both origins and replicas. Skipped
+// offsets have no entry. An idle Reader delivers a new entry as soon as it is stored. A Replay is a Reader that reads
+// the server's store directly while it is far behind.
 //
 // # Flow control and memory
 //
-// A Reader pulls: it asks for parts of its window and asks again as its caller takes what came. It holds no more
-// than its window, however far it is behind, and copies bytes into buffers that are used again.
+// A Reader splits its window into several pull requests and renews them as the caller consumes entries. It buffers at
+// most its window, regardless of lag, and reuses its buffers.
 //
 // # Failure
 //
-// Nothing reconnects: where the connection, the consumer or the order is lost, reading ends with an error, and
-// the caller opens another behind the last entry that it got.
+// A Reader does not reconnect. If it loses its connection, consumer or ordering, it fails, and the caller opens a new
+// one after the last entry received.
 //
-// # Testing against it
+// # Testing
 //
-// A Log needs a server with JetStream and one mapping of subjects, see reader_test.go.
+// A Log needs a JetStream server with one subject mapping; see reader_test.go.
 package reading

@@ -8,17 +8,16 @@ import (
 	"geomq/geo/entry"
 )
 
-// form tells at which offsets a stream holds entries as a replica stores them.
+// form tracks which offsets of a stream are stored in the escaped format of replicas.
 type form struct {
 	log Log
-	// escaped are those offsets of an origin, as they were recorded when it
-	// ended at known: what is announced or corrected later lies behind.
+	// escaped are an origin's escaped offsets as of the end known. Later changes affect only later offsets.
 	escaped geo.Ranges
 	known   geo.Offset
 }
 
-// learn asks what is recorded. The end is asked for first: in one answer, it
-// may be newer than the record.
+// refresh reloads the escaped ranges. It reads the end first, because the end in a single response may be newer than
+// the ranges.
 func (f *form) learn(ctx context.Context) error {
 	if f.log.Replica {
 		return nil
@@ -35,14 +34,12 @@ func (f *form) learn(ctx context.Context) error {
 	return nil
 }
 
-// raw tells whether everything up to an offset is known to be as producers sent
-// it.
+// raw reports whether all entries up to last are known to be stored as producers sent them.
 func (f *form) raw(last geo.Offset) bool {
 	return !f.log.Replica && len(f.escaped) == 0 && last <= f.known
 }
 
-// entry is what a stored message means. The error wraps entry.ErrStored, or says
-// why it can't be learnt.
+// entry decodes a stored message. The error wraps entry.ErrStored or is that of refresh.
 func (f *form) entry(stored *entry.Entry) (entry.Entry, error) {
 	if !f.log.Replica {
 		escaped, err := f.isEscaped(stored)
@@ -55,9 +52,8 @@ func (f *form) entry(stored *entry.Entry) (entry.Entry, error) {
 	return e, err
 }
 
-// isEscaped tells it from the record. Only what could not have been stored by
-// entry.Entry.Stored is raw for certain; where a record for anything else is
-// missing, it is asked for.
+// isEscaped reports whether a message is escaped. Beyond the known end it refreshes the ranges, unless
+// entry.Entry.Stored could not have produced the message.
 func (f *form) isEscaped(stored *entry.Entry) (bool, error) {
 	if stored.Offset > f.known {
 		if !entry.MayBeStored(stored.Header, stored.Offset) {
@@ -67,14 +63,13 @@ func (f *form) isEscaped(stored *entry.Entry) (bool, error) {
 			return false, nil
 		}
 		if err := f.learn(context.Background()); err != nil {
-			return false, fmt.Errorf("learn whether offset %d was pulled back: %w", stored.Offset, err)
+			return false, fmt.Errorf("check whether offset %d was restored: %w", stored.Offset, err)
 		}
 	}
 	return f.escaped.Contains(stored.Offset), nil
 }
 
-// Canonical is what a stored message of the log means. The error wraps entry.ErrStored, or says
-// why it can't be learnt.
+// Canonical decodes a stored message of the log. The error wraps entry.ErrStored or comes from querying the stream.
 func (l Log) Canonical(stored *entry.Entry) (entry.Entry, error) {
 	return (&form{log: l}).entry(stored)
 }

@@ -12,11 +12,11 @@ import (
 	"geomq/geo/entry"
 )
 
-// ErrNoEntry goes to who asks for one entry: none stands at the offset.
+// ErrNoEntry is returned if there is no entry at the requested offset.
 var ErrNoEntry = errors.New("no entry at this offset")
 
-// Entry returns the one entry at offset. It costs one question to the server, where
-// a Reader takes several. The error wraps ErrNoEntry where there is none.
+// Entry returns the entry at offset with a single request, whereas opening a Reader takes several. The error wraps
+// ErrNoEntry if there is none.
 func (l Log) Entry(ctx context.Context, offset geo.Offset) (entry.Entry, error) {
 	var response server.JSApiMsgGetResponse
 	err := l.API.Call(ctx, "STREAM.MSG.GET."+l.ID.Stream(), server.JSApiMsgGetRequest{Seq: uint64(offset)}, &response)

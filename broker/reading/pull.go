@@ -14,22 +14,22 @@ import (
 )
 
 const (
-	// pulls is how many requests share a Reader's window: while the caller works
-	// on what one brought, the others keep the server busy.
+	// pulls is the number of requests that share a Reader's window. The others keep the server busy while the caller
+	// processes one.
 	pulls = 4
-	// heartbeat is how often the server says that it is still there.
+	// heartbeat is the interval of the server's idle heartbeats.
 	heartbeat = 5 * time.Second
-	// patience is how many heartbeats may be missed.
+	// maxMissed is the number of heartbeats that may be missed.
 	patience = 2
 	// pullExpires is how long an idle request waits before it is renewed.
 	pullExpires = 2 * time.Minute
-	// unheardPause and mostUnheard are how often a Reader asks a consumer that its broker
-	// has yet to hear of, because another one leads it.
+	// noRespondersDelay and maxNoResponders control retries while this broker has not yet learned of a consumer that
+	// another one leads.
 	unheardPause = 20 * time.Millisecond
 	mostUnheard  = 100 * pulls
 )
 
-// pull is one of a Reader's standing requests. The Reader's lock guards it.
+// pull is one of a Reader's pull requests. It is guarded by the Reader's lock.
 type pull struct {
 	reader *Reader
 	inbox  string
@@ -37,7 +37,7 @@ type pull struct {
 	left   int // bytes that the server may still send for it
 }
 
-// Codes in the status line of a message without content.
+// Codes of status messages.
 const (
 	statusHeartbeat = 100
 	statusTimeout   = 408
@@ -45,14 +45,13 @@ const (
 	statusUnheard   = 503
 )
 
-// Descriptions that go with statusConflict and just end the request.
+// Descriptions of statusConflict that only end the request.
 const (
 	requestFull = "Message Size Exceeds MaxBytes"
 	requestDone = "Batch Completed"
 )
 
-// on is called on the connection's read goroutine for everything that comes for
-// the request.
+// handle is called on the connection's read goroutine for each message to the request's inbox.
 func (p *pull) on(m *wire.Msg) {
 	r := p.reader
 	r.mu.Lock()
@@ -68,22 +67,21 @@ func (p *pull) on(m *wire.Msg) {
 	p.message(m)
 }
 
-// FillerPrefix begins the subject of a message that only takes an offset, until
-// it is purged and leaves a hole.
+// FillerPrefix starts the subject of a filler, which occupies an offset until it is purged and leaves a hole.
 const FillerPrefix = "geomq.hole."
 
 var fillerSubject = []byte(FillerPrefix)
 
-// message takes an entry, and passes over what isn't one. Needs the Reader's lock.
+// message buffers an entry and skips fillers. The caller must hold the Reader's lock.
 func (p *pull) message(m *wire.Msg) {
 	r := p.reader
 	d, ok := jsapi.ParseDelivery(m.Reply)
 	if !ok {
-		r.fail(fmt.Errorf("%w: the server sent an ack subject %q", ErrReader, m.Reply))
+		r.fail(fmt.Errorf("%w: invalid ack subject %q", ErrReader, m.Reply))
 		return
 	}
 	if d.Consumer != r.consumerSeq+1 || d.Stream <= r.streamSeq {
-		r.fail(fmt.Errorf("%w: delivery %d of offset %d came behind jsapi.Delivery %d of offset %d",
+		r.fail(fmt.Errorf("%w: delivery %d of offset %d followed delivery %d of offset %d",
 			ErrReadGap, d.Consumer, d.Stream, r.consumerSeq, r.streamSeq))
 		return
 	}
@@ -100,7 +98,7 @@ func (p *pull) message(m *wire.Msg) {
 	}
 }
 
-// status handles a message without content. Needs the Reader's lock.
+// status handles a status message. The caller must hold the Reader's lock.
 func (p *pull) status(m *wire.Msg) {
 	r := p.reader
 	code, description := m.Status()
@@ -108,7 +106,7 @@ func (p *pull) status(m *wire.Msg) {
 	case code == statusHeartbeat:
 		return
 	case code == statusConflict && description == requestFull && p.left == r.quota:
-		// Not even one message fitted: it is older than today's max_payload.
+		// Not even one message fitted, so it was stored under a larger max_payload.
 		r.quota *= 2
 	case code == statusUnheard && r.consumerSeq == 0 && r.unheard < mostUnheard:
 		r.unheard++
@@ -117,15 +115,15 @@ func (p *pull) status(m *wire.Msg) {
 		return
 	case code == statusTimeout, code == statusConflict && (description == requestFull || description == requestDone):
 	default:
-		r.fail(fmt.Errorf("%w: the server says %d %s", ErrReader, code, description))
+		r.fail(fmt.Errorf("%w: the server reported %d %s", ErrReader, code, description))
 		return
 	}
 	p.open, p.left = false, 0
 	r.ask()
 }
 
-// led is called when the cluster has a broker lead the consumer. Where that is another one, since the queue
-// has moved, requests of before are forgotten, and nobody says so.
+// onLeaderElected renews the requests if the consumer has moved to another broker with its queue, which silently drops
+// them.
 func (r *Reader) led(m *wire.Msg) {
 	var now server.JSConsumerLeaderElectedAdvisory
 	if json.Unmarshal(m.Body, &now) != nil {
@@ -149,7 +147,7 @@ func (r *Reader) askAgain() {
 	r.ask()
 }
 
-// ask renews requests as far as the window allows. Needs the lock.
+// renew renews requests as far as the window allows. The caller must hold r.mu.
 func (r *Reader) ask() {
 	for i := range r.pulls {
 		p := &r.pulls[i]
@@ -171,8 +169,8 @@ func (r *Reader) ask() {
 }
 
 func (r *Reader) request() []byte {
-	// The bytes must run out before the count does: at that the server says
-	// nothing. Every message counts more than these 32 with its ack subject alone.
+	// The byte limit must be reached before the count, at which the server sends no status. Every ack subject is longer
+	// than 32 bytes.
 	b := append(make([]byte, 0, 128), `{"batch":`...)
 	b = strconv.AppendInt(b, int64(r.quota/32+1), 10)
 	b = append(b, `,"max_bytes":`...)

@@ -15,43 +15,40 @@ import (
 	"geomq/geo/entry"
 )
 
-// Log is what has to be known of a CommitLog to read it.
+// Log holds the dependencies for reading a CommitLog.
 type Log struct {
 	ID geo.CommitLog
-	// Replica says that all entries are stored as a replica stores them. Of an origin those
-	// are that Escaped names.
+	// Replica is set if all entries are escaped. In an origin, only those that Escaped returns are.
 	Replica bool
 	API     *jsapi.Client
-	// Dial opens a connection for a Reader of its own.
+	// Dial opens a dedicated connection for a Reader.
 	Dial func(ctx context.Context, name string) (*wire.Conn, error)
-	// MaxMessage is how many bytes a message counts at most.
+	// MaxMessage is the maximum message size in bytes.
 	MaxMessage int
-	// End is the newest offset.
+	// End returns the newest offset.
 	End     func(ctx context.Context) (geo.Offset, error)
 	Escaped func(ctx context.Context) (geo.Ranges, error)
 }
 
-// Reader delivers a CommitLog's entries in order, in canonical form whichever
-// role the log has here. One goroutine calls Next and TryNext; Close may come
-// from any.
+// Reader delivers a CommitLog's entries in order, in canonical form for both origins and replicas. One goroutine may
+// call Next and TryNext, and any may call Close.
 //
-// However far behind it is, a Reader has at most its window of bytes under way
-// and in memory, unless a single message is larger.
+// A Reader has at most its window of bytes in flight or buffered, unless a single message is larger.
 type Reader struct {
 	log      Log
 	conn     *wire.Conn
 	consumer string
-	next     string // subject to ask for more
+	next     string // subject for pull requests
 	window   int    // bytes
 	segment  int    // bytes after which a segment is full
 	watchdog *time.Timer
 	wake     chan struct{} // capacity 1
 	closing  sync.Once
 
-	lent *segment // what Next returned last; of its caller's goroutine
-	form form     // of that goroutine too
+	lent *segment // last result of Next; owned by the caller's goroutine
+	form form     // owned by the caller's goroutine
 
-	mu          sync.Mutex // guards what follows
+	mu          sync.Mutex // guards the fields below
 	pulls       [pulls]pull
 	quota       int        // bytes of one request
 	full        []*segment // oldest first
@@ -60,19 +57,18 @@ type Reader struct {
 	buffered    int    // bytes in full, filling and lent
 	consumerSeq uint64 // of the last delivery
 	streamSeq   uint64
-	pending     uint64 // entries the server still had behind the last delivery
-	signs       uint64 // of life from the server
-	lastSigns   uint64 // at the watchdog's last look
+	pending     uint64 // entries remaining after the last delivery
+	signs       uint64 // messages received from the server
+	lastSigns   uint64 // received at the watchdog's last check
 	missed      int    // heartbeats
-	unheard     int    // requests that met nobody
-	broker      string // that has the consumer
+	unheard     int    // requests that had no responders
+	broker      string // hosts the consumer
 	waiting     bool   // Next wants to be woken
-	err         error  // why nothing more is coming
+	err         error  // why the Reader has stopped
 }
 
-// Open opens a Reader that begins at from, or at the first offset behind it that
-// is kept. An offset behind the next one to be written is refused with
-// ErrBeyondEnd. window is in bytes.
+// Open opens a Reader at from, or at the first retained offset after it. It returns ErrBeyondEnd if from is after the
+// next offset to be written. window is in bytes.
 func Open(ctx context.Context, log Log, from geo.Offset, window int) (*Reader, error) {
 	end, err := log.End(ctx)
 	if err != nil {
@@ -136,8 +132,8 @@ func createConsumer(ctx context.Context, log Log, from geo.Offset) (*server.Cons
 	return response.ConsumerInfo, nil
 }
 
-// removeConsumer waits for no answer: one that stays behind expires by itself. It does not go by the Reader's own
-// connection: where that ends with entries under way, the server drops what it has yet to read.
+// removeConsumer does not wait for a response, since an abandoned consumer expires. It avoids the Reader's connection,
+// because the server drops unread input if that is closed with entries in flight.
 func removeConsumer(log Log, name string) {
 	_ = log.API.Conn.Publish(jsapi.EndpointSubject("CONSUMER.DELETE."+log.ID.Stream()+"."+name), nil)
 }
@@ -163,11 +159,9 @@ func (r *Reader) begin() error {
 	return r.err
 }
 
-// Next waits for entries and returns those that have arrived, at most an eighth
-// of the window at once. They stay valid until the following Next, TryNext or
-// Close. After an error (ErrReadGap, ErrSilent, ErrReader, entry.ErrStored,
-// ErrClosed, or ctx's, which alone doesn't end the Reader) the caller opens
-// another Reader behind the last entry it got.
+// Next waits for entries and returns those that have arrived, up to an eighth of the window. They are valid until the
+// next call of Next, TryNext or Close. An error of ctx leaves the Reader usable. After ErrReadGap, ErrSilent,
+// ErrReader, entry.ErrStored or ErrClosed, open a new Reader after the last entry received.
 func (r *Reader) Next(ctx context.Context) ([]entry.Entry, error) {
 	for {
 		entries, err := r.TryNext()
@@ -184,8 +178,8 @@ func (r *Reader) Next(ctx context.Context) ([]entry.Entry, error) {
 	}
 }
 
-// TryNext is Next without waiting: it returns nothing if nothing has arrived.
-// Where an origin's newest entries may have been pulled back, it asks the server.
+// TryNext is like Next, but returns no entries instead of waiting. It queries the server if an origin's newest entries
+// may have been restored.
 func (r *Reader) TryNext() ([]entry.Entry, error) {
 	got, err := r.swap()
 	if got == nil {
@@ -228,16 +222,15 @@ func (r *Reader) NextStored(ctx context.Context) ([]entry.Entry, error) {
 	return r.Next(ctx)
 }
 
-// Pending is the number of entries that the stream held behind the last one that
-// arrived, at the time when it was sent; at first, those to be read when the
-// Reader was opened.
+// Pending returns the number of entries that followed the last delivery when it was sent. Initially it is the backlog
+// at the time of Open.
 func (r *Reader) Pending() uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.pending
 }
 
-// fail ends the Reader behind what has arrived. Needs the lock.
+// fail stops the Reader after the buffered entries. The caller must hold r.mu.
 func (r *Reader) fail(err error) {
 	if r.err == nil {
 		r.err = fmt.Errorf("read %s: %w", r.log.ID, err)
@@ -251,8 +244,7 @@ func (r *Reader) lost() {
 	r.fail(fmt.Errorf("%w: %w", ErrReader, r.conn.Err()))
 }
 
-// watch looks every heartbeat whether the server has said anything while it owes
-// something.
+// watch fails the Reader if the server misses heartbeats while a request is open.
 func (r *Reader) watch() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -264,15 +256,14 @@ func (r *Reader) watch() {
 		r.lastSigns, r.missed = r.signs, 0
 	}
 	if r.missed > patience {
-		r.fail(fmt.Errorf("%w: %d heartbeats of %v are missing", jsapi.ErrSilent, patience, heartbeat))
+		r.fail(fmt.Errorf("%w: missed %d heartbeats of %v", jsapi.ErrSilent, patience, heartbeat))
 	}
 	if r.err == nil {
 		r.watchdog.Reset(heartbeat)
 	}
 }
 
-// Close ends the Reader and takes its consumer away. A Next that waits returns
-// ErrClosed, once it has returned what arrived before.
+// Close stops the Reader and deletes its consumer. Next returns the buffered entries and then ErrClosed.
 func (r *Reader) Close() error {
 	r.closing.Do(func() {
 		r.mu.Lock()

@@ -18,7 +18,7 @@ import (
 	"geomq/geo/entry"
 )
 
-// logOf is a replica on a plain server that takes messages of some size.
+// logOf returns a replica with the given entries on a plain server.
 func logOf(t *testing.T, maxPayload int32, entries []entry.Entry) Log {
 	t.Helper()
 	s, err := server.NewServer(&server.Options{DontListen: true, NoLog: true, NoSigs: true, JetStream: true, StoreDir: t.TempDir(), MaxPayload: maxPayload})
@@ -62,7 +62,7 @@ func logOf(t *testing.T, maxPayload int32, entries []entry.Entry) Log {
 	return l
 }
 
-// write returns when the log has the entries.
+// write stores entries and waits until the log has them.
 func write(t *testing.T, l Log, entries []entry.Entry) {
 	t.Helper()
 	conn, err := l.Dial(t.Context(), "writer")
@@ -115,7 +115,7 @@ func TestReaderHoldsNoMoreThanItsWindow(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	for next := geo.Offset(1); next <= last; {
-		// A slow caller: whatever the server may send has arrived by now.
+		// Simulate a slow caller: wait until the window is full.
 		if next == 1 {
 			for full := false; !full; _, full = under() {
 				select {
@@ -136,7 +136,7 @@ func TestReaderHoldsNoMoreThanItsWindow(t *testing.T) {
 			next++
 		}
 		if n, _ := under(); n > window {
-			t.Fatalf("%d bytes are under way in a window of %d", n, window)
+			t.Fatalf("%d bytes are in flight in a window of %d", n, window)
 		}
 	}
 }
@@ -186,7 +186,7 @@ func TestReaderEndsWhenItsConsumerIsGone(t *testing.T) {
 	}
 }
 
-// TestReaderAsksAgain: in a cluster its broker may hear late of a consumer that another one leads.
+// In a cluster, the Reader's broker may learn late of a consumer that another broker leads.
 func TestReaderAsksAgain(t *testing.T) {
 	l := logOf(t, 1<<20, nil)
 	r, err := Open(t.Context(), l, 1, 1<<20)
@@ -203,7 +203,7 @@ func TestReaderAsksAgain(t *testing.T) {
 	}
 }
 
-// openedReader reads an empty log.
+// openedReader returns a Reader of an empty log.
 func openedReader(t *testing.T) *Reader {
 	t.Helper()
 	r, err := Open(t.Context(), logOf(t, 1<<20, nil), 1, 1<<20)

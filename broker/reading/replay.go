@@ -16,44 +16,38 @@ import (
 	"geomq/geo/sleep"
 )
 
-// farBehind is how many entries a Replay must have before it for the server's
-// store to be worth the detour.
+// minBacklog is the lag, in entries, from which a Replay reads the store directly.
 const farBehind = 4096
 
-// A Reader has four goroutines and a connection at work for what it brings, and a producer waits
-// behind each of them when a machine is full. So while producers are busy, a Replay goes on with the
-// store where a Reader has brought many entries at once, and looks there once in lookEvery.
+// A Reader involves four goroutines and a connection, which delay producers on a saturated machine. While producers are
+// busy, a Replay therefore switches to the store once a Reader returns largeBatch entries at once, and polls it every
+// pollInterval.
 const (
 	many      = 100
 	lookEvery = 10 * time.Millisecond
 )
 
-// nearWindow is how many bytes its Reader may have under way: what outruns that is soon read from the
-// store.
+// tailWindow limits the window of a Replay's Reader. A larger backlog is soon read from the store.
 const nearWindow = 1 << 20
 
-// Replay delivers a CommitLog's entries in order like a Reader, and much cheaper
-// while there is a lot to read: what the log holds already it takes from
-// the server's store, in this process; at the end it becomes a Reader, once producers
-// are calm. One goroutine calls Next; Close may come from any.
+// Replay is like Reader, but much cheaper for a large backlog, which it reads directly from the in-process store. At
+// the log's end it switches to a Reader once producers are not busy. One goroutine may call Next, and any may call
+// Close.
 type Replay struct {
 	log     Log
 	window  int
-	store   server.StreamStore // nil: there is no way to it
-	backlog *backlog           // nil while the reader follows
+	store   server.StreamStore // nil if it is not accessible
+	backlog *backlog           // nil while the Reader is in use
 	opened  chan struct{}
-	passed  geo.Offset // behind the reader's last entry; 0 where it has not brought many
+	passed  geo.Offset // offset after the Reader's last batch if that was large, otherwise 0
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the fields below
 	reader *Reader
 	err    error // why there is no reader
 	cancel context.CancelFunc
 }
 
-// OpenReplay opens a Replay that begins at from, or at the first offset behind it that
-// is kept. An offset behind the next one to be written is refused with
-// ErrBeyondEnd. window is in bytes, and bounds what is in memory as it does for a
-// Reader.
+// OpenReplay is like Open, but returns a Replay. window limits its memory use in bytes.
 func OpenReplay(ctx context.Context, log Log, from geo.Offset, window int) (*Replay, error) {
 	end, err := log.End(ctx)
 	if err != nil {
@@ -80,7 +74,7 @@ func (r *Replay) newBacklog(from geo.Offset, f form) *backlog {
 	return &backlog{store: r.store, next: from, form: f, share: max(r.window/(8*pulls), 1)}
 }
 
-// Next is Reader.Next. After an error the caller opens another Replay.
+// Next is like Reader.Next. After an error, open a new Replay.
 func (r *Replay) Next(ctx context.Context) ([]entry.Entry, error) {
 	reader, err := r.tail()
 	if err != nil {
@@ -121,7 +115,8 @@ func (r *Replay) Next(ctx context.Context) ([]entry.Entry, error) {
 	return entries, err
 }
 
-// stored is what comes next in the store, nothing where it ends while producers are calm.
+// stored returns the next entries from the store. At the end it polls while producers are busy, and otherwise returns
+// none.
 func (r *Replay) stored(ctx context.Context) ([]entry.Entry, error) {
 	for {
 		entries, err := r.backlog.read()
@@ -141,7 +136,7 @@ func (r *Replay) stored(ctx context.Context) ([]entry.Entry, error) {
 	}
 }
 
-// leave goes on with the store behind what reader has brought.
+// switchToStore closes reader and continues from the store after its last entry.
 func (r *Replay) leave(reader *Reader) {
 	r.backlog = r.newBacklog(r.passed, reader.form)
 	r.backlog.near()
@@ -165,8 +160,8 @@ func (r *Replay) unread(err error) error {
 	return fmt.Errorf("read %s: %w", r.log.ID, err)
 }
 
-// follow opens a Reader for what comes behind the backlog. It does not end with
-// ctx, which may be that of a caller who waits for company for what it has got.
+// follow opens a Reader for the entries after the backlog. It ignores the cancellation of ctx, which may be only the
+// caller's batching timeout.
 func (r *Replay) follow(ctx context.Context, from geo.Offset) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), jsapi.Timeout)
 	r.opened = make(chan struct{})
@@ -193,7 +188,7 @@ func (r *Replay) follow(ctx context.Context, from geo.Offset) {
 	}()
 }
 
-// Close ends the Replay, as Reader.Close does.
+// Close is like Reader.Close.
 func (r *Replay) Close() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -6,16 +6,15 @@ import (
 	"geomq/geo/entry"
 )
 
-// segment is a run of entries whose bytes lie in one buffer. Segments are used
-// again, so reading allocates nothing per entry once they have grown.
+// segment is a run of entries that share one buffer. Segments are reused, so reading allocates nothing per entry in the
+// steady state.
 type segment struct {
 	entries []entry.Entry
 	bytes   []byte
-	size    int // what it counts of a Reader's window
+	size    int // bytes counted against the Reader's window
 }
 
-// add copies a message into the segment. If the buffer must grow, the entries
-// before go on pointing into the old one, which stays as it is.
+// add copies a message into the segment. If the buffer grows, earlier entries keep pointing into the old one.
 func (s *segment) add(d jsapi.Delivery, subject, header, body []byte, size int) {
 	e := entry.Entry{Offset: geo.Offset(d.Stream), Time: d.Time, Kept: d.Time}
 	e.Subject = s.keep(subject)
@@ -37,8 +36,7 @@ func (s *segment) reset() {
 	s.entries, s.bytes, s.size = s.entries[:0], s.bytes[:0], 0
 }
 
-// canonical turns what is stored into entries, in place. It stops at the first
-// one that isn't as its form says.
+// canonical decodes the entries in place. It stops at the first one that cannot be decoded.
 func (s *segment) canonical(f *form) ([]entry.Entry, error) {
 	if n := len(s.entries); n > 0 && f.raw(s.entries[n-1].Offset) {
 		return s.entries, nil

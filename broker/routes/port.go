@@ -8,20 +8,20 @@ import (
 	"sync"
 )
 
-// Port stands before the one at which the server takes brokers.
+// Port is a proxy in front of the server's route port.
 type Port struct {
 	listener net.Listener
 	server   func() *net.TCPAddr
 	log      *slog.Logger
 	group    sync.WaitGroup
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the fields below
 	open   map[net.Conn]bool
 	closed bool
 }
 
-// Open has a Port take who connects to listener, until Close. server tells where the server takes
-// brokers; nil: it doesn't run.
+// Open proxies the connections to listener until Close. server returns the server's route address, or nil if it is not
+// running.
 func Open(listener net.Listener, server func() *net.TCPAddr, log *slog.Logger) *Port {
 	p := &Port{listener: listener, server: server, log: log, open: map[net.Conn]bool{}}
 	p.group.Go(p.run)
@@ -35,14 +35,14 @@ func (p *Port) run() {
 			return
 		}
 		if err != nil {
-			p.log.Warn("a broker of this region could not be let in; it tries again", "error", err)
+			p.log.Warn("could not accept a route from a broker of this region; it will retry", "error", err)
 			continue
 		}
 		p.group.Go(func() { p.lead(conn) })
 	}
 }
 
-// lead passes on what a broker and the server say to each other, until one of them ends.
+// proxy copies data between a peer and the server until either closes.
 func (p *Port) lead(conn net.Conn) {
 	defer conn.Close()
 	at := p.server()
@@ -51,7 +51,7 @@ func (p *Port) lead(conn net.Conn) {
 	}
 	server, err := net.DialTCP("tcp", nil, at)
 	if err != nil {
-		return // it is being started again
+		return // the server is restarting
 	}
 	defer server.Close()
 	if !p.keep(conn, server) {
@@ -60,7 +60,7 @@ func (p *Port) lead(conn net.Conn) {
 	defer p.forget(conn, server)
 	ended := make(chan struct{}, 2)
 	pass := func(to, from net.Conn) {
-		_, _ = io.Copy(to, from) // the servers notice what is lost, and connect again
+		_, _ = io.Copy(to, from) // the servers detect the loss and reconnect
 		ended <- struct{}{}
 	}
 	p.group.Go(func() { pass(server, conn) })
@@ -68,7 +68,7 @@ func (p *Port) lead(conn net.Conn) {
 	<-ended
 }
 
-// keep notes connections that close has to end; it is false when that has been.
+// track registers connections for Close. It returns false if the Port is closed.
 func (p *Port) keep(conns ...net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -86,7 +86,7 @@ func (p *Port) forget(conns ...net.Conn) {
 	}
 }
 
-// Close ends all connections. A nil Port has none.
+// Close closes the listener and all connections. It does nothing on a nil Port.
 func (p *Port) Close() {
 	if p == nil {
 		return

@@ -21,7 +21,7 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Encode writes a seal as it is stored.
+// Encode returns the stored form of a seal.
 func Encode(s geo.Seal) []byte {
 	b := binary.AppendUvarint([]byte{sealVersion}, uint64(s.Block))
 	b = append(b, s.Digest[:]...)
@@ -34,7 +34,7 @@ func Encode(s geo.Seal) []byte {
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-// Decode reads what Encode wrote; the error wraps ErrSeal.
+// Decode decodes the output of Encode. The error wraps ErrSeal.
 func Decode(b []byte) (geo.Seal, error) {
 	var s geo.Seal
 	if len(b) < sealLeast {
@@ -49,7 +49,7 @@ func Decode(b []byte) (geo.Seal, error) {
 	}
 	block, body, ok := cutUvarint(body[1:])
 	if !ok || block >= 1<<50 || len(body) < len(s.Digest) {
-		return s, fmt.Errorf("%w: it is cut off", ErrSeal)
+		return s, fmt.Errorf("%w: it is truncated", ErrSeal)
 	}
 	s.Block = geo.Block(block)
 	copy(s.Digest[:], body)
@@ -75,7 +75,7 @@ func decodeAbsent(block geo.Block, b []byte) ([]geo.Offset, error) {
 		absent = append(absent, before)
 	}
 	if len(b) > 0 {
-		return nil, fmt.Errorf("%w: %d bytes follow it", ErrSeal, len(b))
+		return nil, fmt.Errorf("%w: %d trailing bytes", ErrSeal, len(b))
 	}
 	return absent, nil
 }

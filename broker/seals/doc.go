@@ -1,16 +1,16 @@
-// Package seals keeps the seals of a CommitLog in a stream beside it.
+// Package seals stores the seals of a CommitLog in a separate stream.
 //
 //	l := seals.Of(id, api, token, open)
 //	err := l.PutSeal(ctx, seal)
-//	block, any, err := l.SealedTo(ctx)
+//	block, ok, err := l.SealedTo(ctx)
 //
 // # Rules
 //
-// A block has one seal for good: who puts another one gets ErrSealed. Blocks are sealed in ascending order, and
-// their seals go with them, from the front (TrimSeals) or with a tail that was lost (DropSeals).
+// A block's seal is immutable: storing a different one returns ErrSealed. Blocks are sealed in ascending order. Seals
+// are removed with their blocks, from the front (TrimSeals) or with a lost tail (DropSeals).
 //
 // # Failure
 //
-// Every call may be repeated. A stream that is missing where it has to be, as after a kill between the log's
-// creation and its own, is made anew.
+// All calls are idempotent. A missing stream is recreated, for example after a crash between the creation of the log
+// and that of its seal stream.
 package seals

@@ -20,14 +20,14 @@ import (
 )
 
 var (
-	// ErrSealed goes to callers of PutSeal for a block that has another seal
-	// already. It means that two writers saw different entries: raise an alarm.
-	ErrSealed = errors.New("block is sealed otherwise")
-	// ErrSeal says that what the seals stream holds is not a seal.
-	ErrSeal = errors.New("damaged seal")
+	// ErrSealed is returned by PutSeal if the block has a different seal. Two writers have then seen different entries,
+	// which must raise an alarm.
+	ErrSealed = errors.New("block already has a different seal")
+	// ErrSeal means that a stored seal cannot be decoded.
+	ErrSeal = errors.New("corrupt seal")
 )
 
-// Log is a CommitLog whose seals are kept.
+// Log stores the seals of a CommitLog.
 type Log struct {
 	id    geo.CommitLog
 	api   *jsapi.Client
@@ -35,23 +35,20 @@ type Log struct {
 	open  func(context.Context) error
 }
 
-// Of is a log of a broker, whose seals are written with a token. open makes the stream for them
-// (Open).
+// Of returns the Log for id. token is the secret part of the ingest subject, and open creates the stream (see Open).
 func Of(id geo.CommitLog, api *jsapi.Client, token string, open func(context.Context) error) Log {
 	return Log{id, api, token, open}
 }
 
-// Stream is where a log's seals lie, each under a subject of its own that takes one message and
-// never another.
+// Stream returns the name of a log's seal stream. Each seal has its own write-once subject.
 func Stream(id geo.CommitLog) string { return "GEOMQ-SEALS-" + id.Stream() }
 
 const prefix = "geomq.seal."
 
-// stored is the subject under which the seal of a block lies: what clients can read must not
-// show the token.
+// stored returns the stored subject of a block's seal. Clients can read it, so it omits the token.
 func stored(block geo.Block) string { return Subject("", block) }
 
-// Subject is where the seal of a block is published.
+// Subject returns the subject to which a block's seal is published.
 func Subject(token string, block geo.Block) string {
 	if token != "" {
 		token += "."
@@ -59,8 +56,8 @@ func Subject(token string, block geo.Block) string {
 	return prefix + token + strconv.FormatUint(uint64(block), 10)
 }
 
-// There tells whether the stream has to be there. A lone broker makes it with the first
-// seal: most of many logs are small, and what lies on its disk says whether there is one.
+// Expected reports whether the seal stream should exist. A standalone broker creates it with the first seal, because
+// most logs are small, and checks the disk for it.
 func There(api *jsapi.Client, id geo.CommitLog) bool {
 	if !api.Alone {
 		return true
@@ -69,7 +66,7 @@ func There(api *jsapi.Client, id geo.CommitLog) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// Open creates the stream unless it is there.
+// Open creates the stream unless it exists.
 func Open(ctx context.Context, api *jsapi.Client, token string, id geo.CommitLog, replicas int, at *server.Placement) error {
 	ingest := prefix + token + ".*"
 	want := server.StreamConfig{
@@ -92,7 +89,7 @@ func Open(ctx context.Context, api *jsapi.Client, token string, id geo.CommitLog
 		if err != nil || (info.Config.Replicas == want.Replicas && slices.Equal(info.Config.Subjects, want.Subjects)) {
 			return err
 		}
-		// The subjects follow from the secret, which may have been changed.
+		// The subjects depend on the secret, which may have changed.
 		next := info.Config
 		next.Replicas, next.Subjects, next.SubjectTransform = want.Replicas, want.Subjects, want.SubjectTransform
 		if err := api.UpdateStream(ctx, next); err != nil {
@@ -102,8 +99,8 @@ func Open(ctx context.Context, api *jsapi.Client, token string, id geo.CommitLog
 	})
 }
 
-// PutSeal records a seal for good. Blocks are put in ascending order. Putting the
-// same seal again does nothing; another one for the same block gives ErrSealed.
+// PutSeal stores a seal. Blocks must be sealed in ascending order. It is idempotent, and returns ErrSealed if the block
+// has a different seal.
 func (l *Log) PutSeal(ctx context.Context, seal geo.Seal) error {
 	if !There(l.api, l.id) {
 		if err := l.open(ctx); err != nil {
@@ -151,8 +148,8 @@ func (l *Log) publish(ctx context.Context, subject string, payload []byte) error
 	return nil
 }
 
-// Seals returns the seals of the blocks from first to last, both included, in
-// order; blocks without a seal are left out. A damaged one gives ErrSeal.
+// Seals returns the existing seals of the blocks from first to last inclusive, in order. A corrupt seal results in
+// ErrSeal.
 func (l *Log) Seals(ctx context.Context, first, last geo.Block) ([]geo.Seal, error) {
 	newest, any, err := l.SealedTo(ctx)
 	if err != nil || !any {
@@ -169,7 +166,7 @@ func (l *Log) Seals(ctx context.Context, first, last geo.Block) ([]geo.Seal, err
 		}
 		seal, err := Decode(there.Data)
 		if err == nil && seal.Block != block {
-			err = fmt.Errorf("%w: it is that of block %d", ErrSeal, seal.Block)
+			err = fmt.Errorf("%w: it belongs to block %d", ErrSeal, seal.Block)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("read the seal of block %d of %s: %w", block, l.id, err)
@@ -179,7 +176,7 @@ func (l *Log) Seals(ctx context.Context, first, last geo.Block) ([]geo.Seal, err
 	return seals, nil
 }
 
-// SealedTo is the newest sealed block; false where there is none.
+// SealedTo returns the newest sealed block, and false if there is none.
 func (l *Log) SealedTo(ctx context.Context) (geo.Block, bool, error) {
 	stored, any, err := l.newestSeal(ctx)
 	if err != nil || !any {
@@ -192,8 +189,7 @@ func (l *Log) SealedTo(ctx context.Context) (geo.Block, bool, error) {
 	return block, true, nil
 }
 
-// newestSeal is the last message of the seals stream. Its sequence may be less
-// than the stream's last one: DropSeals leaves that behind.
+// newestSeal returns the last message of the seal stream. After DropSeals its sequence may be below the stream's last.
 func (l *Log) newestSeal(ctx context.Context) (*server.StoredMsg, bool, error) {
 	if !There(l.api, l.id) {
 		return nil, false, nil
@@ -201,9 +197,8 @@ func (l *Log) newestSeal(ctx context.Context) (*server.StoredMsg, bool, error) {
 	const last = prefix + "*"
 	stored, err := l.sealMessage(ctx, last)
 	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
-		// The log is there, so this broker was killed between the creation of its
-		// stream and that of the seals', or in the middle of the latter: then
-		// JetStream doesn't load it any more. Seals it may hold come back.
+		// The log exists, so the broker was killed before or while it created the seal stream, which JetStream then
+		// does not load. Recreating it recovers any seals on disk.
 		if err = l.open(ctx); err == nil {
 			stored, err = l.sealMessage(ctx, last)
 		}
@@ -217,9 +212,8 @@ func (l *Log) newestSeal(ctx context.Context) (*server.StoredMsg, bool, error) {
 	return stored, true, nil
 }
 
-// DropSeals removes the seals of blocks that end behind last, the log's end. An
-// origin that lost its tail has such seals, and would otherwise never seal what
-// it writes at those offsets from then on.
+// DropSeals removes the seals of blocks that end after last, the log's end. An origin that has lost its tail could
+// otherwise never seal new entries at those offsets.
 func (l *Log) DropSeals(ctx context.Context, last geo.Offset) error {
 	for {
 		newest, any, err := l.SealedTo(ctx)
@@ -254,8 +248,8 @@ func (l *Log) TrimSeals(ctx context.Context, first geo.Offset) error {
 	return nil
 }
 
-// firstKept is the sequence of the first seal from block on. Where none is left,
-// it is the newest seal's: one more than needed is kept, and tells SealedTo.
+// firstKept returns the sequence of the first seal at or after block. If there is none it returns the newest seal's,
+// which is kept for SealedTo.
 func (l *Log) firstKept(ctx context.Context, block, newest geo.Block) (uint64, error) {
 	_, there, err := l.next(ctx, min(block, newest), newest)
 	if err != nil {
@@ -267,7 +261,7 @@ func (l *Log) firstKept(ctx context.Context, block, newest geo.Block) (uint64, e
 	return there.Sequence, nil
 }
 
-// sealMessage is the newest seal at a subject.
+// sealMessage returns the newest seal that matches subject.
 func (l *Log) sealMessage(ctx context.Context, subject string) (*server.StoredMsg, error) {
 	return l.api.NewestAt(ctx, Stream(l.id), subject)
 }

@@ -7,23 +7,21 @@ import (
 	"geomq/geo"
 )
 
-// ErrRole goes to callers of methods that only an origin or only a replica
-// has: a mistake in the calling program.
+// ErrRole is returned if an origin's method is called on a replica, or vice versa. It indicates a bug in the caller.
 var ErrRole = errors.New("not possible for a log in this role")
 
-// Reserve is what an origin keeps free of the server's max_payload, for the
-// lines a replica adds to an entry.
+// Reserve is the part of max_payload that an origin leaves free for the headers that a replica adds.
 const Reserve = 4 << 10
 
-// LeastReserve is what those lines may take at most. Entries that geomq itself makes of
-// others, with more headers, may use the rest.
+// LeastReserve is the maximum size of those headers. Entries that geomq derives from others may use the rest of Reserve
+// for additional headers.
 const LeastReserve = 2<<10 + 256
 
-// Role says which side of a CommitLog a cluster holds.
+// Role distinguishes an origin from a replica.
 type Role string
 
 const (
-	// Origin is where producers write.
+	// Origin is the log that producers write.
 	Origin Role = "origin"
 	// Replica is a copy at the same offsets, written by an Appender only.
 	Replica Role = "replica"
@@ -33,30 +31,27 @@ const (
 type LogConfig struct {
 	ID     geo.CommitLog
 	Topics []geo.Topic
-	// Spread says how the log is spread over several queues, of which ID is one;
-	// zero for a log with a sole queue. It counts only where the log doesn't exist yet;
-	// CommitLog.Turn changes it.
+	// Spread is the queue assignment of a log with several queues, of which ID is one, and zero otherwise. It applies
+	// only to a new log; CommitLog.Respread changes it.
 	Spread geo.Spread
-	// Retention; zero is without limit.
+	// Retention limits. Zero is unlimited.
 	MaxAge     time.Duration
 	MaxBytes   int64
 	MaxEntries int64
 	// Replicas is the number of copies inside the cluster; default 1.
 	Replicas int
-	// Home is the broker of the cluster that is to keep a sole copy; empty leaves it
-	// to the server. It counts only where the log doesn't exist yet, see
-	// CommitLog.Move; a queue that is created so is fenced.
+	// Home pins a single copy to a broker of the cluster. If it is empty, the server chooses. It applies only to a new
+	// log (see CommitLog.Move), and such a queue starts fenced.
 	Home string
-	// DedupeWindow is how long a repeated message id is recognised; default 2
-	// minutes, never more than MaxAge.
+	// DedupeWindow is how long duplicate message IDs are detected. The default is 2 minutes, and it is capped at
+	// MaxAge.
 	DedupeWindow time.Duration
-	// MaxMsgSize bounds an entry, headers and body together; default: the server's
-	// max_payload minus Reserve, most: minus LeastReserve.
+	// MaxMsgSize limits an entry's headers and body. The default is the server's max_payload minus Reserve, and the
+	// maximum is max_payload minus LeastReserve.
 	MaxMsgSize int32
-	// History is how many of the newest entries of each subject stay, with a bucket's log; 0: all.
+	// History is the number of entries kept per subject in a bucket's log. 0 keeps all.
 	History int
-	// Guarded has a stream that doesn't exist yet begin behind a fence; one that does
-	// stays as it is.
+	// Guarded creates a new stream fenced. It does not affect an existing one.
 	Guarded bool
 	// Fenced fences the stream, even an existing one. First and Epochs apply only to a new
 	// stream, such as a slave's copy of a log. Default: open, 1, and geo.FirstEpochs.
@@ -74,17 +69,16 @@ type ReplicaConfig struct {
 	History int
 	// Home is as in LogConfig.
 	Home string
-	// First is the first offset the replica is going to hold, default 1. It
-	// counts only where the replica doesn't exist yet.
+	// First is the first offset of a new replica. The default is 1.
 	First geo.Offset
-	// Epochs is the origin's epoch table; default geo.FirstEpochs. It counts only
-	// where the replica doesn't exist yet, see CommitLog.SetEpochs.
+	// Epochs is the origin's epoch table, by default geo.FirstEpochs. It applies only to a new replica; see
+	// CommitLog.SetEpochs.
 	Epochs geo.Epochs
 }
 
 const (
 	formRaw     = "raw"     // entries as producers sent them
-	formEscaped = "escaped" // entries as entry.Entry.Stored makes them
+	formEscaped = "escaped" // entries as encoded by entry.Entry.Stored
 
 	defaultDedupeWindow = 2 * time.Minute
 )

@@ -11,22 +11,19 @@ import (
 	"geomq/geo"
 )
 
-// Entrance is one of the two ways to write the subjects at which a queue takes messages from
-// producers. Neither covers the other, and what the gate sends to a queue fits both
-// (gate.BothEntrances). A queue is opened by one of them.
+// Entrance is one of two subject patterns with which a queue captures producers' messages. Neither is a subset of the
+// other, and the gate's subjects match both (gate.BothEntrances). An open queue uses one of them.
 type Entrance string
 
-// Entrances are those that there are.
+// Entrances lists both entrances.
 var Entrances = [2]Entrance{"x.*.", "*.y."}
 
-// QueuesPrefix stands in front of a queue's number in the subjects at which a
-// spread log is written.
+// QueuesPrefix returns the prefix that precedes the queue number in a log's queue subjects.
 func QueuesPrefix(log geo.LogName, s geo.Spread, secret []byte) string {
 	return gate.QueuesPrefix(log, s, func(purpose string) string { return access.Token(secret, purpose) })
 }
 
-// Subjects are the subjects at which a log, or one of its queues, takes entries from
-// producers; a queue does by an entrance.
+// Subjects returns the subjects that a log, or one of its queues at entrance e, captures from producers.
 func Subjects(id geo.CommitLog, topics []geo.Topic, s geo.Spread, e Entrance, secret []byte) []string {
 	prefix := ""
 	if s.Several() {
@@ -39,21 +36,20 @@ func Subjects(id geo.CommitLog, topics []geo.Topic, s geo.Spread, e Entrance, se
 	return subjects
 }
 
-// EntrancePrefix is what all subjects that a queue takes by one entrance begin with:
-// GEOMQ.Q.<token>.<queue>.<entrance>.
+// EntrancePrefix returns the common prefix of a queue's subjects at one entrance: GEOMQ.Q.<token>.<queue>.<entrance>.
 func EntrancePrefix(subject string) string {
 	tokens := strings.SplitAfterN(subject, ".", 7)
 	return strings.Join(tokens[:min(6, len(tokens))], "")
 }
 
-// byEntrance is a subject that a queue takes, written for another entrance.
+// byEntrance rewrites a queue's subject for entrance e.
 func byEntrance(subject string, e Entrance) string {
 	prefix := EntrancePrefix(subject)
 	return prefix[:len(prefix)-len(e)] + string(e) + subject[len(prefix):]
 }
 
-// bySameEntrance is want, written as the subjects of a queue that is there, so
-// that looking at it opens nothing.
+// bySameEntrance returns the subjects of want at the entrance that the existing queue uses, so that adopting it opens
+// no hidden entrance.
 func bySameEntrance(have, want *server.StreamConfig) []string {
 	if want.Metadata[metadata.SpreadKey] == "" || IsFenced(have) || len(have.Subjects) == 0 {
 		return want.Subjects
@@ -61,7 +57,7 @@ func bySameEntrance(have, want *server.StreamConfig) []string {
 	return ByEntrance(want.Subjects, EntranceOf(have.Subjects[0]))
 }
 
-// EntranceOf is the one that a subject of a queue is written for.
+// EntranceOf returns the entrance of a queue's subject.
 func EntranceOf(subject string) Entrance {
 	if strings.HasSuffix(EntrancePrefix(subject), "."+string(Entrances[1])) {
 		return Entrances[1]
@@ -69,7 +65,7 @@ func EntranceOf(subject string) Entrance {
 	return Entrances[0]
 }
 
-// ByEntrance are subjects that a queue takes, written for another entrance.
+// ByEntrance rewrites a queue's subjects for entrance e.
 func ByEntrance(subjects []string, e Entrance) []string {
 	all := make([]string, len(subjects))
 	for i, subject := range subjects {

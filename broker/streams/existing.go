@@ -16,45 +16,45 @@ import (
 	"geomq/geo"
 )
 
-// rule is something a stream must be to serve as a CommitLog.
+// rule is a requirement that a stream must meet to be a CommitLog.
 type rule struct {
 	broken func(*server.StreamConfig) bool
 	reason string
 }
 
-// everyLog holds for origins and replicas; entries of such a stream stay what
-// they are, at the offsets where they are, until they are trimmed from the front.
+// everyLog applies to origins and replicas. It ensures that entries keep their content and offsets until they are
+// trimmed from the front.
 var everyLog = []rule{
 	{func(s *server.StreamConfig) bool { return s.Storage != server.FileStorage },
 		"it is kept in memory: acknowledged entries must survive a restart (storage: file)"},
 	{func(s *server.StreamConfig) bool { return s.Retention == server.WorkQueuePolicy },
-		"work-queue retention removes entries that a region may still lack (retention: limits)"},
+		"work-queue retention removes entries that may not have been replicated yet (retention: limits)"},
 	{func(s *server.StreamConfig) bool { return s.Retention == server.InterestPolicy },
-		"interest retention removes entries that a region may still lack (retention: limits)"},
+		"interest retention removes entries that may not have been replicated yet (retention: limits)"},
 	{func(s *server.StreamConfig) bool { return s.Discard == server.DiscardNew },
 		"it refuses new entries when it is full; only old ones may be discarded (discard: old)"},
 	{func(s *server.StreamConfig) bool { return s.AllowMsgTTL || s.SubjectDeleteMarkerTTL > 0 },
-		"entries with a time to live of their own leave holes (allow_msg_ttl: false)"},
+		"per-message TTLs leave holes (allow_msg_ttl: false)"},
 	{func(s *server.StreamConfig) bool { return s.AllowMsgCounter },
 		"a counter stream changes what producers sent (allow_msg_counter: false)"},
 	{func(s *server.StreamConfig) bool { return s.AllowMsgSchedules },
-		"scheduled messages remove and create entries by themselves (allow_msg_schedules: false)"},
+		"scheduled messages add and remove entries automatically (allow_msg_schedules: false)"},
 	{func(s *server.StreamConfig) bool { return s.Mirror != nil },
 		"it is a mirror of another stream: it has no offsets of its own"},
 	{func(s *server.StreamConfig) bool { return len(s.Sources) > 0 },
-		"it takes entries from other streams (sources)"},
+		"it copies entries from other streams (sources)"},
 	{func(s *server.StreamConfig) bool { return s.RePublish != nil },
-		"it publishes its entries again (republish), which could write into another log"},
+		"it republishes its entries (republish), which could write into another log"},
 	{func(s *server.StreamConfig) bool { return s.Sealed }, "it is sealed: nothing can be added"},
 	{func(s *server.StreamConfig) bool { return s.NoAck },
-		"it acknowledges nothing, so producers can't know what is stored (no_ack: false)"},
+		"it sends no acknowledgements, so producers cannot know what is stored (no_ack: false)"},
 	{func(s *server.StreamConfig) bool { return s.DenyPurge },
 		"it can't be trimmed (deny_purge: false)"},
 	{func(s *server.StreamConfig) bool { return s.PersistMode == server.AsyncPersistMode },
 		"it acknowledges before entries are written (persist_mode: async)"},
 }
 
-// wholeLog holds for all but those that keep the newest entries of each subject only.
+// uncompactedLog applies to all logs except those that keep only the newest entries per subject.
 var wholeLog = []rule{
 	{func(s *server.StreamConfig) bool { return s.MaxMsgsPer > 0 },
 		"a limit per subject removes entries from the middle (max_msgs_per_subject: -1)"},
@@ -62,8 +62,8 @@ var wholeLog = []rule{
 		"a roll-up removes entries from the middle (allow_rollup_hdrs: false)"},
 }
 
-// originDifferences says why a stream can't be the origin that is wanted. What
-// may change (topics, retention, window, sizes, replicas) is no difference.
+// originDifferences returns the reasons why a stream cannot be the wanted origin. It ignores the settings that can be
+// updated: topics, retention, dedupe window, sizes and replicas.
 func originDifferences(have, want *server.StreamConfig) []string {
 	found := broken(have, want)
 	if have.SubjectTransform != nil && !IsFenced(have) && !leavesSubjects(have.SubjectTransform) {
@@ -72,14 +72,14 @@ func originDifferences(have, want *server.StreamConfig) []string {
 	return found
 }
 
-// replicaDifferences says why a stream can't be the replica that is wanted.
+// replicaDifferences returns the reasons why a stream cannot be the wanted replica.
 func replicaDifferences(have, want *server.StreamConfig) []string {
 	found := broken(have, want)
 	if have.Metadata[jsapi.MetaRole] == "" {
-		found = append(found, "it wasn't created as a replica: its offsets need not be the origin's")
+		found = append(found, "it was not created as a replica, so its offsets may differ from the origin's")
 	}
 	if !slices.Equal(have.Subjects, want.Subjects) || !reflect.DeepEqual(have.SubjectTransform, want.SubjectTransform) {
-		found = append(found, "it is written on other subjects than this cluster's secret gives (was the secret changed?)")
+		found = append(found, "its subjects do not match this cluster's secret (was the secret changed?)")
 	}
 	if have.MaxAge > 0 || have.MaxBytes > 0 || have.MaxMsgs > 0 {
 		found = append(found, "it has limits of its own, but a replica is trimmed to its origin's first offset")
@@ -106,8 +106,7 @@ func broken(have, want *server.StreamConfig) []string {
 	return found
 }
 
-// changed returns have with everything that may change set as in want, and
-// whether that makes a difference.
+// changed returns have with the updatable settings of want, and reports whether that differs from have.
 func changed(have, want *server.StreamConfig) (server.StreamConfig, bool) {
 	next := *have
 	next.Subjects = want.Subjects
@@ -120,7 +119,7 @@ func changed(have, want *server.StreamConfig) (server.StreamConfig, bool) {
 		next.Metadata = map[string]string{}
 	}
 	for key, value := range want.Metadata {
-		// What an epoch table says is history; the stream knows it better.
+		// An existing epoch table is authoritative.
 		if key != metadata.EpochsKey || next.Metadata[key] == "" {
 			next.Metadata[key] = value
 		}
@@ -128,7 +127,7 @@ func changed(have, want *server.StreamConfig) (server.StreamConfig, bool) {
 	return next, !sameSettings(have, &next)
 }
 
-// sameSettings compares what changed may set.
+// sameSettings compares the settings that changed updates.
 func sameSettings(a, b *server.StreamConfig) bool {
 	return Same(a, b) && maps.Equal(a.Metadata, b.Metadata)
 }
@@ -150,10 +149,9 @@ func Same(a, b *server.StreamConfig) bool {
 	return of(a) == of(b)
 }
 
-// AdoptOrigin is what the stream of an origin that is there should be changed to, whether that
-// makes a difference, or what keeps it from being the one that is wanted. It keeps a fence that is there, and forgets escaped ranges that lie
-// outside of the log: nothing that is written from now on may be taken for part
-// of one. Behind a fence, announced ranges stay as they are.
+// AdoptOrigin returns the updated configuration for an existing origin and whether it differs, or the conflicts that
+// prevent adoption. A fenced stream stays fenced and keeps its announced ranges. Otherwise escaped ranges outside the
+// log are dropped, so that new entries are not mistaken for escaped ones.
 func AdoptOrigin(have *server.StreamInfo, want *server.StreamConfig, secret []byte) (next server.StreamConfig, differs bool, found []string) {
 	if found := originDifferences(&have.Config, want); len(found) > 0 {
 		return server.StreamConfig{}, false, found

@@ -13,17 +13,16 @@ import (
 	"geomq/geo"
 )
 
-// What a fenced stream looks like: it captures its ingest subject alone, as a
-// replica does, and has none of the limits that could discard entries when holes
-// are made in it. Those it had stand in its metadata.
+// IsFenced reports whether a stream is fenced. A fenced stream captures only its ingest subject, like a replica. Its
+// limits, which could discard entries while holes are made, are suspended and saved in its metadata.
 
 func IsFenced(c *server.StreamConfig) bool { return c.Metadata[metadata.FencedKey] != "" }
 
-// Fence is c behind a fence.
+// Fence returns the fenced form of c.
 func Fence(c server.StreamConfig, id geo.CommitLog, secret []byte) server.StreamConfig {
 	if !IsFenced(&c) {
 		limits := fmt.Sprintf("%d,%d,%d", c.MaxMsgs, c.MaxBytes, c.MaxMsgSize)
-		if c.MaxMsgsPer > 0 { // a bucket's
+		if c.MaxMsgsPer > 0 { // a bucket's log
 			limits += fmt.Sprintf(",%d", c.MaxMsgsPer)
 		}
 		c = metadata.With(c, metadata.FencedKey, limits)
@@ -34,13 +33,12 @@ func Fence(c server.StreamConfig, id geo.CommitLog, secret []byte) server.Stream
 	return c
 }
 
-// Unfence is c with the limits it had before, and still without topics if
-// it is fenced.
+// Unfence returns c with its saved limits. It does not restore the topics.
 func Unfence(c server.StreamConfig) server.StreamConfig {
 	if !IsFenced(&c) {
 		return c
 	}
-	// Limits that can't be read are ones that OpenOrigin sets again.
+	// OpenOrigin resets any limits that cannot be parsed.
 	_, _ = fmt.Sscanf(c.Metadata[metadata.FencedKey], "%d,%d,%d,%d", &c.MaxMsgs, &c.MaxBytes, &c.MaxMsgSize, &c.MaxMsgsPer)
 	c.SubjectTransform = nil
 	c.Metadata = maps.Clone(c.Metadata)
@@ -48,25 +46,20 @@ func Unfence(c server.StreamConfig) server.StreamConfig {
 	return c
 }
 
-// ingestTransform stores what comes in at an ingest prefix under the subject
-// behind it.
+// ingestTransform returns a transform that strips an ingest prefix.
 func ingestTransform(ingest string) *server.SubjectTransformConfig {
 	return &server.SubjectTransformConfig{Source: ingest + ">", Destination: ">"}
 }
 
-// Each copy of a stream stores an entry under the subject that its own configuration
-// gives when the entry comes to it, which may be long after the leader has acknowledged
-// it: after a kill, a broker reads the last ones again with the newest configuration.
-// So copies agree on subjects only where the transform is the same in front of a fence
-// and behind it, and whatever the number of queues.
+// Each copy of a stream applies the subject transform that it has when it stores an entry. That may be long after the
+// leader's ack: after a kill, a broker replays its last entries under the newest configuration. Copies therefore agree
+// on subjects only if the transform is the same whether or not the stream is fenced, and for any number of queues.
 
-// anyWay stores a numbered queue's entries under their own subjects, whether producers
-// have written them (GEOMQ.Q.<token>.<queue>.<entrance>.) or an Appender (FencePrefix): both
-// put six tokens in front, and nothing comes without.
+// anyPrefix strips the prefix from a numbered queue's subjects. Producers (GEOMQ.Q.<token>.<queue>.<entrance>.) and
+// Appenders (FencePrefix) both add six tokens, and there are no other writers.
 const anyWay = "*.*.*.*.*.*.>"
 
-// FencePrefix stands in front of an entry's subject on its way into an origin behind
-// its fence.
+// FencePrefix returns the ingest prefix of a fenced origin.
 func FencePrefix(id geo.CommitLog, secret []byte) string {
 	prefix := IngestPrefix(id, secret)
 	if id.Queue != geo.SoleQueue {
@@ -82,9 +75,8 @@ func fenceTransform(id geo.CommitLog, secret []byte) *server.SubjectTransformCon
 	return ingestTransform(FencePrefix(id, secret))
 }
 
-// OriginTransform is that of an origin which producers write. What they send to a sole
-// queue is stored as it comes; one with several copies may have to store what came in
-// behind a fence.
+// OriginTransform returns the subject transform of an unfenced origin. A single-queue log needs one only if it is
+// replicated, because a copy may still have to store entries that arrived while it was fenced.
 func OriginTransform(id geo.CommitLog, replicas int, secret []byte) *server.SubjectTransformConfig {
 	if id.Queue == geo.SoleQueue && replicas <= 1 {
 		return nil
@@ -92,8 +84,7 @@ func OriginTransform(id geo.CommitLog, replicas int, secret []byte) *server.Subj
 	return fenceTransform(id, secret)
 }
 
-// leavesSubjects tells whether entries that come in by topics are stored under their own
-// subjects.
+// preservesSubjects reports whether t stores producers' messages under their original subjects.
 func leavesSubjects(t *server.SubjectTransformConfig) bool {
 	ours := t.Source == anyWay
 	for _, start := range []string{IngestStart, gate.QueueSubject, gate.RoutedSubject} {

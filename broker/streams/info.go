@@ -10,8 +10,7 @@ import (
 	"geomq/geo"
 )
 
-// Extent reads what a stream's state says. An unreadable epoch table, which
-// SetEpochs never writes, is an empty one.
+// Extent returns the extent of a stream. An invalid epoch table, which SetEpochs never writes, reads as empty.
 func Extent(info *server.StreamInfo) geo.Extent {
 	epochs, _ := geo.ParseEpochs(info.Config.Metadata[metadata.EpochsKey])
 	e := geo.Extent{
@@ -24,8 +23,7 @@ func Extent(info *server.StreamInfo) geo.Extent {
 	return e
 }
 
-// TopicsOf are those that producers may write into a stream, none where it is a replica or
-// fenced.
+// TopicsOf returns the topics that producers may write to a stream. A replica or fenced origin has none.
 func TopicsOf(c *server.StreamConfig) (topics []geo.Topic) {
 	if Role(c.Metadata[jsapi.MetaRole]) != Origin || IsFenced(c) {
 		return nil
@@ -40,13 +38,12 @@ func TopicsOf(c *server.StreamConfig) (topics []geo.Topic) {
 	return topics
 }
 
-// Escaped are the offsets at which an origin's entries stand as in a replica, since they were
-// pulled back or are going to be.
+// Escaped returns the offsets of an origin that are stored as in a replica, because they were or will be restored.
 func Escaped(c *server.StreamConfig) (geo.Ranges, error) {
 	return metadata.ParseRanges(c.Metadata[metadata.EscapedKey])
 }
 
-// SpreadOf is how the log of which an origin is a queue is spread over its queues.
+// SpreadOf returns the queue assignment recorded in an origin.
 func SpreadOf(c *server.StreamConfig) (geo.Spread, error) {
 	text := c.Metadata[metadata.SpreadKey]
 	if text == "" {
@@ -55,7 +52,7 @@ func SpreadOf(c *server.StreamConfig) (geo.Spread, error) {
 	return geo.ParseSpread(text)
 }
 
-// RoleOf is false for a stream that is no CommitLog.
+// RoleOf returns a stream's role, and false if it is not a CommitLog.
 func RoleOf(c *server.StreamConfig) (role Role, ok bool) {
 	role = Role(c.Metadata[jsapi.MetaRole])
 	return role, role == Origin || role == Replica

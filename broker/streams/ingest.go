@@ -13,20 +13,16 @@ import (
 	"geomq/geo"
 )
 
-// A replica is written at a subject that only geomq can know. A chained Appender
-// goes further: it moves the replica's stream to a subject of its own, made up
-// for this one opening, and begins when everything that was sent to the one
-// before is stored or lost. So whatever an earlier Appender left on its way, and
-// whoever else knows the deployment's secret, can't write any more, and no entry
-// but the Appender's enters in the middle of a chain. Another Appender that is
-// opened takes that subject from it in turn; it is told by the first ack that it
-// waits for.
+// A replica is written at a subject that only geomq knows. A chained Appender also moves the stream to a new, unique
+// subject, and starts once everything sent to the previous one is stored or lost. Neither an earlier Appender's entries
+// in flight nor another holder of the secret can then write into the middle of a chain. A later Appender takes the
+// subject over in the same way, which the earlier one notices at its next ack.
 
-// nonceBytes is how much of an own subject's token is random; the rest is derived
-// from that and the secret, so that a stream keeps showing whose it is.
+// nonceBytes is the random part of an Appender's token. The rest is derived from it and the secret, so that the subject
+// can still be verified.
 const nonceBytes = 4
 
-// OwnIngest is an ingest prefix for one Appender.
+// OwnIngest returns a unique ingest prefix for one Appender.
 func OwnIngest(id geo.CommitLog, secret []byte) string {
 	nonce := make([]byte, nonceBytes)
 	rand.Read(nonce) // never fails
@@ -38,14 +34,13 @@ func ownToken(id geo.CommitLog, secret []byte, nonce string) string {
 	return nonce + mac[:32-2*nonceBytes]
 }
 
-// ReplicaTransform stores what comes in at any ingest prefix of a replica under
-// the subject behind it. It does not name the token: what waits in the server
-// when the subject is taken over is stored by the new transform.
+// ReplicaTransform returns a transform that strips any ingest prefix of a replica. It matches every token, because
+// messages queued in the server during a takeover are stored with the new transform.
 func ReplicaTransform(id geo.CommitLog) *server.SubjectTransformConfig {
 	return ingestTransform(ingestOf(id, "*"))
 }
 
-// IsOwnIngest tells whether a replica's stream is, or was, some Appender's own.
+// IsOwnIngest reports whether a replica's subject was created by OwnIngest.
 func IsOwnIngest(id geo.CommitLog, secret []byte, c *server.StreamConfig) bool {
 	if len(c.Subjects) != 1 {
 		return false
@@ -58,22 +53,20 @@ func IsOwnIngest(id geo.CommitLog, secret []byte, c *server.StreamConfig) bool {
 	return c.Subjects[0] == prefix+">"
 }
 
-// IngestPrefix stands in front of an entry's subject on its way into a replica; for an
-// origin behind its fence see FencePrefix.
+// IngestPrefix returns the default ingest prefix of a replica. For a fenced origin see FencePrefix.
 func IngestPrefix(id geo.CommitLog, secret []byte) string {
 	return ingestOf(id, access.Token(secret, id.Stream()))
 }
 
-// IngestStart is what the subjects at which Appenders write begin with.
+// IngestStart is the common prefix of all subjects at which Appenders write.
 const IngestStart = "geomq.r."
 
 func ingestOf(id geo.CommitLog, token string) string {
 	return IngestStart + token + "." + string(id.Origin) + "." + id.Queue.Label() + "."
 }
 
-// withOwnIngest is what a replica's stream should be, given what it is: a subject that
-// is some Appender's own stays, unless the server has become one of a cluster,
-// where there are none.
+// withOwnIngest returns have normalized for comparison, and the configuration to apply. An Appender's own subject is
+// kept, unless the server has joined a cluster, where such subjects are not used.
 func withOwnIngest(have, want *server.StreamConfig, secret []byte, clustered bool) (judged, wanted server.StreamConfig) {
 	judged, wanted = *have, *want
 	id, err := geo.ParseCommitLog(want.Name)
@@ -81,7 +74,7 @@ func withOwnIngest(have, want *server.StreamConfig, secret []byte, clustered boo
 		return judged, wanted
 	}
 	if slices.Equal(have.Subjects, want.Subjects) && reflect.DeepEqual(have.SubjectTransform, ingestTransform(IngestPrefix(id, secret))) {
-		judged.SubjectTransform = want.SubjectTransform // as builds before chains made it; takeOver changes it
+		judged.SubjectTransform = want.SubjectTransform // the transform of older versions; TakeOver replaces it
 	}
 	if !IsOwnIngest(id, secret, have) {
 		return judged, wanted

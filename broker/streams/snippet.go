@@ -9,13 +9,12 @@ import (
 	"geomq/geo"
 )
 
-// Snippet is what makes any NATS cluster spread a log as an embedded broker does: the
-// mappings of the account whose clients publish to it, as configuration text, and
-// the streams that take the queues' messages, each as JSON on a line of comment. Where
-// the key is a header there is none, and the error says so.
+// Snippet returns the configuration that makes an external NATS cluster route messages to a log's queues as an embedded
+// broker does. It has the mappings for the producers' account, and each queue's stream as JSON in a comment. It fails
+// if the log's key is a header.
 func Snippet(log geo.LogName, origin geo.Region, topics []geo.Topic, s geo.Spread, secret []byte) (string, error) {
 	if s.Header != "" {
-		return "", fmt.Errorf("the key of log %s is the header %s, and NATS maps by subjects only: that needs geomq's brokers, or a token of the subject as the key", log, s.Header)
+		return "", fmt.Errorf("the key of log %s is the header %s, but NATS maps by subject only: use geomq's brokers, or use a subject token as the key", log, s.Header)
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "# %s over %s: for the account whose clients publish to it, on every server.\nmappings {\n", log, s)

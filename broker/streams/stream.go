@@ -12,7 +12,7 @@ import (
 	"geomq/geo"
 )
 
-// baseStream is what origin and replica have in common.
+// baseStream returns the configuration that origins and replicas share.
 func baseStream(id geo.CommitLog, role Role, form string, replicas int, epochs geo.Epochs) server.StreamConfig {
 	return server.StreamConfig{
 		Name:     id.Stream(),
@@ -29,17 +29,16 @@ func baseStream(id geo.CommitLog, role Role, form string, replicas int, epochs g
 	}
 }
 
-// keep has a bucket's log keep the newest entries of each key alone, and a purged key its last one. It
-// answers no direct gets: the bucket, which mirrors it, would answer in its place.
+// setHistory makes a bucket's log keep only the newest entries per key, and only the last of a purged key. It disables
+// direct gets, which the bucket's mirror would otherwise answer for the log.
 func keep(s *server.StreamConfig, history int) {
 	if history > 0 {
 		s.MaxMsgsPer, s.AllowRollup, s.AllowDirect = int64(history), true, false
 	}
 }
 
-// OfOrigin is the stream of a log that producers write. Deleting and purging
-// stay possible: they are ours to do, and clients' permissions keep others from
-// it.
+// OfOrigin returns the stream configuration of an origin. Deleting and purging stay enabled for geomq; permissions deny
+// them to clients.
 func OfOrigin(c LogConfig, secret []byte) server.StreamConfig {
 	s := baseStream(c.ID, Origin, formRaw, c.Replicas, epochsOr(c.Epochs))
 	s.Subjects = Subjects(c.ID, c.Topics, c.Spread, Entrances[0], secret)
@@ -67,9 +66,8 @@ func epochsOr(epochs geo.Epochs) geo.Epochs {
 	return epochs
 }
 
-// OfReplica is the stream that an Appender writes. It has no limits of its
-// own, it is trimmed to the origin's first offset; and no duplicate window worth
-// the name, since its entries carry their keys under another name.
+// OfReplica returns the stream configuration of a replica. It has no limits, because it is trimmed to the origin's
+// first offset, and a minimal duplicate window, because its message ID headers are escaped.
 func OfReplica(c ReplicaConfig, secret []byte) server.StreamConfig {
 	s := baseStream(c.ID, Replica, formEscaped, c.Replicas, epochsOr(c.Epochs))
 	keep(&s, c.History)
@@ -99,8 +97,7 @@ func limit(n int64) int64 {
 	return n
 }
 
-// dedupeWindow keeps JetStream's rule that a window isn't longer than messages
-// live.
+// dedupeWindow applies the default, and JetStream's rule that the window may not exceed the maximum age.
 func dedupeWindow(window, maxAge time.Duration) time.Duration {
 	if window <= 0 {
 		window = defaultDedupeWindow

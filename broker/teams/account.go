@@ -18,14 +18,14 @@ import (
 	"geomq/geo/refusals"
 )
 
-// account is a team's at the server that runs.
+// account is a team's account on the running server.
 type account struct {
 	of, logs *server.Account
-	imports  []string // where it publishes into the logs' account
+	imports  []string // subjects that it may publish to in the logs' account
 	mapped   map[string]string
 }
 
-// mappings are those of a team's account: its topics that take nothing, and what is to stay near. Needs mu.
+// mappings returns the mappings of a team's account: its blocked topics and localMappings. The caller must hold t.mu.
 func (t *Teams) mappings(name string) map[string]string {
 	all := t.kept(name, t.logs)
 	for _, topic := range t.shut[name] {
@@ -34,8 +34,8 @@ func (t *Teams) mappings(name string) map[string]string {
 	return all
 }
 
-// kept are the mappings that keep near what a team says to those of the streams that it may read. The server tries
-// each of them on each message of the team, so a broker that is alone has none.
+// localMappings returns the mappings that keep a team's pull requests and acks on this broker. The server tries each
+// mapping for every message of the team, so a standalone broker has none.
 func (t *Teams) kept(name string, streams []string) map[string]string {
 	all := map[string]string{}
 	if !t.clustered {
@@ -50,7 +50,7 @@ func (t *Teams) kept(name string, streams []string) map[string]string {
 	return all
 }
 
-// remap has the account map these subjects, and no others.
+// remap replaces the account's mappings.
 func (a *account) remap(wanted map[string]string) error {
 	for from := range a.mapped {
 		if wanted[from] == "" {
@@ -61,7 +61,7 @@ func (a *account) remap(wanted map[string]string) error {
 	return a.add(wanted)
 }
 
-// add has the account map these subjects, too.
+// add adds mappings to the account.
 func (a *account) add(wanted map[string]string) error {
 	for from, to := range wanted {
 		if a.mapped[from] != "" {
@@ -75,7 +75,7 @@ func (a *account) add(wanted map[string]string) error {
 	return nil
 }
 
-// make gives a team its account at a server, or changes the one that it has. Needs mu.
+// make creates or updates a team's account on a server. The caller must hold t.mu.
 func (t *Teams) make(s *server.Server, team rights) error {
 	if t.made[team.Name] == nil {
 		made, err := open(s, team)
@@ -91,8 +91,8 @@ func (t *Teams) make(s *server.Server, team rights) error {
 	return t.made[team.Name].store(team.MaxBytes)
 }
 
-// open makes an account and its ways to the others. Those don't change while the server runs: who has
-// subscribed to something is not told of new ones.
+// open creates an account with its imports and exports. They are fixed while the server runs, because existing
+// subscriptions would not see new ones.
 func open(s *server.Server, team rights) (*account, error) {
 	logs, err := s.LookupAccount(datafolder.AppAccount)
 	if err != nil {
@@ -112,7 +112,7 @@ func open(s *server.Server, team rights) (*account, error) {
 	for _, step := range []func() error{
 		func() error { return system.AddServiceExport(api, nil) },
 		func() error { return a.of.AddServiceImport(system, jsapi.Prefix+">", api) },
-		func() error { return a.of.SetServiceImportSharing(system, api, true) }, // who asks
+		func() error { return a.of.SetServiceImportSharing(system, api, true) }, // identifies the caller
 		func() error { return a.of.AddStreamExport(all, nil) },
 		func() error { return logs.AddMappedStreamImport(a.of, all, team.outbox()+all) },
 		func() error { return a.of.AddStreamExport(fetches, nil) },
@@ -133,8 +133,8 @@ func open(s *server.Server, team rights) (*account, error) {
 	return a, nil
 }
 
-// store gives the account a JetStream of its own, with room for so many bytes; 0 is without a limit. A server
-// that has yet to start does the first by itself.
+// setStoreLimit enables JetStream for the account with a limit in bytes, or none for 0. A server that has not started
+// yet enables it itself.
 func (a *account) store(most uint64) error {
 	if !a.of.JetStreamEnabled() {
 		if err := a.of.EnableJetStream(nil, nil); err != nil {
@@ -147,12 +147,12 @@ func (a *account) store(most uint64) error {
 	}
 	err := a.of.UpdateJetStreamLimits(map[string]server.JetStreamAccountLimits{"": limits})
 	if err != nil && most > 0 {
-		return fmt.Errorf("its max_bytes of %d has no room in this broker's store beside those of other teams, so that it keeps the limit it had: %w", most, err)
+		return fmt.Errorf("its max_bytes of %d does not fit into this broker's store together with the limits of other teams, so it keeps its previous limit: %w", most, err)
 	}
 	return err
 }
 
-// publishTo lets the team publish to these subjects of the logs' account, and to no others.
+// publishTo sets the subjects of the logs' account to which the team may publish.
 func (a *account) publishTo(subjects []string) error {
 	for _, subject := range a.imports {
 		if !slices.Contains(subjects, subject) {

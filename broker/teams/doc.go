@@ -1,31 +1,30 @@
-// Package teams gives each team of a deployment's users an account of the embedded server, from which it reaches
-// logs as far as it may.
+// Package teams gives each team its own account on the embedded server, with access to logs according to its rights.
 //
 //	t := teams.New(server, clustered, list)
-//	err := t.Install(s)          // before s starts
-//	err = t.Serve(conn, streams) // answers them
-//	err = t.Set(changed)         // while it runs
+//	err := t.Install(s) // before s starts
+//	err = t.Serve(conn, streams) // handles their requests
+//	err = t.Set(changed) // at run time
 //
 // # Rules
 //
-// Permissions inside one account don't hold, since JetStream publishes on a client's behalf without asking for
-// any. So a team's users are in an account of their own, where they share subjects, streams, buckets and object
-// stores. Streams with an "@" in their names are those of logs, which lie in the logs' account:
+// Permissions cannot isolate users within one account, because JetStream publishes on a client's behalf without
+// checking them. A team's users therefore have their own account, in which they share subjects, streams, buckets and
+// object stores. Streams with "@" in their names are logs, which are in the logs' account and are reached as follows:
 //
-//	what a team does         how it gets there
-//	publish to a topic       the account imports those topics that the team may write, and only them
-//	ask JetStream's API      all of it comes to the agent (requests.go), who asks for the team, or package own
-//	fetch, ack               the agent hands them on (relay.go), if stream and consumer are the team's to use
-//	receive                  the logs' account publishes below a subject that is the team's, which the server
-//	                         delivers in the team's account; so do answers, whatever reply subject was named
+//   - Publishing: the team's account imports only the topics that the team may write.
+//   - JetStream API: all requests go to the agent (requests.go), which executes them for the team or passes them to
+//     package own.
+//   - Fetches and acks: the agent relays them (relay.go) if the team may use the stream and the consumer.
+//   - Deliveries and responses: the logs' account publishes them below the team's prefix, whatever the reply subject,
+//     and the server delivers them in the team's account.
 //
-// A log's consumer that a team has made is called "shop@reader" there, and "reader" by the team.
+// A consumer that team shop creates on a log as "reader" is stored as "shop@reader".
 //
-// Read-only users share the implicit team users.Readers, which reads every log, imports no topic and cannot create streams.
+// Read-only users share the implicit team users.Readers, which reads every log, imports no topic and cannot create
+// streams.
 //
 // # Concurrency and failure
 //
-// All methods may be called from any goroutine. The server forgets accounts when it stops, but not their
-// streams: Install brings everything again. What is lost on the way is asked for again by clients, as after any
-// loss.
+// All methods are safe for concurrent use. A stopped server loses its accounts but not their streams, and Install
+// recreates the accounts. Clients repeat requests that are lost.
 package teams

@@ -10,12 +10,12 @@ import (
 	"geomq/broker/jsapi"
 )
 
-// A team's list of streams has its own ones, and behind them those of the logs that it may read.
+// A team's stream list has its own streams, followed by the logs that it may read.
 
-// longestPage is how many things a list names at a time.
+// pageSize is the number of items per page.
 const longestPage = 200
 
-// list is an answer that names streams or consumers, each as a name or with all that is known of it.
+// list is a page of streams or consumers, as names or full infos.
 type list struct {
 	server.ApiResponse
 	server.ApiPaged
@@ -23,15 +23,15 @@ type list struct {
 	Consumers []json.RawMessage `json:"consumers,omitempty"`
 }
 
-// asks is a way to JetStream.
+// requester sends a JetStream request.
 type asks func(endpoint string, body []byte) ([]byte, error)
 
-// collect adds to all what a list names, as far as keep returns something of it.
+// collect appends the items of all pages, as transformed by keep, which returns nil to drop one.
 func (all *list) collect(ask asks, endpoint string, request map[string]any, keep func(json.RawMessage) json.RawMessage) error {
 	request = maps.Clone(request)
 	for offset := 0; ; {
 		request["offset"] = offset
-		body, _ := json.Marshal(request) // it was JSON: can't fail
+		body, _ := json.Marshal(request) // cannot fail: it was parsed from JSON
 		answer, err := ask(endpoint, body)
 		if err != nil {
 			return err
@@ -64,7 +64,7 @@ func appended(all []json.RawMessage, one json.RawMessage) []json.RawMessage {
 	return append(all, one)
 }
 
-// from leaves one page.
+// paginate cuts the list to the requested page.
 func (all *list) from(request map[string]any) {
 	offset, _ := request["offset"].(float64)
 	cut := func(some []json.RawMessage) []json.RawMessage {
@@ -76,17 +76,17 @@ func (all *list) from(request map[string]any) {
 	all.Offset, all.Limit = int(offset), longestPage
 }
 
-// options are those of a request for a list.
+// options decodes the body of a list request.
 func options(body []byte) map[string]any {
 	options := map[string]any{}
-	_ = json.Unmarshal(body, &options) // none are fine
+	_ = json.Unmarshal(body, &options) // the body is optional
 	if options == nil {
 		options = map[string]any{} // "null"
 	}
 	return options
 }
 
-// streams lists a team's own streams, and those of logs.
+// streams lists a team's own streams and the logs that it may read.
 func (t *Teams) streams(team rights, r request) (any, error) {
 	var all list
 	request := options(r.msg.Data)
@@ -109,7 +109,7 @@ func (t *Teams) streams(team rights, r request) (any, error) {
 	return all, err
 }
 
-// consumers lists the team's on a log.
+// consumers lists the team's consumers on a log.
 func (t *Teams) consumers(team rights, r request) (any, error) {
 	var all list
 	request := options(r.msg.Data)
@@ -118,10 +118,10 @@ func (t *Teams) consumers(team rights, r request) (any, error) {
 		var info server.ConsumerInfo
 		if json.Unmarshal(one, &name) == nil {
 			if name, its := team.VisibleConsumer(name); its {
-				kept, _ = json.Marshal(name) // a text: can't fail
+				kept, _ = json.Marshal(name) // cannot fail: a string
 			}
 		} else if json.Unmarshal(one, &info) == nil && team.show(&info) {
-			kept, _ = json.Marshal(info) // it was JSON: can't fail
+			kept, _ = json.Marshal(info) // cannot fail: it was parsed from JSON
 		}
 		return kept
 	})

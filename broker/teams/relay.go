@@ -11,14 +11,14 @@ import (
 	"geomq/geo/refusals"
 )
 
-// Requests for a log's entries, and what is said of those, come here by imports of the logs' account, and are
-// handed on there. What they ask for goes to the team without us, below its inbox. So whatever reply
-// subject a team names, nothing is published but into its own account.
+// A team's pull requests and acks for logs arrive through imports of the logs' account, where the agent relays them.
+// Deliveries go directly to the team, below its inbox prefix. Whatever reply subject a team names, messages are
+// therefore published only into its own account.
 
-// fetches are requests for entries with a condition.
+// fetches is the subject of filtered fetch requests.
 var fetches = group.FetchSubject("*")
 
-// Reads tells whether a stream of a log may be read by who listens at inbox: a team's are known by it.
+// Reads reports whether the subscriber of inbox may read a log's stream. The inbox prefix identifies the team.
 func (t *Teams) Reads(inbox, stream string) bool {
 	of, is := strings.CutPrefix(inbox, inboxes)
 	name, _, _ := strings.Cut(of, ".")
@@ -26,12 +26,12 @@ func (t *Teams) Reads(inbox, stream string) bool {
 	return !is || team.reads(stream)
 }
 
-// near are the subjects of requests for a log's entries, and of acknowledgements. In a cluster any broker's agent would hand them
-// on, each by another way: a request could be at the consumer before the news of who listens at its inbox, and be dropped. So they
-// are mapped below Teams.here, which only the agent of the client's own broker hears, and from there all go in their order.
+// localSubjects returns the subjects of a log's pull requests and acks. If any broker's agent relayed them, a request
+// could reach the consumer before the interest in its inbox and be dropped. They are therefore mapped below Teams.here,
+// to which only the client's own broker subscribes, which preserves their order.
 func near(stream string) []string { return []string{nexts + stream + ".*", acks + stream + ".>"} }
 
-// relayed are the subjects of a team that concern a log, as it publishes them or as they are mapped.
+// relayed returns a team's subjects for a log, both as published and as mapped.
 func (t *Teams) relayed(stream string) []string {
 	all := []string{flowControl + stream + ".>"}
 	if strings.Contains(stream, "@") { // a virtual stream has no direct gets
@@ -50,7 +50,7 @@ const (
 	flowControl = "$JS.FC."
 )
 
-// relay hands a message of a team on to a log, if it may.
+// relay forwards a team's message to a log if the team has the right.
 func (t *Teams) relay(m *nats.Msg) {
 	name, subject, _ := strings.Cut(strings.TrimPrefix(m.Subject, outboxes), ".")
 	team, known := t.of(name)
@@ -72,10 +72,10 @@ func (t *Teams) relay(m *nats.Msg) {
 	} else if !strings.HasPrefix(subject, directGets) && !strings.HasPrefix(subject, group.FetchSubject("")) {
 		tokens := strings.SplitN(subject, ".", 5) // $JS, ACK or FC, the stream, the consumer
 		if _, its := team.VisibleConsumer(tokens[3]); !its {
-			return // somebody else's
+			return // not this team's consumer
 		}
 	}
-	_ = t.conn.PublishMsg(on) // else the client asks again, as after any loss
+	_ = t.conn.PublishMsg(on) // on failure the client repeats the request
 }
 
 // whyDenied returns why the team may not publish to a log's subject. It returns "" if the team may, or if no log has the subject.

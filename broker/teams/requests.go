@@ -15,17 +15,17 @@ import (
 	"geomq/broker/own"
 )
 
-// What teams ask of JetStream's API comes to the system account under a subject of its own. What concerns a log
-// is asked in the logs' account for the team; everything else goes to its own streams.
+// Teams' JetStream API requests arrive in the system account under their own prefix. Requests for logs are executed in
+// the logs' account, and all others in the team's.
 
-// answered are all endpoints but those that streams and consumers serve themselves in a team's account: requests
-// for messages, and for another position.
+// servedEndpoints are all endpoints except those that streams and consumers serve themselves in a team's account:
+// fetches and resets.
 var answered = []string{
 	"INFO", "STREAM.>", "CONSUMER.CREATE.>", "CONSUMER.DURABLE.CREATE.>", "CONSUMER.INFO.>", "CONSUMER.LIST.>", "CONSUMER.NAMES.>",
 	"CONSUMER.DELETE.>", "CONSUMER.PAUSE.>", "CONSUMER.UNPIN.>", "CONSUMER.LEADER.>", "CONSUMER.PEER.>", "ACCOUNT.>", "META.>", "SERVER.>",
 }
 
-// onLogs are the endpoints by which teams read logs; names of a stream, and perhaps of a consumer, follow.
+// logHandlers has the endpoints with which teams read logs. A stream name, and possibly a consumer name, follows each.
 var onLogs = map[string]func(*Teams, rights, request) (any, error){
 	"STREAM.INFO":             (*Teams).pass,
 	"STREAM.MSG.GET":          (*Teams).pass,
@@ -38,14 +38,14 @@ var onLogs = map[string]func(*Teams, rights, request) (any, error){
 	"CONSUMER.DURABLE.CREATE": (*Teams).makeConsumer,
 }
 
-// request is one that concerns a log.
+// request is a parsed request for a log.
 type request struct {
 	verb, stream, consumer string
-	rest                   string // a subject behind these
+	rest                   string // the remaining tokens, a filter subject
 	msg                    *nats.Msg
 }
 
-// parse is false for what concerns no log, or can't be done by a team.
+// parse returns false unless endpoint is one that teams may use on a log.
 func parse(endpoint string) (r request, ok bool) {
 	for verb := range onLogs {
 		names, found := strings.CutPrefix(endpoint, verb+".")
@@ -77,13 +77,13 @@ func (t *Teams) answer(m *nats.Msg, endpoint string, asker server.ClientInfo) {
 	case logs && !team.reads(r.stream) && team.readOnly():
 		t.respond(m, nil, own.Refuse("this user may not read %s: rights: read excludes merged views, buckets and control logs", r.stream))
 	case logs && !team.reads(r.stream):
-		t.respond(m, nil, own.Refuse("team %s may not read %s: the users file says what it may", team.Name, r.stream))
+		t.respond(m, nil, own.Refuse("team %s may not read %s: see its rights in the users file", team.Name, r.stream))
 	case logs:
 		answer, err := onLogs[r.verb](t, team, r)
 		t.respond(m, answer, err)
 	case own.IsList(endpoint):
 		page, err := t.streams(team, request{verb: endpoint, msg: m})
-		answer, _ := json.Marshal(page) // it was JSON: can't fail
+		answer, _ := json.Marshal(page) // cannot fail: it was parsed from JSON
 		t.respond(m, t.own.WithVirtual(team.caller(asker), endpoint, m.Data, answer), err)
 	case team.readOnly() && endpoint != "INFO" && !access.Tells(endpoint):
 		t.respond(m, nil, own.Refuse("user %s may only read logs (rights: read in the users file)", asker.User))
@@ -92,19 +92,19 @@ func (t *Teams) answer(m *nats.Msg, endpoint string, asker server.ClientInfo) {
 	}
 }
 
-// respond says what came of a request: bytes as they are, anything else as JSON.
+// respond sends a result: bytes unchanged, and anything else as JSON.
 func (t *Teams) respond(m *nats.Msg, answer any, err error) {
 	if err != nil {
 		answer = own.Refusal(apiError(err))
 	}
 	data, raw := answer.([]byte)
 	if !raw {
-		data, _ = json.Marshal(answer) // it was JSON: can't fail
+		data, _ = json.Marshal(answer) // cannot fail: it was parsed from JSON
 	}
 	_ = m.Respond(data) // the client may be gone
 }
 
-// ask has the logs' JetStream answer as it does other clients.
+// ask sends a JetStream request in the logs' account, as an ordinary client would.
 func (t *Teams) ask(endpoint string, body []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), jsapi.Timeout)
 	defer cancel()
@@ -119,12 +119,12 @@ func (t *Teams) pass(_ rights, r request) (any, error) {
 	return t.ask(r.verb+"."+r.stream, r.msg.Data)
 }
 
-// consumer tells of one of the team's.
+// consumer returns the info of one of the team's consumers.
 func (t *Teams) consumer(team rights, r request) (any, error) {
 	return t.about(team, "CONSUMER.INFO."+r.stream+"."+team.StoredConsumer(r.consumer), nil)
 }
 
-// changeConsumer has something done to one of the team's own.
+// changeConsumer forwards a request for one of the team's own consumers.
 func (t *Teams) changeConsumer(team rights, r request) (any, error) {
 	if team.works(r.consumer) {
 		return nil, grouped(r.consumer)
@@ -136,7 +136,7 @@ func grouped(name string) error {
 	return own.Refuse("%s is a consumer group in every region: see geomq group --help", name)
 }
 
-// makeConsumer makes or changes one of the team's own.
+// createConsumer creates or updates one of the team's own consumers.
 func (t *Teams) makeConsumer(team rights, r request) (any, error) {
 	var wanted server.CreateConsumerRequest
 	if err := json.Unmarshal(r.msg.Data, &wanted); err != nil {
@@ -153,7 +153,7 @@ func (t *Teams) makeConsumer(team rights, r request) (any, error) {
 	}
 	for _, name := range []*string{&cfg.Durable, &cfg.Name} {
 		if *name != "" && *name != r.consumer {
-			return nil, &server.ApiError{Code: 400, ErrCode: uint16(server.JSConsumerCreateDurableAndNameMismatch), Description: "consumer names in subject and request are not the same"}
+			return nil, &server.ApiError{Code: 400, ErrCode: uint16(server.JSConsumerCreateDurableAndNameMismatch), Description: "the consumer names in the subject and the request differ"}
 		}
 	}
 	cfg.Name = team.StoredConsumer(r.consumer)
@@ -163,12 +163,12 @@ func (t *Teams) makeConsumer(team rights, r request) (any, error) {
 	if cfg.DeliverSubject != "" {
 		cfg.DeliverSubject = team.inbox() + cfg.DeliverSubject
 	}
-	body, _ := json.Marshal(wanted) // it was JSON: can't fail
+	body, _ := json.Marshal(wanted) // cannot fail: it was parsed from JSON
 	endpoint := strings.TrimSuffix(fmt.Sprintf("%s.%s.%s.%s", r.verb, r.stream, cfg.Name, r.rest), ".")
 	return t.about(team, endpoint, body)
 }
 
-// about asks for the info of a consumer.
+// consumerRequest sends a request that returns a consumer info, and rewrites the info for the team.
 func (t *Teams) about(team rights, endpoint string, body []byte) (any, error) {
 	answer, err := t.ask(endpoint, body)
 	if err != nil {
@@ -176,7 +176,7 @@ func (t *Teams) about(team rights, endpoint string, body []byte) (any, error) {
 	}
 	var told server.JSApiConsumerCreateResponse
 	if err := json.Unmarshal(answer, &told); err != nil || !team.show(told.ConsumerInfo) {
-		return answer, err // an error's
+		return answer, err // an error response
 	}
 	return told, nil
 }

@@ -14,16 +14,16 @@ import (
 	"geomq/geo/users"
 )
 
-// Account is a team's at the embedded server, and names the folder of its streams.
+// Account returns the name of a team's account, which is also the directory of its streams.
 func Account(team string) string { return accountPrefix + team }
 
 const accountPrefix = "team-"
 
-// rights are what a team may do to logs.
+// rights are a team's permissions for logs.
 type rights struct{ users.Team }
 
-// reads tells whether a stream is of a log that the team may read. Read-only users are denied the compacted
-// logs, which hold buckets and control records.
+// reads reports whether the team may read a log's stream. Read-only users are denied the compacted logs, which hold
+// buckets and control records.
 func (r rights) reads(stream string) bool {
 	id, err := geo.ParseCommitLog(stream)
 	return err == nil && (r.readOnly() && !id.Compacted() || slices.Contains(r.Read, id.Log))
@@ -32,10 +32,10 @@ func (r rights) reads(stream string) bool {
 // readOnly reports whether this is the implicit team that reads every log and owns no streams.
 func (r rights) readOnly() bool { return r.Name == users.Readers }
 
-// works tells whether a consumer is that of a group of the team's.
+// hasGroup reports whether consumer is the name of one of the team's groups.
 func (r rights) works(consumer string) bool { return slices.Contains(r.Groups, consumer) }
 
-// show has a consumer's info as the team knows it; false for those of others.
+// rewrite converts a consumer info to the team's names. It returns false for another team's consumer.
 func (r rights) show(info *server.ConsumerInfo) bool {
 	if info == nil {
 		return false
@@ -54,27 +54,26 @@ func (r rights) show(info *server.ConsumerInfo) bool {
 	return true
 }
 
-// inbox stands in the logs' account in front of subjects of the team's: what is published there comes to
-// who has subscribed to the rest.
+// inbox returns the prefix in the logs' account below which messages are delivered to the team.
 func (r rights) inbox() string { return inboxes + r.Name + "." }
 
 const inboxes = "geomq.to."
 
-// outbox stands there in front of what the team publishes below $JS.
+// outbox returns the prefix in the logs' account below which the team's $JS messages arrive.
 func (r rights) outbox() string { return outboxes + r.Name + "." }
 
 const outboxes = "geomq.of."
 
-// asks stands in the logs' account in front of subjects at which the team's producers answer questions.
+// checkPrefix returns the prefix in the logs' account below which the team's producers receive transaction checks.
 func (r rights) asks() string { return "geomq.ask." + r.Name + "." }
 
-// writes tells whether the team may publish to a subject.
+// writes reports whether the team may publish to a subject.
 func (r rights) writes(subject string) bool {
 	return slices.ContainsFunc(r.Publish, func(t geo.Topic) bool { return t.Matches(subject) })
 }
 
-// publishes are its topics, and those by which messages wait to come there, without what lies in another one: a message
-// is stored once for each that it fits.
+// publishes returns the team's topics and their subjects for delayed messages. It omits those covered by another,
+// because a message is stored once per matching import.
 func (r rights) publishes() (all []string) {
 	topics := slices.Clone(r.Publish)
 	for _, topic := range r.Publish {
@@ -93,8 +92,8 @@ func within(topic, other geo.Topic) bool {
 	return server.SubjectMatchesFilter(string(topic), string(other))
 }
 
-// imports are the subjects of the logs' account at which the team may publish: topics, and what package client
-// asks geomq.
+// imports returns the subjects of the logs' account to which the team may publish: its topics, and the requests of
+// package client.
 func (r rights) imports() []string {
 	all := append(r.publishes(), confirm.Subject("*"), states.WellSubject+"*")
 	for _, name := range r.Groups {

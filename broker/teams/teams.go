@@ -22,26 +22,26 @@ import (
 	"geomq/geo/users"
 )
 
-// Teams gives teams what they may do at one broker.
+// Teams manages the accounts and requests of teams on one broker.
 type Teams struct {
-	server func() *server.Server // the one that runs now
+	server func() *server.Server // returns the running server
 	conn   *nats.Conn            // the agent's, in the logs' account; set by Serve
-	own    *own.Streams          // judges what teams ask for of their own streams; likewise
+	own    *own.Streams          // handles requests for teams' own streams; set by Serve
 
 	clustered bool
-	here      string // see near
+	here      string // prefix unique to this broker; see localSubjects
 	known     atomic.Pointer[map[string]rights]
 
-	mu   sync.Mutex // guards what follows, and orders changes
-	logs []string   // streams of them
+	mu   sync.Mutex // guards the fields below and serializes changes
+	logs []string   // stream names
 	// virtual holds the virtual streams that each team can consume.
 	virtual map[string][]string
 	made    map[string]*account
 	relays  map[string]*nats.Subscription
-	shut    map[string][]geo.Topic // topics of teams' own streams that take nothing
+	shut    map[string][]geo.Topic // blocked topics of teams' own streams
 }
 
-// New is for teams that are there from the start on, at whatever server runs.
+// New returns Teams with the initial list of teams. runs returns the running server.
 func New(runs func() *server.Server, clustered bool, teams []users.Team) *Teams {
 	t := &Teams{server: runs, clustered: clustered, here: "$JS.AT." + rand.Text() + ".", made: map[string]*account{}, relays: map[string]*nats.Subscription{}}
 	t.know(teams)
@@ -56,14 +56,14 @@ func (t *Teams) know(teams []users.Team) {
 	t.known.Store(&known)
 }
 
-// of is a team by its name.
+// of looks up a team by name.
 func (t *Teams) of(name string) (rights, bool) {
 	team, known := (*t.known.Load())[name]
 	return team, known
 }
 
-// Asks are subjects of the logs' account at which those answer who call themselves name, in the teams that may
-// publish to subject.
+// CheckSubjects returns the subjects in the logs' account at which the named producer receives transaction checks, one
+// for each team that may publish to subject.
 func (t *Teams) Asks(name, subject string) (subjects []string) {
 	for _, team := range *t.known.Load() {
 		if team.writes(subject) {
@@ -78,7 +78,7 @@ func (t *Teams) Names() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(*t.known.Load())), func(name string) bool { return name == users.Readers })
 }
 
-// Accounts are those that a server needs from its start on.
+// Accounts returns the accounts that a server needs at startup.
 func (t *Teams) Accounts() []string {
 	names := slices.Sorted(maps.Keys(*t.known.Load()))
 	for i, name := range names {
@@ -87,8 +87,7 @@ func (t *Teams) Accounts() []string {
 	return names
 }
 
-// Set has these teams, and no others. Who is in one that is gone finds nothing any more; its streams stay on
-// the disk.
+// Set replaces the teams. Members of a removed team lose all access, but its streams stay on disk.
 func (t *Teams) Set(teams []users.Team) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -96,8 +95,7 @@ func (t *Teams) Set(teams []users.Team) error {
 	return errors.Join(t.bring(t.server()), t.listen())
 }
 
-// Shut has these topics of teams' own streams take nothing, and no others: who publishes there is told "no
-// responders".
+// Shut replaces the blocked topics of teams' own streams. Publishes to them get "no responders".
 func (t *Teams) Shut(topics map[string][]geo.Topic) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -105,14 +103,14 @@ func (t *Teams) Shut(topics map[string][]geo.Topic) error {
 	return t.bring(t.server())
 }
 
-// Settle gives teams the room that they may have, once a server has started.
+// ApplyLimits applies the teams' storage limits after a server has started.
 func (t *Teams) Settle() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.bring(t.server())
 }
 
-// Install brings all teams to s, a server that is about to start.
+// Install creates the accounts of all teams on s before it starts.
 func (t *Teams) Install(s *server.Server) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -120,7 +118,7 @@ func (t *Teams) Install(s *server.Server) error {
 	return t.bring(s)
 }
 
-// Serve answers teams until the agent's connections are closed, that to the logs' account and that of streams.
+// Serve handles teams' requests until conn and the connection of streams are closed.
 func (t *Teams) Serve(conn *nats.Conn, streams *own.Streams) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -129,7 +127,7 @@ func (t *Teams) Serve(conn *nats.Conn, streams *own.Streams) error {
 	return errors.Join(err, t.listen())
 }
 
-// Has tells of a stream of a log.
+// AddLog registers a log's stream.
 func (t *Teams) Has(stream string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -144,12 +142,12 @@ func (t *Teams) Has(stream string) error {
 	return errors.Join(failed...)
 }
 
-// bring has a server know all teams as they are. Needs mu.
+// apply updates the accounts on a server. The caller must hold t.mu.
 func (t *Teams) bring(s *server.Server) error {
 	var failed []error
 	for name, team := range *t.known.Load() {
 		if err := t.make(s, team); err != nil {
-			failed = append(failed, fmt.Errorf("give the team %s its account: %w", name, err))
+			failed = append(failed, fmt.Errorf("set up the account of team %s: %w", name, err))
 		}
 	}
 	for name, account := range t.made {
@@ -160,19 +158,19 @@ func (t *Teams) bring(s *server.Server) error {
 	return errors.Join(failed...)
 }
 
-// listen hears what teams say to logs that they may read, and nothing else. Needs mu.
+// listen subscribes to exactly the subjects that teams may use on logs. The caller must hold t.mu.
 func (t *Teams) listen() error {
 	wanted := t.subjectsOf(t.logs)
 	for subject, sub := range t.relays {
 		if !wanted[subject] {
-			_ = sub.Unsubscribe() // fails with the connection only
+			_ = sub.Unsubscribe() // fails only if the connection is closed
 			delete(t.relays, subject)
 		}
 	}
 	return t.subscribe(wanted)
 }
 
-// subjectsOf are the subjects at which teams speak to their groups, and to those of the streams that they may read.
+// subjectsOf returns the subjects that teams use for their groups and for those of streams that they may read.
 func (t *Teams) subjectsOf(streams []string) map[string]bool {
 	wanted := map[string]bool{}
 	for _, team := range *t.known.Load() {
@@ -196,7 +194,7 @@ func (t *Teams) subjectsOf(streams []string) map[string]bool {
 	return wanted
 }
 
-// subscribe relays these subjects, too. Needs mu.
+// subscribe adds relays for subjects. The caller must hold t.mu.
 func (t *Teams) subscribe(wanted map[string]bool) error {
 	if t.conn == nil {
 		return nil

@@ -10,42 +10,39 @@ import (
 	"time"
 )
 
-// Config says how to connect. Its zero value plus URL or Dial is usable; every
-// other field has a default.
+// Config configures a connection. Only URL or Dial is required.
 type Config struct {
-	// URL is nats://host:port, or tls://host:port to insist on TLS. User and
-	// password in it are used if User is empty.
+	// URL is nats://host:port, or tls://host:port to require TLS. Its credentials are used if User is empty.
 	URL string
 	// Dial replaces URL, for example an embedded server's InProcessConn.
 	Dial func(ctx context.Context) (net.Conn, error)
 	// User and Password, or Token, are sent if not empty.
 	User, Password, Token string
-	// Name is what the server shows as this client's name.
+	// Name is the connection name that the server displays.
 	Name string
 	// AnySubject allows publishing to subjects with control characters, which the server accepts
 	// from other clients. Characters that delimit the protocol are still rejected.
 	AnySubject bool
-	// TLS, if set, makes the connection upgrade after INFO or fail. A server
-	// that requires TLS gets it with the system's roots if TLS is nil.
+	// TLS, if set, requires an upgrade to TLS after INFO. If it is nil and the server requires TLS, the system's roots
+	// are used.
 	TLS *tls.Config
-	// Log gets what concerns nobody's call. Default: discard.
+	// Log receives asynchronous events. By default they are discarded.
 	Log *slog.Logger
-	// OnError gets server errors that don't end the Conn. It is called on the
-	// read goroutine, under the same rules as a message handler.
+	// OnError receives server errors that do not close the Conn. It is called on the read goroutine, under the same
+	// rules as a message handler.
 	OnError func(error)
 
 	DialTimeout  time.Duration // for the whole of Dial; default 10 s
-	PingInterval time.Duration // silence before a PING; the third one ends the Conn; default 2 s
-	WriteTimeout time.Duration // for the peer to take up to 256 KiB; default 10 s
+	PingInterval time.Duration // idle time before a PING; three idle intervals close the Conn; default 2 s
+	WriteTimeout time.Duration // for writing up to 256 KiB; default 10 s
 	CloseTimeout time.Duration // for Close to write out what is buffered; default 2 s
-	WriteBuffer  int           // bytes that may wait to be written before publishers block; default 4 MiB
-	ReadBuffer   int           // bytes read at once while many arrive; grows for larger messages; default 128 KiB
-	MaxMessage   int           // headers plus body a peer may announce; default 64 MiB, or max_payload if larger
+	WriteBuffer  int           // buffered bytes at which publishers block; default 4 MiB
+	ReadBuffer   int           // read size under load; grows for larger messages; default 128 KiB
+	MaxMessage   int           // limit on incoming headers plus body; default 64 MiB, or max_payload if larger
 }
 
-// maxMessageDefault is the largest message a server accepts with default
-// limits, whatever its max_payload is now: a stream may hold messages that were
-// stored under a higher one.
+// maxMessageDefault is the largest message that a server accepts under default limits. The current max_payload is no
+// bound, because a stream may hold messages stored under a higher one.
 const maxMessageDefault = 64 << 20
 
 func (c Config) withDefaults() Config {
@@ -74,7 +71,7 @@ func orInt(n *int, def int) {
 	}
 }
 
-// target is what a URL says: where, and with what.
+// target is a parsed URL.
 type target struct {
 	address  string // host:port
 	host     string // for the certificate
@@ -86,8 +83,8 @@ type target struct {
 func parseURL(text string) (target, error) {
 	u, err := url.Parse(text)
 	if err != nil {
-		// The error's own text would show the password.
-		return target{}, fmt.Errorf("%w: the address is no URL", ErrConfig)
+		// The error's text would reveal the password.
+		return target{}, fmt.Errorf("%w: the address is not a URL", ErrConfig)
 	}
 	if (u.Scheme != "nats" && u.Scheme != "tls") || u.Hostname() == "" {
 		return target{}, fmt.Errorf("%w: %q is not nats://host:port", ErrConfig, u.Redacted())

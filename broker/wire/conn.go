@@ -36,10 +36,9 @@ type Conn struct {
 	err        error // set before done is closed
 }
 
-// Dial connects and returns once the server has accepted the credentials. It
-// obeys ctx and Config.DialTimeout. Credentials that are refused give ErrAuth;
-// other refusals a *ServerError; everything else is worth another attempt
-// later, unless it is ErrConfig.
+// Dial connects and waits until the server has accepted the credentials, within ctx and Config.DialTimeout. Rejected
+// credentials result in ErrAuth, and other rejections in a *ServerError. Any other error except ErrConfig may be
+// temporary.
 func Dial(ctx context.Context, cfg Config) (*Conn, error) {
 	cfg = cfg.withDefaults()
 	ctx, cancel := context.WithTimeout(ctx, cfg.DialTimeout)
@@ -70,30 +69,26 @@ func start(h *handshake) *Conn {
 	return c
 }
 
-// MaxPayload returns the largest message the server takes, headers and body
-// together, in bytes; 0 or less: it names no limit.
+// MaxPayload returns the server's limit on headers plus body, in bytes. It is 0 or less if there is none.
 func (c *Conn) MaxPayload() int64 { return c.info.Load().MaxPayload }
 
-// ServerID returns the id the server gave itself at its start: another id at
-// the same address means that it was restarted.
+// ServerID returns the server's ID, which changes when it restarts.
 func (c *Conn) ServerID() string { return c.info.Load().ID }
 
 // ServerName returns the server's configured name.
 func (c *Conn) ServerName() string { return c.info.Load().Name }
 
-// LameDuck reports whether the server has announced that it will shut down: a
-// good moment to dial another one.
+// LameDuck reports whether the server has announced its shutdown.
 func (c *Conn) LameDuck() bool { return c.info.Load().LameDuck }
 
-// Publish buffers a message; the bytes are copied. Header is a whole block,
-// sent as it is, or empty for a message without one. It blocks while
-// Config.WriteBuffer is full. Errors: ErrSubject and ErrMaxPayload concern this
-// message only; everything else is the reason why the Conn ended.
+// Publish copies a message into the write buffer, and blocks while that is full. header is a complete block, which is
+// sent unchanged, or empty. ErrSubject and ErrMaxPayload affect only this message. Any other error is the reason why
+// the Conn was closed.
 func (c *Conn) Publish(subject, reply string, header, body []byte) error {
 	return send(c, subject, reply, header, body)
 }
 
-// PublishParts is Publish for subjects that are bytes already.
+// PublishParts is Publish for subjects given as bytes.
 func (c *Conn) PublishParts(p Pub) error {
 	return send(c, p.Subject, p.Reply, p.Header, p.Body)
 }
@@ -112,23 +107,20 @@ func send[S string | []byte](c *Conn, subject, reply S, header, body []byte) err
 	return publish(c.out, subject, reply, header, body)
 }
 
-// Flush returns once everything published before is in the socket. It waits
-// for no answer: see Ping.
+// Flush waits until all earlier messages are written to the socket. It does not wait for the server; see Ping.
 func (c *Conn) Flush() error { return c.out.flush() }
 
-// NewInbox returns a subject that nobody else uses, for a subscription to it or
-// to what lies below it.
+// NewInbox returns a unique subject, which may also serve as a prefix.
 func (c *Conn) NewInbox() string {
 	return c.inboxPrefix + strconv.FormatUint(c.inboxes.Add(1), 10)
 }
 
-// Done is closed when the connection has ended; Err tells why. A handler may
-// still be running then; after Close none is.
+// Done returns a channel that is closed when the connection ends. Err returns the reason. A handler may still be
+// running until Close returns.
 func (c *Conn) Done() <-chan struct{} { return c.done }
 
-// Err returns nil while the connection lives, then why it ended: ErrClosed,
-// ErrSilent, ErrProtocol, ErrTooLarge, a *ServerError, or an error of the
-// network.
+// Err returns nil while the connection is open. Afterwards it returns ErrClosed, ErrSilent, ErrProtocol, ErrTooLarge, a
+// *ServerError or a network error.
 func (c *Conn) Err() error {
 	select {
 	case <-c.done:
@@ -138,10 +130,9 @@ func (c *Conn) Err() error {
 	}
 }
 
-// Close writes out what is buffered, within Config.CloseTimeout, ends the
-// connection and waits for its goroutines, so for a handler that is running. It
-// must not be called from a handler. It returns an error if bytes were left
-// unwritten. Calling it again does and returns the same.
+// Close flushes the write buffer within Config.CloseTimeout, closes the connection and waits for its goroutines,
+// including a running handler. It must not be called from a handler. It returns an error if bytes were left unwritten.
+// Close is idempotent.
 func (c *Conn) Close() error {
 	c.out.close()
 	patience := time.NewTimer(c.cfg.CloseTimeout)
@@ -159,13 +150,13 @@ func (c *Conn) Close() error {
 	return nil
 }
 
-// end makes the first reason the reason, and stops both goroutines.
+// end records the first reason and stops both goroutines.
 func (c *Conn) end(reason error) {
 	c.ending.Do(func() {
 		c.err = reason
 		close(c.done)
 		c.out.fail(reason)
-		// The bare connection: a TLS goodbye could wait for a stuck peer.
+		// Close the raw connection, because a TLS close could block on a stuck peer.
 		c.raw.Close()
 	})
 }

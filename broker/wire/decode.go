@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// kind names an operation of the protocol's server side.
+// kind is the type of an operation sent by the server.
 type kind uint8
 
 const (
@@ -22,8 +22,7 @@ const (
 // the longest a server sends.
 const maxLine = 256 << 10
 
-// op is one decoded operation. Its slices lie within the bytes it was decoded
-// from.
+// op is one decoded operation. Its slices point into the input.
 type op struct {
 	kind kind
 	sid  uint64 // of kindMsg
@@ -31,10 +30,8 @@ type op struct {
 	text []byte // of kindInfo and kindErr
 }
 
-// decode reads the operation at the start of b into o and returns how many
-// bytes it took. If b ends before the operation does, o.kind is kindNone, n is
-// 0, and need is the least length of b that makes a new attempt worth while. It
-// is pure: no state survives between calls.
+// decode decodes the operation at the start of b into o and returns its length. If b is incomplete, o.kind is kindNone,
+// n is 0, and need is the minimum length for another attempt. decode keeps no state.
 func decode(b []byte, maxMessage int, o *op) (n, need int, err error) {
 	o.kind = kindNone
 	if len(b) == 0 {
@@ -56,7 +53,7 @@ func decode(b []byte, maxMessage int, o *op) (n, need int, err error) {
 	return decodeLine(b, end, maxMessage, o)
 }
 
-// startsOperation lets garbage without a line end fail at its first byte.
+// startsOperation rejects garbage at its first byte, without waiting for a line end.
 func startsOperation(c byte) bool {
 	switch c {
 	case 'M', 'H', 'I', 'P', '+', '-':
@@ -160,7 +157,7 @@ func decodePayload(b []byte, start int, p payload, o *op) (n, need int, err erro
 	return end + 2, 0, nil
 }
 
-// clip keeps an append by the receiver from running into the bytes behind.
+// clip limits the capacity of b, so that an append cannot overwrite the following bytes.
 func clip(b []byte) []byte { return b[:len(b):len(b)] }
 
 // fields are the words of a control line after its verb.

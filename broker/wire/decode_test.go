@@ -19,7 +19,7 @@ const everyOperation = "INFO {\"server_id\":\"S\"} \r\n" +
 	"-ERR 'Permissions Violation for Publish to \"x\"'\r\n" +
 	"PING\r\n"
 
-// printed is an operation as text, so that streams compare and fail readably.
+// printed formats an operation for comparison.
 func printed(o *op) string {
 	return fmt.Sprintf("%d sid=%d subject=%q reply=%q(%t) header=%q(%t) body=%q text=%q", o.kind, o.sid,
 		o.msg.Subject, o.msg.Reply, o.msg.Reply != nil, o.msg.Header, o.msg.Header != nil, o.msg.Body, o.text)
@@ -34,7 +34,7 @@ func decodeSlices(t testing.TB, bufferSize, maxMessage int, slices ...[]byte) (o
 		for len(slice) > 0 {
 			room := in.free()
 			if len(room) == 0 {
-				t.Fatal("free returned no room: reading would spin")
+				t.Fatal("free returned no space: reading would spin")
 			}
 			n := copy(room, slice)
 			in.add(n)
@@ -114,7 +114,7 @@ func TestDecodedPartsAreExactlyThoseOfTheMessage(t *testing.T) {
 	_ = append(o.msg.Header, "XXX"...)
 	_ = append(o.msg.Body, "XXX"...)
 	if string(stream) != before {
-		t.Error("appending to a part of a message overwrote the bytes behind it")
+		t.Error("appending to a part of a message overwrote the following bytes")
 	}
 }
 
@@ -211,8 +211,7 @@ func TestStatus(t *testing.T) {
 	}
 }
 
-// FuzzDecode holds that foreign bytes never panic, never make the buffer
-// outgrow what arrived, and mean the same however they are sliced.
+// FuzzDecode checks that arbitrary input never panics and decodes the same however it is split.
 func FuzzDecode(f *testing.F) {
 	f.Add([]byte(everyOperation), uint64(3))
 	f.Add([]byte("MSG a 1 999\r\n"), uint64(1))
@@ -242,8 +241,7 @@ func slicesOf(stream []byte, seed uint64) (slices [][]byte) {
 	return slices
 }
 
-// FuzzPublish holds that no subject, reply, header or body that is accepted
-// can be read as anything but one message.
+// FuzzPublish checks that any accepted message is decoded as exactly one identical message.
 func FuzzPublish(f *testing.F) {
 	f.Add("orders.created", "", []byte(nil), []byte("body"))
 	f.Add("a", "b", []byte("NATS/1.0\r\n\r\n"), []byte("\r\nPUB x 0\r\n\r\n"))
@@ -268,8 +266,7 @@ func FuzzPublish(f *testing.F) {
 	})
 }
 
-// TestAConnectionAtRestTakesLittle: the buffer grows for a busy connection and
-// shrinks again when nothing has come for a while.
+// The buffer grows under load and shrinks when the connection is idle.
 func TestAConnectionAtRestTakesLittle(t *testing.T) {
 	in := newInbound(128<<10, 1<<20)
 	if len(in.free()) > restBuffer {
@@ -282,10 +279,10 @@ func TestAConnectionAtRestTakesLittle(t *testing.T) {
 		}
 	}
 	if room := in.free(); len(room) < 120<<10 {
-		t.Fatalf("room for %d bytes where more came than there was room for", len(room))
+		t.Fatalf("only %d bytes of space after a read filled the buffer", len(room))
 	}
 	if in.rest(); len(in.buf) < 128<<10 || in.pending() != 1 {
-		t.Fatal("the begun operation was dropped")
+		t.Fatal("the partial operation was dropped")
 	}
 	in.add(copy(in.free(), "OK\r\n"))
 	for o := (op{kind: kindOK}); o.kind == kindOK; {
@@ -294,6 +291,6 @@ func TestAConnectionAtRestTakesLittle(t *testing.T) {
 		}
 	}
 	if in.rest(); len(in.buf) > restBuffer {
-		t.Errorf("%d bytes at rest", len(in.buf))
+		t.Errorf("%d bytes while idle", len(in.buf))
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Pub is a message to publish. Reply and Header may be nil; Header is a whole
-// block with its first line and the empty line at its end, sent as it is.
+// Pub is a message to publish. Reply and Header may be nil. Header is a complete block, including its first line and
+// the final empty line, and is sent unchanged.
 type Pub struct {
 	Subject, Reply, Header, Body []byte
 }
@@ -15,9 +15,8 @@ type Pub struct {
 // pubOverhead bounds what a PUB line holds besides subject and reply.
 const pubOverhead = len("HPUB ") + 2 + 2*20 + 1 + 2*len("\r\n")
 
-// appendPub appends the message in the form of the protocol's client side. The
-// type parameter spares callers the conversion of subjects between string and
-// bytes, which would allocate for each message.
+// appendPub appends a PUB or HPUB command. The type parameter avoids converting subjects between string and bytes,
+// which would allocate.
 func appendPub[S string | []byte](dst []byte, subject, reply S, header, body []byte) []byte {
 	if len(header) > 0 {
 		dst = append(dst, "HPUB "...)
@@ -38,8 +37,7 @@ func appendPub[S string | []byte](dst []byte, subject, reply S, header, body []b
 	return append(dst, "\r\n"...)
 }
 
-// checkSubject keeps foreign text from becoming commands of the protocol: a
-// line end in a subject would start one.
+// checkSubject prevents command injection through a line break in a subject.
 func checkSubject[S string | []byte](subject S) error {
 	if len(subject) == 0 {
 		return fmt.Errorf("%w: it is empty", ErrSubject)

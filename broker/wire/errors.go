@@ -6,47 +6,42 @@ import (
 )
 
 var (
-	// ErrClosed goes to callers of a Conn after Close: the owner ended it.
+	// ErrClosed is returned by a Conn after Close.
 	ErrClosed = errors.New("connection closed")
-	// ErrSilent ends a Conn whose peer sent nothing for three ping intervals:
-	// a black hole. Dial again, preferably elsewhere.
-	ErrSilent = errors.New("peer went silent")
-	// ErrProtocol ends a Conn whose peer sent bytes that are not NATS. Dialling
-	// the same address again is unlikely to help.
+	// ErrSilent closes a Conn whose peer has sent nothing for three ping intervals. Dial again, preferably another
+	// server.
+	ErrSilent = errors.New("peer stopped responding")
+	// ErrProtocol closes a Conn whose peer violates the NATS protocol. Dialling the same address again is unlikely to
+	// help.
 	ErrProtocol = errors.New("not the NATS protocol")
-	// ErrTooLarge ends a Conn whose peer announced a message above
-	// Config.MaxMessage. Raise the limit if such messages are real.
-	ErrTooLarge = errors.New("message above the limit for one message")
-	// ErrMaxPayload goes to the publisher of a message above the server's
-	// max_payload; nothing was sent and the Conn lives on. If the server had to
-	// say it itself, the Conn has ended. Sending it again can't succeed.
-	ErrMaxPayload = errors.New("message above the server's max_payload")
-	// ErrSubject goes to a caller whose subject or reply is empty or holds white
-	// space or control characters; nothing was sent.
-	ErrSubject = errors.New("not a subject")
-	// ErrAuth says that the server refused or withdrew the credentials. Retrying
-	// with the same ones can't succeed.
+	// ErrTooLarge closes a Conn whose peer announces a message above Config.MaxMessage.
+	ErrTooLarge = errors.New("incoming message exceeds the size limit")
+	// ErrMaxPayload is returned for a message above the server's max_payload. Nothing was sent, and the Conn stays open
+	// unless the server itself reported the error. Do not retry.
+	ErrMaxPayload = errors.New("message exceeds the server's max_payload")
+	// ErrSubject is returned for an empty subject, or a subject or reply with white space or control characters.
+	// Nothing was sent.
+	ErrSubject = errors.New("invalid subject")
+	// ErrAuth means that the server rejected or revoked the credentials. Do not retry with the same ones.
 	ErrAuth = errors.New("credentials refused")
-	// ErrPermission goes to Config.OnError: the user may not publish to or
-	// subscribe to the subject in the text. The Conn lives on.
+	// ErrPermission is passed to Config.OnError if the user may not publish or subscribe to a subject. The Conn stays
+	// open.
 	ErrPermission = errors.New("permission missing")
-	// ErrNoResponders goes to a requester: nobody is subscribed to the subject
-	// now. Retry later.
-	ErrNoResponders = errors.New("nobody answers on this subject")
-	// ErrTLS says that TLS was asked for and the server doesn't offer it, or
-	// that bytes came before the handshake. Check the server's configuration.
-	ErrTLS = errors.New("no TLS with this server")
-	// ErrConfig says that a Config can't be used; the text says why.
-	ErrConfig = errors.New("unusable connection settings")
+	// ErrNoResponders is returned by Request if the subject has no subscribers.
+	ErrNoResponders = errors.New("no responders on this subject")
+	// ErrTLS means that TLS is required but the server does not offer it, or that data arrived before the handshake.
+	ErrTLS = errors.New("cannot use TLS with this server")
+	// ErrConfig is wrapped by errors that describe an invalid Config.
+	ErrConfig = errors.New("invalid connection settings")
 )
 
-// ServerError is an -ERR line of the server. It matches ErrAuth, ErrPermission
-// or ErrMaxPayload with errors.Is where it means that.
+// ServerError is an -ERR line from the server. Depending on its text it matches ErrAuth, ErrPermission or
+// ErrMaxPayload.
 type ServerError struct {
 	Text string // as sent, without the quotes
 }
 
-func (e *ServerError) Error() string { return "server says: " + e.Text }
+func (e *ServerError) Error() string { return "server error: " + e.Text }
 
 // Is maps the server's texts to this package's sentinels.
 func (e *ServerError) Is(target error) bool {

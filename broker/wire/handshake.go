@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// version is what the server shows as this client's version.
+// version is the client version reported to the server.
 const version = "1.0.0"
 
-// serverInfo is what we read of an INFO.
+// serverInfo has the fields of INFO that this package uses.
 type serverInfo struct {
 	ID           string `json:"server_id"`
 	Name         string `json:"server_name"`
@@ -40,8 +40,7 @@ type connectOptions struct {
 	Token        string `json:"auth_token,omitempty"`
 }
 
-// handshake is a connection on its way to being a Conn. It runs in the
-// goroutine of Dial.
+// handshake is a connection that is being established, on the goroutine of Dial.
 type handshake struct {
 	cfg    Config
 	target target
@@ -70,8 +69,7 @@ func (cfg Config) open(ctx context.Context) (*handshake, error) {
 	return h, nil
 }
 
-// run goes through INFO, TLS, CONNECT, PING and PONG. When ctx ends, so does
-// every read and write of it.
+// run performs INFO, TLS, CONNECT, PING and PONG. Cancelling ctx interrupts all its reads and writes.
 func (h *handshake) run(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, func() { h.raw.SetDeadline(time.Unix(1, 0)) })
 	err := h.steps()
@@ -119,14 +117,14 @@ func (h *handshake) noteInfo(text []byte) error {
 	return nil
 }
 
-// upgrade puts TLS over the connection if either side insists.
+// upgrade starts TLS if either side requires it.
 func (h *handshake) upgrade() error {
 	wanted := h.cfg.TLS != nil || h.target.tls
 	if !wanted && !h.info.TLSRequired {
 		return nil
 	}
 	if !h.info.TLSRequired && !h.info.TLSAvailable {
-		return fmt.Errorf("%w: it is asked for here but not offered there", ErrTLS)
+		return fmt.Errorf("%w: it is required here, but the server does not offer it", ErrTLS)
 	}
 	if h.in.pending() > 0 {
 		return fmt.Errorf("%w: bytes before the handshake", ErrTLS)
@@ -162,7 +160,7 @@ func (h *handshake) connect() error {
 	return h.send("CONNECT " + string(body) + "\r\nPING\r\n")
 }
 
-// awaitPong waits for the answer that shows that the server took the CONNECT.
+// awaitPong waits for the PONG that confirms the CONNECT.
 func (h *handshake) awaitPong() error {
 	var o op
 	for {
@@ -184,7 +182,7 @@ func (h *handshake) awaitPong() error {
 	}
 }
 
-// next reads one operation; an -ERR comes back as *ServerError.
+// next reads one operation. An -ERR is returned as a *ServerError.
 func (h *handshake) next(o *op) error {
 	for {
 		if err := h.in.next(o); err != nil {

@@ -1,22 +1,19 @@
 package wire
 
-// keepBuffer is how large a read buffer stays after the message that made it
-// grow has gone.
+// maxKeptBuffer is the largest read buffer that is kept after a large message.
 const keepBuffer = 4 << 20
 
-// restBuffer is how large a read buffer is while little arrives: a process has
-// several connections for each log.
+// idleBuffer is the read buffer size of an idle connection. It is small because a process has several connections per
+// log.
 const restBuffer = 4 << 10
 
-// inbound turns a stream of bytes into operations. The owner reads into free,
-// tells the count to add, and takes operations with next until there are none.
-// An operation's slices point into the buffer and are valid until free is
-// called.
+// inbound decodes a byte stream into operations. The caller reads into free, passes the count to add, and calls next
+// until it needs more input. An operation's slices are valid until the next call of free.
 type inbound struct {
 	buf        []byte
 	start, end int // buf[start:end] is not decoded yet
 	need       int // bytes needed from start before decoding again makes sense
-	base       int // the buffer's usual size while much arrives
+	base       int // the buffer's size under load
 	filled     bool
 	maxMessage int
 }
@@ -37,9 +34,8 @@ func (in *inbound) next(o *op) error {
 	return err
 }
 
-// free returns room to read into, never empty. Room for a large message is
-// doubled as its bytes arrive: a peer that merely announces one gets no memory
-// for it.
+// free returns non-empty space to read into. The buffer doubles only as bytes arrive, so a peer cannot force an
+// allocation by announcing a large message.
 func (in *inbound) free() []byte {
 	in.settle()
 	if in.end == len(in.buf) {
@@ -48,7 +44,7 @@ func (in *inbound) free() []byte {
 	return in.buf[in.end:]
 }
 
-// settle moves what is not decoded to the front when it is cheap or necessary.
+// compact resizes the buffer, or moves the undecoded bytes to its front, when that is cheap or necessary.
 func (in *inbound) settle() {
 	pending := in.pending()
 	switch {
@@ -72,10 +68,10 @@ func (in *inbound) move(size int) {
 
 func (in *inbound) add(n int) {
 	in.end += n
-	in.filled = n > 0 && in.end == len(in.buf) // there may be more than it takes
+	in.filled = n > 0 && in.end == len(in.buf) // more input may be waiting
 }
 
-// rest gives memory back while nothing arrives.
+// shrink releases memory while the connection is idle.
 func (in *inbound) rest() {
 	if len(in.buf) > restBuffer && in.pending() == 0 && in.need <= restBuffer && in.base > restBuffer {
 		in.move(restBuffer)

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// tcpPeer shakes hands on a loopback connection and returns both ends. A real
-// server in this process would count its own allocations.
+// tcpPeer completes a handshake on a loopback connection and returns both ends. An in-process server would add its own
+// allocations.
 func tcpPeer(t testing.TB) (*Conn, net.Conn) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -12,7 +12,7 @@ type Msg struct {
 	Subject, Reply, Header, Body []byte
 }
 
-// Clone returns a copy with bytes of its own.
+// Clone returns a deep copy.
 func (m *Msg) Clone() *Msg {
 	room := make([]byte, 0, len(m.Subject)+len(m.Reply)+len(m.Header)+len(m.Body))
 	keep := func(b []byte) []byte {

@@ -41,8 +41,7 @@ func TestABlackHoleOnTCPEndsTheConnection(t *testing.T) {
 	}
 }
 
-// proxy forwards until it is told to swallow: then it takes bytes and passes
-// none on, and closes nothing.
+// proxy forwards bytes until swallow is set, and then discards them without closing.
 type proxy struct {
 	listener net.Listener
 	swallow  atomic.Bool

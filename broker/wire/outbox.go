@@ -6,27 +6,25 @@ import (
 	"time"
 )
 
-// writeChunk is how much one write deadline covers, so that a slow link with a
-// full buffer is not taken for a stuck one.
+// writeChunk is the amount that one write deadline covers, so that a slow link is not mistaken for a stuck one.
 const writeChunk = 256 << 10
 
-// outbox collects bytes and writes them from one goroutine. While that goroutine
-// is in a write, publishers fill the other of two buffers, so that writes grow
+// outbox is a double-buffered writer. Publishers fill one buffer while a goroutine writes the other, so writes grow
 // with the load.
 type outbox struct {
 	conn    net.Conn
-	limit   int           // bytes that may wait before publishers block
+	limit   int           // buffered bytes at which publishers block
 	timeout time.Duration // for each chunk
 
 	mu       sync.Mutex
-	filled   sync.Cond // signals the writer: pending is not empty, or it shall end
+	filled   sync.Cond // signals the writer: pending is not empty, or it must stop
 	drained  sync.Cond // signals publishers and flushers: bytes were written, or err is set
 	pending  []byte
 	spare    []byte // the other buffer, empty; nil while it is being written
 	appended uint64 // bytes ever appended
 	written  uint64 // bytes ever written
 	closing  bool   // no more publishing; the writer ends once pending is empty
-	err      error  // why nothing can be written any more
+	err      error  // why writing has stopped
 }
 
 func newOutbox(conn net.Conn, limit int, timeout time.Duration) *outbox {
@@ -35,8 +33,8 @@ func newOutbox(conn net.Conn, limit int, timeout time.Duration) *outbox {
 	return ob
 }
 
-// publish appends a message, blocking while the buffer is full. A message above
-// the limit is taken once the buffer is empty.
+// publish appends a message, blocking while the buffer is full. A message above the limit is accepted once the buffer
+// is empty.
 func publish[S string | []byte](ob *outbox, subject, reply S, header, body []byte) error {
 	size := len(subject) + len(reply) + len(header) + len(body) + pubOverhead
 	ob.mu.Lock()
@@ -53,8 +51,7 @@ func publish[S string | []byte](ob *outbox, subject, reply S, header, body []byt
 	return nil
 }
 
-// control appends a short command at once, whatever waits: the read goroutine
-// must never block on the write side.
+// control appends a short command without waiting for space, because the read goroutine must never block on writes.
 func (ob *outbox) control(command string) error {
 	ob.mu.Lock()
 	defer ob.mu.Unlock()
@@ -67,7 +64,7 @@ func (ob *outbox) control(command string) error {
 	return nil
 }
 
-// refusal says why nothing can be appended. Needs mu.
+// appendError returns the reason why nothing can be appended, or nil. The caller must hold ob.mu.
 func (ob *outbox) refusal() error {
 	if ob.err == nil && ob.closing {
 		return ErrClosed
@@ -75,7 +72,7 @@ func (ob *outbox) refusal() error {
 	return ob.err
 }
 
-// grown accounts for an append and wakes the writer if it sleeps. Needs mu.
+// grown accounts for an append and wakes the writer. The caller must hold ob.mu.
 func (ob *outbox) grown(before int) {
 	ob.appended += uint64(len(ob.pending) - before)
 	if before == 0 {
@@ -83,7 +80,7 @@ func (ob *outbox) grown(before int) {
 	}
 }
 
-// flush blocks until what was appended before is in the socket.
+// flush blocks until all appended bytes are written to the socket.
 func (ob *outbox) flush() error {
 	ob.mu.Lock()
 	defer ob.mu.Unlock()
@@ -93,7 +90,7 @@ func (ob *outbox) flush() error {
 	return ob.err
 }
 
-// close lets the writer end once everything is written.
+// close stops the writer once everything is written.
 func (ob *outbox) close() {
 	ob.mu.Lock()
 	defer ob.mu.Unlock()
@@ -101,7 +98,7 @@ func (ob *outbox) close() {
 	ob.filled.Signal()
 }
 
-// fail lets the writer and all waiters end now.
+// fail stops the writer and all waiters immediately.
 func (ob *outbox) fail(err error) {
 	ob.mu.Lock()
 	defer ob.mu.Unlock()
@@ -126,7 +123,7 @@ func (ob *outbox) run() error {
 	}
 }
 
-// take waits for bytes and swaps the buffers; nil: the writer shall end.
+// take waits for bytes and swaps the buffers. It returns nil if the writer must stop.
 func (ob *outbox) take() []byte {
 	ob.mu.Lock()
 	defer ob.mu.Unlock()
@@ -138,8 +135,7 @@ func (ob *outbox) take() []byte {
 	}
 	batch := ob.pending
 	ob.pending, ob.spare = ob.spare, nil
-	// The buffer is empty now: who waits for room can go on while this one is
-	// being written.
+	// Blocked publishers can fill the empty buffer while this one is written.
 	ob.drained.Broadcast()
 	return batch
 }
@@ -158,7 +154,7 @@ func (ob *outbox) write(batch []byte) error {
 	return nil
 }
 
-// wrote gives the buffer back, unless one large message made it outsized.
+// wrote recycles the buffer, unless a large message has made it oversized.
 func (ob *outbox) wrote(batch []byte) {
 	ob.mu.Lock()
 	defer ob.mu.Unlock()

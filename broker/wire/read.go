@@ -8,13 +8,12 @@ import (
 	"time"
 )
 
-// silentIntervals is how many ping intervals without a byte end a Conn.
+// maxIdleIntervals is the number of ping intervals without input that close a Conn.
 const silentIntervals = 3
 
 // read decodes and dispatches until the connection ends, and returns why.
 func (c *Conn) read() error {
-	// The same op is used for every message: this is what keeps the path free
-	// of allocations, and why a Msg is valid only during its handler.
+	// Reusing one op avoids allocations, and is why a Msg is valid only during its handler.
 	var o op
 	silent := 0
 	for {
@@ -33,8 +32,7 @@ func (c *Conn) read() error {
 	}
 }
 
-// fill reads once. The deadline starts here, not at the last read: time that
-// handlers took is no silence of the peer.
+// fill reads once. The deadline starts here, so that time spent in handlers does not count as idle time.
 func (c *Conn) fill(silent *int) error {
 	if err := c.conn.SetReadDeadline(time.Now().Add(c.cfg.PingInterval)); err != nil {
 		return c.readError(err)
@@ -51,13 +49,12 @@ func (c *Conn) fill(silent *int) error {
 	c.in.rest()
 	*silent++
 	if *silent >= silentIntervals {
-		return fmt.Errorf("%w: server %q, nothing for %v", ErrSilent, c.server, silentIntervals*c.cfg.PingInterval)
+		return fmt.Errorf("%w: server %q sent nothing for %v", ErrSilent, c.server, silentIntervals*c.cfg.PingInterval)
 	}
 	return unlessClosing(c.pongs.ask(c.out, nil))
 }
 
-// unlessClosing lets reading go on while Close still writes out what is
-// buffered and nothing can be added any more.
+// unlessClosing ignores ErrClosed, so that reading continues while Close flushes the buffer.
 func unlessClosing(err error) error {
 	if errors.Is(err, ErrClosed) {
 		return nil
@@ -87,8 +84,7 @@ func (c *Conn) handle(o *op) error {
 	return nil
 }
 
-// noteInfo takes over an INFO that came later: limits may change by a reload,
-// and a server announces there that it will shut down.
+// applyInfo handles a later INFO, which may change limits or announce a shutdown.
 func (c *Conn) noteInfo(text []byte) error {
 	old := c.info.Load()
 	info := *old
@@ -98,7 +94,7 @@ func (c *Conn) noteInfo(text []byte) error {
 	c.in.maxMessage = max(c.cfg.MaxMessage, int(info.MaxPayload))
 	c.info.Store(&info)
 	if info.LameDuck && !old.LameDuck {
-		c.cfg.Log.Info("server will shut down and asks its clients to leave", "server", c.server)
+		c.cfg.Log.Info("server is shutting down and asks its clients to disconnect", "server", c.server)
 	}
 	return nil
 }

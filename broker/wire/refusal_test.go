@@ -108,7 +108,7 @@ func TestAMissingPermissionIsToldAndTheConnectionLives(t *testing.T) {
 	}
 }
 
-// lines is a log to read from another goroutine.
+// lines is a log buffer that is safe for concurrent use.
 type lines struct {
 	mu   sync.Mutex
 	text strings.Builder

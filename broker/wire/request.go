@@ -8,11 +8,11 @@ import (
 	"sync"
 )
 
-// statusNoResponders is what the server answers for a subject without interest.
+// statusNoResponders is the server's status for a subject without subscribers.
 const statusNoResponders = 503
 
-// Ping returns once the server has processed everything that was published on
-// this Conn before. Errors: the reason why ctx or the Conn ended.
+// Ping waits until the server has processed all earlier messages on this Conn. It fails if ctx is cancelled or the Conn
+// ends.
 func (c *Conn) Ping(ctx context.Context) error {
 	answer := make(chan struct{})
 	if err := c.pongs.ask(c.out, answer); err != nil {
@@ -28,15 +28,14 @@ func (c *Conn) Ping(ctx context.Context) error {
 	}
 }
 
-// pongs are the PINGs that are not answered yet, oldest first: PONGs carry
-// nothing but their order.
+// pongs queues the outstanding PINGs, oldest first. PONGs are matched by order.
 type pongs struct {
 	mu      sync.Mutex
-	waiting []chan struct{} // nil: nobody waits for it
+	waiting []chan struct{} // nil if no caller waits
 }
 
-// ask sends a PING and has answer closed at its PONG. The lock spans the append
-// to the outbox, else two PINGs could go out in another order than they wait.
+// ping sends a PING and arranges for answer to be closed at its PONG. The lock covers the write, so that PINGs are sent
+// in queue order.
 func (p *pongs) ask(out *outbox, answer chan struct{}) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -59,9 +58,8 @@ func (p *pongs) answered() {
 	p.waiting = p.waiting[1:]
 }
 
-// Request publishes and returns a copy of the first reply. Errors:
-// ErrNoResponders when nobody is subscribed, those of Publish, and the reason
-// why ctx or the Conn ended.
+// Request publishes a message and returns a copy of the first reply. It returns ErrNoResponders if there are no
+// subscribers, the errors of Publish, or the reason why ctx or the Conn ended.
 func (c *Conn) Request(ctx context.Context, subject string, header, body []byte) (*Msg, error) {
 	if err := c.replies.listen(c); err != nil {
 		return nil, err
@@ -89,7 +87,7 @@ func checkReply(subject string, m *Msg) (*Msg, error) {
 	return m, nil
 }
 
-// replies sorts the replies to all requests out of one subscription.
+// replies demultiplexes the replies to all requests from one subscription.
 type replies struct {
 	mu      sync.Mutex
 	sub     *Sub // nil before the first request
@@ -133,7 +131,7 @@ func (r *replies) forget(id uint64) {
 	delete(r.waiting, id)
 }
 
-// deliver hands over the first reply; later ones find nobody waiting.
+// deliver passes on the first reply and drops later ones.
 func (r *replies) deliver(id uint64, m *Msg) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -14,14 +14,14 @@ import (
 	"time"
 )
 
-// peer is the server's end of a pipe, played by the test in fake time.
+// peer is the server's end of a pipe, scripted by the test in fake time.
 type peer struct {
 	t    *testing.T
 	conn net.Conn
 	in   *bufio.Reader
 }
 
-// dialPeer returns a Conn and the peer it shook hands with.
+// dialPeer returns a Conn and its peer after the handshake.
 func dialPeer(t *testing.T, cfg Config) (*Conn, *peer) {
 	t.Helper()
 	ours, theirs := net.Pipe()
@@ -59,7 +59,7 @@ func (p *peer) readUntil(line string) {
 	}
 }
 
-// swallow reads whatever comes, and says nothing.
+// swallow discards all input.
 func (p *peer) swallow() { io.Copy(io.Discard, p.in) }
 
 func TestABlackHoleEndsTheConnectionInSixSeconds(t *testing.T) {
@@ -99,7 +99,7 @@ func TestAnIdlePeerThatAnswersStays(t *testing.T) {
 	})
 }
 
-func TestAHandlerThatTakesAMinuteIsNoSilenceOfThePeer(t *testing.T) {
+func TestHandlerTimeIsNotIdleTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := dialPeer(t, Config{})
 		go p.swallow()
@@ -130,7 +130,7 @@ func TestAPeerThatTakesNoBytesEndsTheConnection(t *testing.T) {
 			t.Errorf("flush: %v", err)
 		}
 		if err := c.Close(); err == nil {
-			t.Error("Close doesn't tell that bytes were not written")
+			t.Error("Close does not report unwritten bytes")
 		}
 	})
 }

@@ -14,7 +14,7 @@ import (
 	"geomq/broker/wire"
 )
 
-// patience bounds what must happen on the wall clock.
+// testTimeout limits waits in real time.
 const patience = 10 * time.Second
 
 // startServer runs a real server on an ephemeral loopback port.
@@ -50,7 +50,7 @@ func dial(t testing.TB, s *server.Server, cfg wire.Config) *wire.Conn {
 	return c
 }
 
-// collect subscribes and gives copies of what arrives.
+// collect subscribes and returns a channel of copies of the messages.
 func collect(t testing.TB, c *wire.Conn, subject string) <-chan *wire.Msg {
 	t.Helper()
 	got := make(chan *wire.Msg, 10_000)

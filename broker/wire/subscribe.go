@@ -14,12 +14,9 @@ type Sub struct {
 	handler func(*Msg)
 }
 
-// Subscribe has handler called for every message on subject (wildcards
-// allowed), in order, on the read goroutine: see the package comment for what
-// it may do. A permission that is missing is told to Config.OnError, not here.
-// When Subscribe returns, the server has not necessarily seen it: messages
-// published from this Conn afterwards are delivered; for those of others, Ping
-// first.
+// Subscribe calls handler for each message on subject, which may have wildcards, in order and on the read goroutine
+// (see the package comment). A permission violation is reported to Config.OnError. The subscription applies to later
+// messages from this Conn. Call Ping to be sure that it applies to those from other connections.
 func (c *Conn) Subscribe(subject string, handler func(*Msg)) (*Sub, error) {
 	if err := checkSubject(subject); err != nil {
 		return nil, err
@@ -33,9 +30,8 @@ func (c *Conn) Subscribe(subject string, handler func(*Msg)) (*Sub, error) {
 	return sub, nil
 }
 
-// Unsubscribe stops the deliveries. A handler that is running on the read
-// goroutine may end after Unsubscribe returned; no other call follows. It may
-// be called from the handler, and again.
+// Unsubscribe stops deliveries, although a running handler may finish afterwards. It is idempotent and may be called
+// from the handler.
 func (s *Sub) Unsubscribe() error {
 	if !s.conn.subs.remove(s.sid) {
 		return nil

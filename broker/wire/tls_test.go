@@ -17,7 +17,7 @@ import (
 	"geomq/broker/wire"
 )
 
-// certificate makes a self-signed one for 127.0.0.1 and a pool that trusts it.
+// certificate returns a self-signed certificate for 127.0.0.1 and a pool that trusts it.
 func certificate(t *testing.T) (tls.Certificate, *x509.CertPool) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -69,7 +69,7 @@ func TestTLSIsUsedWhereItIsAskedFor(t *testing.T) {
 	}
 	var unknown *tls.CertificateVerificationError
 	if _, err := wire.Dial(t.Context(), wire.Config{URL: s.ClientURL()}); !errors.As(err, &unknown) {
-		t.Errorf("a certificate that nobody vouches for: %v", err)
+		t.Errorf("an untrusted certificate: %v", err)
 	}
 }
 

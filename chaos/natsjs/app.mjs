@@ -1,13 +1,11 @@
-// An ordinary application of one region, written with nats.js and, but for one, its default
-// settings. It publishes RATE messages a second in bursts, from many lanes: in each lane one
-// after the other, every message under an id of its own and again until it is acknowledged.
-// And it works for a consumer group. It knows one address, and nothing of regions.
+// A plain nats.js application that is unaware of regions and changes only one default setting.
+// It publishes RATE messages per second in bursts from many lanes. Each lane publishes sequentially
+// and retries every message with the same ID until it is acknowledged. It also consumes for a group.
 //
 //   node app.mjs ADDRESS[,ADDRESS...] NAME RATE GROUP STREAM...
 //
-// NATS_SETTINGS in its environment are settings in place of its own, written as in a program.
-// It tells what it does as lines of JSON. A line on its standard input ends publishing;
-// the end of its standard input ends all.
+// NATS_SETTINGS replaces the connection options, in JavaScript syntax. Events are printed as JSON
+// lines. A line on standard input stops publishing, and the end of standard input exits.
 import { connect } from "nats";
 
 const [address, name, rate, group, ...streams] = process.argv.slice(2);
@@ -16,7 +14,7 @@ const pause = (ms) => new Promise((done) => setTimeout(done, ms));
 // nats.js takes a stack trace with every request, which costs more than the request.
 Error.stackTraceLimit = 0;
 
-const burst = 100; // milliseconds from one to the next
+const burst = 100; // milliseconds between bursts
 const perBurst = (rate * burst) / 1000;
 
 let publishing = true;
@@ -43,7 +41,7 @@ async function publish(js, lane) {
   }
 }
 
-// publishAll has twice the lanes that a burst needs: some may wait for their region.
+// publishAll uses twice the lanes that a burst needs, because some may be blocked on retries.
 async function publishAll(js) {
   const lanes = Array.from({ length: 2 * perBurst }, (_, name) => ({ name, published: 0, waits: false }));
   let due = performance.now();
@@ -74,8 +72,8 @@ async function work(js, stream) {
   }
 }
 
-// Where a connection ends between greeting and first answer, nats.js notices only when its
-// time to connect is over: 20 s by default.
+// If a connection closes between INFO and the first reply, nats.js notices only at the connect
+// timeout, which is 20 s by default.
 const settings = (0, eval)(`({${process.env.NATS_SETTINGS || "timeout: 2000"}})`);
 const js = (await connect({ ...settings, servers: address.split(","), name })).jetstream();
 streams.forEach((stream) => work(js, stream));

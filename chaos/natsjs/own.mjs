@@ -1,9 +1,9 @@
-// What an application does with streams, buckets, object stores, consumers and services of its own,
-// written with nats.js as for any NATS server.
+// Exercises an application's own streams, buckets, object stores, consumers and services with
+// nats.js, as on any NATS server.
 //
 //   node own.mjs ADDRESS REGION
 //
-// It ends with 0 where all of it went as nats.js has it, and says otherwise what did not.
+// It exits with 0 if everything behaves as nats.js documents, and prints the failure otherwise.
 import assert from "node:assert/strict";
 import { setTimeout } from "node:timers/promises";
 import { AckPolicy, connect, consumerOpts, nanos } from "nats";
@@ -64,7 +64,7 @@ async function buckets(js) {
   await assert.rejects(kv.update("color", "green", 1));
   assert.equal((await kv.get("color")).string(), "blue");
   await kv.delete("color");
-  while (watched.length < 3) await setTimeout(10); // a purge takes away what the watcher has yet to get
+  while (watched.length < 3) await setTimeout(10); // a purge would remove updates that the watcher has not received
   await kv.purge("color");
   await watching;
   assert.deepEqual(watched, ["PUT color", "PUT color", "DEL color", "PURGE color"]);
@@ -93,7 +93,7 @@ async function services(nc) {
   await service.stop();
 }
 
-// What is geomq's is refused at once, and says what to use.
+// Requests that modify geomq's logs are rejected immediately, with the command to use instead.
 async function logs(js, jsm) {
   assert.equal((await js.publish("orders.created", "an order")).stream, `ORDERS@${region}`);
   await assert.rejects(jsm.streams.purge(`ORDERS@${region}`), /geomq log purge ORDERS/i);

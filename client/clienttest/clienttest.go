@@ -21,36 +21,35 @@ import (
 	"geomq/geo/sleep"
 )
 
-// patience is how long anything may take on a machine that has too much to do.
+// waitTimeout bounds every wait. It is generous to allow for overloaded machines.
 const patience = 2 * time.Minute
 
-// Config says what to run. The zero Config is three regions with one log.
+// Config describes a deployment. The zero value is three regions with one log.
 type Config struct {
-	// Regions are us-east, eu-west and ap-south if there are none. The work of a lost one moves where more than half of
-	// them are left.
+	// Regions defaults to us-east, eu-west and ap-south. Failover requires a majority of them to be up.
 	Regions []geo.Region
-	// Logs are as in a node's configuration; ORDERS for orders.> if there are none.
+	// Logs has the same meaning as in a node's configuration. It defaults to ORDERS with the topic orders.>.
 	Logs []configs.Log
-	// Groups are created at the start, as by an operator with geomq group create, and with its defaults. A program that
-	// uses client.WorkConfig.Create needs none.
+	// Groups are created at startup, with the defaults of geomq group create. A program that uses
+	// client.WorkConfig.Create needs none.
 	Groups []Group
-	// Logger gets the nodes' lines; nil is silent.
+	// Logger receives the nodes' logs. If nil, they are discarded.
 	Logger *slog.Logger
 }
 
-// Group is a consumer group, of which Name and Topic are needed.
+// Group describes a consumer group. Name and Topic are required.
 type Group = admin.CreateGroupOrder
 
-// Deployment is regions of one node each.
+// Deployment is a set of single-node regions.
 type Deployment struct {
 	folder  string
 	ports   []int
 	regions []*region
-	// fail is told what goes wrong after the start.
+	// fail reports errors that occur after startup.
 	fail func(error)
 }
 
-// Start opens a Deployment that ends with the test. Whatever goes wrong with it fails the test.
+// Start opens a Deployment that is closed when the test ends. Any error fails the test.
 func Start(t testing.TB, cfg Config) *Deployment {
 	t.Helper()
 	d, err := Open(cfg)
@@ -62,8 +61,9 @@ func Start(t testing.TB, cfg Config) *Deployment {
 	return d
 }
 
-// Open is Start for examples and TestMain. It returns when every log is open and copied, and every region has the groups.
-// Whoever calls it closes the Deployment, whose methods panic where those of Start would fail the test.
+// Open is like Start, for use in examples and TestMain. It returns when every log is open and replicating, and every
+// region has the groups. The caller must close the Deployment. Its methods panic on errors that would otherwise fail
+// the test.
 func Open(cfg Config) (*Deployment, error) {
 	if len(cfg.Regions) == 0 {
 		cfg.Regions = []geo.Region{"us-east", "eu-west", "ap-south"}
@@ -73,7 +73,7 @@ func Open(cfg Config) (*Deployment, error) {
 	}
 	d := &Deployment{fail: func(err error) { panic(err) }}
 	if err := d.open(cfg); err != nil {
-		d.fail = func(error) {} // it is known
+		d.fail = func(error) {} // err is already being returned
 		d.Close()
 		return nil, fmt.Errorf("start geomq for a test: %w", err)
 	}
@@ -111,7 +111,7 @@ func (d *Deployment) create(g Group) error {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	var err error
-	for _, r := range d.regions { // not each one has the group's log
+	for _, r := range d.regions { // not every region holds the group's log
 		if _, err = r.admin.Do(ctx, g, func(admin.Step) {}); !errors.Is(err, admin.ErrBadRequest) {
 			break
 		}
@@ -122,7 +122,7 @@ func (d *Deployment) create(g Group) error {
 	return d.awaitAll(func(r *region, ctx context.Context) error { return r.knows(ctx, g.Name) })
 }
 
-// awaitAll waits until each region that runs meets a condition.
+// awaitAll blocks until every running region meets the condition.
 func (d *Deployment) awaitAll(condition func(*region, context.Context) error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
@@ -146,8 +146,8 @@ func (d *Deployment) awaitAll(condition func(*region, context.Context) error) er
 	}
 }
 
-// URL has the addresses of these regions in that order, parted by commas; without any, those of all. They stay the same
-// through Lose and Return.
+// URL returns the comma-separated addresses of the given regions in order, or of all regions if none is given.
+// Addresses do not change across Lose and Return.
 func (d *Deployment) URL(regions ...geo.Region) string {
 	if len(regions) == 0 {
 		regions = d.regions[0].cfg.Regions
@@ -159,26 +159,27 @@ func (d *Deployment) URL(regions ...geo.Region) string {
 	return strings.Join(all, ",")
 }
 
-// Admin asks a region's node, and gives it orders. Its URL is what GEOMQ_ADMIN takes, and shows a page in a browser.
+// Admin returns a client for the admin API of a region's node. Its URL is valid for GEOMQ_ADMIN and serves the
+// dashboard.
 func (d *Deployment) Admin(region geo.Region) *admin.Client { return d.region(region).admin }
 
-// Lose returns when a region is gone. The others notice that by themselves.
+// Lose stops a region and returns when it is down. The other regions detect the failure on their own.
 func (d *Deployment) Lose(region geo.Region) {
 	if err := d.region(region).stop(); err != nil {
 		d.fail(err)
 	}
 }
 
-// Return starts a lost region again, with what it had, and returns when it takes messages. Work and producers come home by
-// themselves. While another region is lost, too, that may take 30 s.
+// Return restarts a stopped region with its data and blocks until it accepts messages. Consumer groups and producers
+// fail back automatically. This can take 30 s while another region is down.
 func (d *Deployment) Return(name geo.Region) {
 	d.region(name).start()
 	if err := d.awaitAll((*region).ready); err != nil {
-		d.fail(fmt.Errorf("bring %s back: %w", name, err))
+		d.fail(fmt.Errorf("restart %s: %w", name, err))
 	}
 }
 
-// Close ends all regions and removes their data. Calling it again does nothing.
+// Close stops all regions and removes their data. It is idempotent.
 func (d *Deployment) Close() {
 	errs := make([]error, len(d.regions))
 	var all sync.WaitGroup
@@ -196,7 +197,7 @@ func (d *Deployment) Close() {
 	}
 }
 
-// region panics at a name that there isn't: that is a mistake in the test.
+// region panics if the name is unknown, which is a bug in the test.
 func (d *Deployment) region(name geo.Region) *region {
 	at := slices.IndexFunc(d.regions, func(r *region) bool { return r.cfg.Region == name })
 	if at < 0 {

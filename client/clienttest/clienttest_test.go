@@ -19,7 +19,7 @@ func TestMain(m *testing.M) { sidebyside.Run(m, 8) }
 
 func TestExamples(t *testing.T) { sidebyside.Examples(t) }
 
-// A group's work moves when its region is lost, and so does a producer.
+// A consumer group and a producer fail over when their region goes down.
 func Example() {
 	d, err := clienttest.Open(clienttest.Config{Groups: []clienttest.Group{{Name: "BILLING", Topic: "orders.>"}}}) // in a test: Start
 	if err != nil {
@@ -67,7 +67,7 @@ func TestMistakesAreNamed(t *testing.T) {
 		"group BILLING": {Groups: []clienttest.Group{{Name: "BILLING", Topic: "nothing.>"}}},
 	} {
 		if _, err := clienttest.Open(cfg); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%v says nothing of %s", err, want)
+			t.Errorf("%v does not mention %s", err, want)
 		}
 	}
 }
@@ -83,7 +83,7 @@ func TestAGroupOnALogThatTheFirstRegionLacks(t *testing.T) {
 	}
 }
 
-// BenchmarkStart is how long three regions take until they are there.
+// BenchmarkStart measures the startup time of three regions.
 func BenchmarkStart(b *testing.B) {
 	for b.Loop() {
 		d := clienttest.Start(b, clienttest.Config{})

@@ -1,22 +1,23 @@
-// Package clienttest runs a deployment of geomq inside the process of a test: real nodes on loopback, up in a second or two.
+// Package clienttest runs a geomq deployment inside a test process. It uses real nodes on the loopback interface and
+// starts in a second or two.
 //
 //	d := clienttest.Start(t, clienttest.Config{})
 //	go billing.Run(t.Context(), d.URL()) // the program under test, with package client or any NATS client
 //	d.Lose("us-east")
-//	// … it goes on in eu-west
+//	// … the program fails over to eu-west
 //	d.Return("us-east")
 //
-// # What differs from production
+// # Differences from production
 //
-// The others give a region up after 2 s of silence, and its work comes home after 1 s. A lost region ends in good order: its
-// connections close at once, and it keeps what it had, also what nobody else has yet. One that stands still, or loses power,
-// takes processes: see geomq dev. Nothing is encrypted, and everybody may connect.
+// A region is declared down after 2 s without a heartbeat, and failback starts after 1 s. Lose shuts a region down
+// cleanly: its connections close immediately and it keeps its data, including unreplicated messages. To simulate a hang
+// or a power failure, use geomq dev, which runs separate processes. There is no encryption or authentication.
 //
 // # Concurrency
 //
-// A Deployment may be used from any goroutine, and several may run side by side.
+// A Deployment is safe for concurrent use, and several may run in parallel.
 //
-// # Cost
+// # Dependencies
 //
-// It brings the server into the tests that import it, with its modules. Programs that import package client alone stay without.
+// Tests that import this package link the server and its modules. Programs that import only package client do not.
 package clienttest

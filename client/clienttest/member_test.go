@@ -55,7 +55,7 @@ func produceAll(t *testing.T, url string, messages ...client.Message) {
 	}
 }
 
-// awaitFloor waits until, as far as region knows, the named group has acknowledged all of stream up to offset.
+// awaitCommitted waits until region reports that the named group has acknowledged all of stream up to offset.
 func awaitFloor(t *testing.T, d *clienttest.Deployment, region geo.Region, name, stream string, offset geo.Offset) {
 	t.Helper()
 	geotest.Await(t, patience/2, func(ctx context.Context) error {

@@ -23,7 +23,7 @@ import (
 	"geomq/geotest"
 )
 
-// What package client does together with nodes is tested here, where there are some.
+// These tests cover package client against real nodes.
 
 const patience = time.Minute
 
@@ -48,7 +48,7 @@ func produce(t *testing.T, p *client.Producer, subject string) client.Ack {
 	return ack
 }
 
-// ask is what a region answers.
+// request returns a region's reply.
 func ask(t *testing.T, url, subject, request string) string {
 	t.Helper()
 	nc, err := nats.Connect(url)
@@ -63,8 +63,8 @@ func ask(t *testing.T, url, subject, request string) string {
 	return string(answer.Data)
 }
 
-// A producer with messages under way all the time comes home once the others say that its region is up again. No message is
-// stored twice for that. One that was told to stay does.
+// A continuously busy producer fails back once the other regions report its region as up, without storing duplicates. A
+// producer with Stay does not.
 func TestAProducerComesHome(t *testing.T) {
 	t.Parallel()
 	d := clienttest.Start(t, clienttest.Config{})
@@ -85,10 +85,10 @@ func TestAProducerComesHome(t *testing.T) {
 	d.Return("us-east")
 
 	var atHome atomic.Int64
-	sent := uint64(3) // with the one that stays
+	sent := uint64(3) // including the producer with Stay
 	for began := time.Now(); atHome.Load() < 100; sent++ {
 		if time.Since(began) > patience {
-			t.Fatal("it doesn't come home")
+			t.Fatal("the producer did not fail back")
 		}
 		err := p.ProduceAsync(t.Context(), client.Message{Subject: "orders.created"}, func(ack client.Ack, err error) {
 			if err != nil {
@@ -96,10 +96,10 @@ func TestAProducerComesHome(t *testing.T) {
 			}
 			if ack.Stream == "ORDERS@us-east" && atHome.Add(1) == 1 {
 				if answer := ask(t, d.URL("eu-west"), states.WellSubject+"us-east", ""); answer != states.Well {
-					t.Errorf("it came home, though %s", answer)
+					t.Errorf("the producer failed back although %s", answer)
 				}
 			}
-			<-time.After(time.Millisecond) // which keeps the test small
+			<-time.After(time.Millisecond) // limits the number of messages
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -117,7 +117,7 @@ func TestAProducerComesHome(t *testing.T) {
 	}
 }
 
-// lines is where a Logger writes.
+// lines collects log output.
 type lines chan string
 
 func (l lines) Write(line []byte) (int, error) {
@@ -125,8 +125,8 @@ func (l lines) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// What a member gives up is a dead letter with its reason, which stays text, and is done. A group without dead letters
-// loses nothing by that.
+// A dead-lettered message is acknowledged, and its reason is sanitized. In a group without a dead-letter log, the
+// message is redelivered instead.
 func TestAMemberGivesAnEntryUp(t *testing.T) {
 	t.Parallel()
 	d := clienttest.Start(t, clienttest.Config{Regions: []geo.Region{"us-east"}, Groups: []clienttest.Group{
@@ -161,32 +161,32 @@ func TestAMemberGivesAnEntryUp(t *testing.T) {
 	geotest.Await(t, patience, func(ctx context.Context) error {
 		groups, err := d.Admin("us-east").Groups(ctx)
 		if err == nil && slices.ContainsFunc(groups, func(g admin.Group) bool { return g.Name == "BILLING" && g.Parts[0].Floor < 1 }) {
-			err = fmt.Errorf("it isn't done: %+v", groups)
+			err = fmt.Errorf("the message was not acknowledged: %+v", groups)
 		}
 		return err
 	})
 	geotest.Await(t, patience, func(context.Context) error {
 		if len(plain) < 2 {
-			return errors.New("it doesn't come again to the group without dead letters")
+			return errors.New("the message was not redelivered to the group without a dead-letter log")
 		}
 		return nil
 	})
-	if line := <-logged; !strings.Contains(line, "group PLAIN has no log for dead letters") {
-		t.Errorf("the program is told %s", line)
+	if line := <-logged; !strings.Contains(line, "group PLAIN has no dead-letter log") {
+		t.Errorf("logged %s", line)
 	}
 	for request, want := range map[string]string{
-		`{"offset": 1}`: "", `{"offset": 2}`: "is no work of group BILLING", `{"offset": 3}`: "read offset 3", `17 apples`: "names no entry",
+		`{"offset": 1}`: "", `{"offset": 2}`: "does not match group BILLING", `{"offset": 3}`: "read offset 3", `17 apples`: "names no message",
 	} {
 		if got := ask(t, d.URL(), group.GiveUp("ORDERS@us-east", "BILLING"), request); !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%s: %q", request, got)
 		}
 	}
 	if letters, err := d.Admin("us-east").DeadLetters(ctx, "BILLING", 10); err != nil || len(letters) != 1 {
-		t.Errorf("given up twice, it is %+v, %v", letters, err)
+		t.Errorf("after dead-lettering twice: %+v, %v", letters, err)
 	}
 }
 
-// What a hook puts into a header is in the context of whoever works on the message, in another region and in whatever way.
+// A header set by a hook reaches the context of the consumer, in another region and with every consumer API.
 func TestHooksCarryAContextAcrossRegions(t *testing.T) {
 	t.Parallel()
 	d := clienttest.Start(t, clienttest.Config{

@@ -16,24 +16,24 @@ import (
 	"geomq/node"
 )
 
-// region is one node, through all of its lives.
+// region is one node, across restarts.
 type region struct {
 	cfg    *configs.Config
 	logger *slog.Logger
 	admin  *admin.Client
 
-	mu   sync.Mutex // guards life
-	life *life      // nil while the region is lost
+	mu   sync.Mutex // guards nodeRun
+	life *life      // nil while the region is stopped
 }
 
-// life is one run of a node.
+// nodeRun is one run of a node.
 type life struct {
 	end   context.CancelFunc
 	ended chan struct{} // closed once err is set
 	err   error
 }
 
-// lay gives each region its configuration.
+// configure creates the configuration of each region.
 func (d *Deployment) lay(cfg Config) error {
 	var seeds []string
 	for _, name := range cfg.Regions {
@@ -48,7 +48,7 @@ func (d *Deployment) lay(cfg Config) error {
 		}
 		c.Gossip.Join, seeds = slices.Clone(seeds), append(seeds, c.Listen.Gossip)
 		c.Failover.DownAfter, c.Failover.HomeAfter = 2*time.Second, time.Second
-		c.Disk.StopReplicas, c.Disk.FenceOrigins = 2, 1 // percent: the disks of programmers are full
+		c.Disk.StopReplicas, c.Disk.FenceOrigins = 2, 1 // percent; development machines often have nearly full disks
 		c.FillDefaults()
 		if problems := c.Validate(); len(problems) > 0 {
 			return problems
@@ -62,7 +62,7 @@ func (d *Deployment) lay(cfg Config) error {
 	return nil
 }
 
-// start does nothing to a region that runs.
+// start is a no-op if the region is running.
 func (r *region) start() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -78,7 +78,7 @@ func (r *region) start() {
 	}()
 }
 
-// stop does nothing to a region that is lost.
+// stop is a no-op if the region is stopped.
 func (r *region) stop() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -91,7 +91,7 @@ func (r *region) stop() error {
 	return l.err
 }
 
-// runs tells whether the region is meant to; the error is why it has ended all the same.
+// running reports whether the region should be running, and the error if it has exited unexpectedly.
 func (r *region) runs() (bool, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -108,7 +108,8 @@ func (r *region) runs() (bool, error) {
 
 func (r *region) ready(ctx context.Context) error { return r.admin.Ready(ctx) }
 
-// joined is ready, with a link at work for each log of the others, and all regions taking part: nobody is given up before.
+// joined returns nil if the region is ready, all its links are streaming and it sees all regions as up. No region can
+// be declared down before that.
 func (r *region) joined(ctx context.Context) error {
 	if err := r.ready(ctx); err != nil {
 		return err
@@ -121,7 +122,7 @@ func (r *region) joined(ctx context.Context) error {
 	}
 	for _, other := range status.Regions {
 		if other.Standing.State != states.Up {
-			return fmt.Errorf("%s says that %s", r.cfg.Region, other.Standing)
+			return fmt.Errorf("%s reports that %s", r.cfg.Region, other.Standing)
 		}
 	}
 	return err
@@ -130,7 +131,7 @@ func (r *region) joined(ctx context.Context) error {
 func (r *region) knows(ctx context.Context, name string) error {
 	groups, err := r.admin.Groups(ctx)
 	if err == nil && !slices.ContainsFunc(groups, func(g admin.Group) bool { return g.Name == name }) {
-		err = fmt.Errorf("%s does not know of it", r.cfg.Region)
+		err = fmt.Errorf("%s does not have the group yet", r.cfg.Region)
 	}
 	return err
 }

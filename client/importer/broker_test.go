@@ -30,9 +30,9 @@ type testBroker struct {
 	dir    string
 	port   int
 	server *server.Server
-	// users are those who may connect, everybody if there are none.
+	// users may connect. If empty, anyone may.
 	users []*server.User
-	// own are the test's own connections, outside of what is tested.
+	// own are the connections of the test itself.
 	own []*nats.Conn
 }
 
@@ -40,7 +40,7 @@ func newBroker(t *testing.T, users ...*server.User) *testBroker {
 	t.Helper()
 	b := &testBroker{t: t, dir: filepath.Join(t.TempDir(), "store"), users: users}
 	var err error
-	if b.port, err = ports.Any(); err != nil { // a drawn one could be lost while it is down
+	if b.port, err = ports.Any(); err != nil { // an ephemeral port could be taken while the broker is down
 		t.Fatal(err)
 	}
 	b.start()
@@ -83,7 +83,7 @@ func (b *testBroker) restart() {
 
 func (b *testBroker) url() string { return b.server.ClientURL() }
 
-// connect returns a connection of the test's own, outside of what is tested.
+// connect returns a connection for the test itself.
 func (b *testBroker) connect(options ...nats.Option) jetstream.JetStream {
 	b.t.Helper()
 	nc, err := nats.Connect(b.url(), append(options, nats.MaxReconnects(-1), nats.ReconnectWait(20*time.Millisecond))...)
@@ -110,7 +110,6 @@ func (b *testBroker) log(js jetstream.JetStream, window time.Duration) {
 	}
 }
 
-// held is one entry as the log has it.
 type held struct {
 	offset  geo.Offset
 	subject string
@@ -144,7 +143,7 @@ func contentsOf(t *testing.T, js jetstream.JetStream, name string) []held {
 	return all
 }
 
-// forgotten waits until the log recognises no id any more that it has now.
+// awaitDedupeExpiry waits until all current IDs have left the log's duplicate window.
 func forgotten(t *testing.T, js jetstream.JetStream) {
 	t.Helper()
 	const probe = "forgotten-probe"
@@ -158,7 +157,7 @@ func forgotten(t *testing.T, js jetstream.JetStream) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatal("the log never forgets an id")
+			t.Fatal("the duplicate window never expires")
 		}
 	}
 }

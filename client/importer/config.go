@@ -16,13 +16,13 @@ import (
 	"geomq/geo"
 )
 
-// Policy says what to do about a malformed line.
+// Policy selects how malformed lines are handled.
 type Policy int
 
 const (
-	// Skip reports the line and goes on.
+	// Skip reports the line and continues.
 	Skip Policy = iota
-	// Stop publishes nothing of what comes behind the line.
+	// Stop ends the import at the line.
 	Stop
 )
 
@@ -37,13 +37,13 @@ func ParsePolicy(text string) (Policy, error) {
 	return Skip, fmt.Errorf("%w: %q is neither skip nor stop", ErrConfig, text)
 }
 
-// Format says how an input holds its objects.
+// Format is an input format.
 type Format string
 
 const (
-	// JSON is objects one a line, in arrays, indented, or side by side.
+	// JSON is a sequence of objects: one per line, in arrays, indented, or concatenated.
 	JSON Format = "json"
-	// CSV has the names of its columns in the first row. Values are texts.
+	// CSV has the column names in its first row. All values are strings.
 	CSV Format = "csv"
 )
 
@@ -55,64 +55,55 @@ const (
 	defaultAckWait     = 5 * time.Second
 )
 
-// Config says what to import, into what, and how. URL, Input and Topic must be
-// set.
+// Config configures an import. URL, Input and Topic are required.
 type Config struct {
 	URL string
-	// Find, if set, tells the URL anew while nobody answers at the one before: brokers may
-	// have moved. It is called on goroutines of its own.
+	// Find, if set, is called to look up a new URL while the current one is unreachable. It runs on a separate
+	// goroutine.
 	Find func(ctx context.Context) (url string, err error)
-	// Input is in UTF-8 or UTF-16, and may be compressed with gzip, zstd or bzip2. A
-	// file is read twice for Dedupe; what can't be read twice is kept in a temporary
-	// file meanwhile.
+	// Input is UTF-8 or UTF-16, optionally compressed with gzip, zstd or bzip2. With Dedupe it is read twice, so an
+	// input that cannot seek is copied to a temporary file.
 	Input io.Reader
-	// Format of the input: JSON if empty. Separator stands between the columns of CSV, a
-	// comma if 0.
+	// Format defaults to JSON. Separator is the CSV column separator, a comma by default.
 	Format    Format
 	Separator rune
-	// Topic is what to publish to. With Key, the value of that field becomes
-	// the subject's last token (see client.Token), and the header by which the log
-	// is spread over its queues, if it is by one. Key is a field's name, or the path
-	// to it with dots, "user.id".
+	// Topic is the topic to publish to. Key is a field name, or a dotted path such as "user.id". If it is set, the
+	// field's value becomes the subject's last token (see client.Token), and the value of the log's key header if it
+	// has one.
 	Topic string
 	Key   string
-	// Stream is the log's stream, e.g. "ORDERS@us-east"; empty looks for the
-	// one that captures Topic.
+	// Stream is the log's stream, e.g. "ORDERS@us-east". If empty, the stream that stores Topic is used.
 	Stream  string
 	OnError Policy
 	Dedupe  bool
-	// FromLine skips the lines before it; 0 and 1 begin with the first.
+	// FromLine is the first line to import. 0 and 1 both mean the first line.
 	FromLine int
-	// MaxLine is the longest line in bytes, its end not counted. The broker's
-	// and the log's limit hold besides; 0 leaves it at those.
+	// MaxLine is the maximum line length in bytes, excluding the line ending. The limits of the broker and the log
+	// always apply; 0 adds no other.
 	MaxLine int
-	// Window and WindowBytes limit what is sent and not acknowledged: 4,096
-	// lines and 16 MiB if 0.
+	// Window and WindowBytes limit the unacknowledged data in flight. The defaults are 4,096 lines and 16 MiB.
 	Window      int
 	WindowBytes int
-	// Patience is how long to wait for a broker that makes no progress, 60 s if
-	// 0. AckWait is how long no acknowledgement at all may come before
-	// something is held to be wrong, 5 s if 0.
+	// Patience is how long the import may make no progress before it fails, 60 s if 0. AckWait is how long it may
+	// receive no acknowledgement before it reconnects, 5 s if 0.
 	Patience time.Duration
 	AckWait  time.Duration
-	// MaxReports is how many malformed lines Result names one by one, 20 if 0.
+	// MaxReports is the number of malformed lines that Result lists individually, 20 if 0.
 	MaxReports int
 	// Progress is called at most every 100 ms, and once at the end.
 	Progress func(Progress)
-	// OnAck is called for every line that is acknowledged, not for those that
-	// Dedupe found before they were sent. duplicate says that the log had the
-	// line already.
+	// OnAck is called for every acknowledged line, but not for lines that Dedupe skipped. duplicate is true if the log
+	// already had the line.
 	OnAck func(line int, offset geo.Offset, duplicate bool)
-	// AckLog is given a line "<line> <offset>\n" wherever OnAck is called, or
-	// "<line> <offset> <stream>\n" where the log has several queues. After a kill of
-	// the process its last line may be cut.
+	// AckLog receives "<line> <offset>\n" for each call of OnAck, or "<line> <offset> <stream>\n" if the log has
+	// several queues. Its last line may be incomplete if the process is killed.
 	AckLog io.Writer
 	Logger *slog.Logger
-	// Options are added to the connection's.
+	// Options are additional connection options.
 	Options []nats.Option
 }
 
-// complete checks c and fills in the defaults.
+// validate checks c and fills in the defaults.
 func (c *Config) complete() error {
 	if c.Input == nil {
 		return fmt.Errorf("%w: there is no input", ErrConfig)
@@ -156,6 +147,5 @@ func setDefault[T int | time.Duration](value *T, standard T) {
 	}
 }
 
-// IsUsage tells whether err is about how the import was called, and not about
-// the file or the broker.
+// IsUsage reports whether err is caused by an invalid Config, rather than by the input or the broker.
 func IsUsage(err error) bool { return errors.Is(err, ErrConfig) }

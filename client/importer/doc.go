@@ -1,66 +1,56 @@
-// Package importer publishes the objects of a JSON or CSV file into a log, each once.
+// Package importer publishes the objects of a JSON or CSV file to a log exactly once.
 //
-// Where objects aren't one a line, "line" stands for an object all the same, with the
-// number of the line on which it begins, or the next one if that is taken.
+// In this package, "line" means one object, even if objects span or share lines. Its number is that of the line on
+// which it starts, or the next unused number if that one is taken.
 //
 // # Guarantees
 //
-// Every line that is reported as acknowledged is in the log. Every line carries
-// a Nats-Msg-Id, so one that is sent again because its acknowledgement did not
-// come is recognised by the log within its duplicate window; where an outage may
-// have lasted longer than half of that window, the log is searched for the
-// lines in doubt before they are sent again. A run that ends well has therefore
-// put each line into the log exactly once, restarts of the broker included.
+// Every line that is reported as acknowledged is in the log. Each line has a Nats-Msg-Id, so the log discards a resent
+// line within its duplicate window. If an outage may have lasted longer than half that window, the log is searched for
+// the unacknowledged lines before they are resent. A successful run therefore stores each line exactly once, even
+// across broker restarts.
 //
-// With Config.Dedupe the ids are derived from the file's content and the line's
-// number, and the log is searched for them first: a second run of the same file
-// adds nothing, however late it comes, however the file is compressed, and whether it
-// is in UTF-8, with a byte-order mark or without, or in UTF-16. Any other change makes it another file, line ends included.
-// The ids don't depend on topic and key, so the same file can be imported into
-// one log once: under another topic it adds nothing, and Result.Moved says so. Without Dedupe the ids are those of the run, and a second run
+// With Config.Dedupe, IDs are derived from the file's content and the line number, and the log is searched for them
+// first. Importing the same file again adds nothing, no matter how much later, how it is compressed, or whether it is
+// UTF-8 (with or without a byte-order mark) or UTF-16. Any other change, including to line endings, makes it a
+// different file. IDs do not depend on the topic or key, so a file can be imported into a log only once; under another
+// topic it adds nothing, and Result.Moved reports that. Without Dedupe, IDs are unique to the run, and a second run
 // adds every line again.
 //
-// A log with several queues knows an id only in the queue where it stands. Lines
-// that have a key come to the same one again. For those that have none the log is
-// searched before anything is sent again; one that the broker stores after that
-// may stand in the log twice.
+// A log with several queues deduplicates within each queue only. Lines with a key always go to the same queue. For
+// lines without one, the log is searched before any resend; a line that the broker stores after that search may be
+// stored twice.
 //
-// Behind a gateway the topic may lead to another region's log during a run. Lines in
-// doubt are then looked for in that region's replica of the log that was left; what
-// had not arrived there is in both logs, under one id, by which groups and views take
-// it once.
+// Through a gateway, the topic may be routed to another region's log during a run. Unacknowledged lines are then
+// searched for in that region's replica of the previous log. Lines that had not been replicated end up in both logs
+// with the same ID, and groups and views deliver them once.
 //
-// Lines of one subject stay in the order of the file. The exception: if the log
-// refuses a line (too busy, changing its leader) while it takes a later one of
-// the same subject that was already on its way. Such lines are counted in
-// Result.Reordered; a Config.Window of 1 rules them out.
+// Lines with the same subject keep the order of the file, unless the log rejects a line (under load, or during a leader
+// change) and accepts a later one that was already in flight. Such lines are counted in Result.Reordered. A
+// Config.Window of 1 prevents this.
 //
-// # How it works
+// # Design
 //
-// One goroutine reads, splits and checks lines; another takes the acknowledgements
-// from the wire; the one that called Run owns everything else: what is in flight
-// (flight, a pure data structure) and what to do when the broker does not answer
-// (recovery, a pure state machine). On any failure sending stops, what is out is
-// given time to settle, one line is sent as a probe, and sending goes on from the
-// first line that is not acknowledged. Each connection that lines are sent on is
-// used until it breaks and never mended behind the sender's back: what got lost
-// with it is then always sent again before anything new.
+// One goroutine reads, splits and validates lines, and another receives acknowledgements. The goroutine that called Run
+// owns everything else: the lines in flight (flight, a pure data structure) and the retry logic (recovery, a pure state
+// machine). After any failure it stops sending, waits for outstanding replies, sends one line as a probe, and resumes
+// at the first unacknowledged line. Publishing connections never reconnect automatically, so lines lost with a
+// connection are always resent before new ones.
 //
 // # Failure
 //
-// Run waits for a broker that went away for Config.Patience and then returns
-// *Stopped, which says how many lines are acknowledged and from which line to go
-// on. A malformed line is skipped and reported, or ends the run, as Config.OnError
-// says. Text that isn't UTF-8 or UTF-16 always ends it, since its other lines are in the
-// same encoding.
+// Run waits up to Config.Patience for an unavailable broker. It then returns a *Stopped, which has the number of
+// acknowledged lines and the line to resume from. A malformed line is skipped and reported, or ends the run, depending
+// on Config.OnError. Text that is neither UTF-8 nor UTF-16 always ends the run, because the other lines have the same
+// encoding.
 //
 // # Concurrency
 //
-// Any number of Runs may go on at the same time, each with an Input of its own.
-// Callbacks are called on the goroutine that called Run and hold it up.
+// Runs may execute concurrently, each with its own Input. Callbacks are called synchronously on the goroutine that
+// called Run.
 //
-// # Testing against it
+// # Testing
 //
-// It needs a NATS server with JetStream and a stream that captures the topic.
-// Config.OnAck and Config.AckLog tell a test exactly what was acknowledged.
+// The package needs a NATS server with JetStream and a stream that stores the topic. Config.OnAck and Config.AckLog
+// record exactly which lines were acknowledged.
 package importer

@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 )
 
-// isObject tells whether text is one whole JSON object.
+// isObject reports whether text is one complete JSON object.
 func isObject(text []byte) bool {
 	trimmed := bytes.TrimLeft(text, jsonSpace)
 	return len(trimmed) > 0 && trimmed[0] == '{' && json.Valid(text)
@@ -25,10 +25,9 @@ func hasSecondObject(text []byte) bool {
 	return decoder.Decode(new(json.RawMessage)) == nil && bytes.HasPrefix(skipSpace(text[decoder.InputOffset():]), []byte{'{'})
 }
 
-// keyOf returns the value of the field that path names in a valid JSON object:
-// a field of that very name, or the one that its dots lead to. Strings are
-// decoded, numbers and booleans taken as they are written. A detail tells why
-// there is none.
+// keyOf returns the value of a field in a valid JSON object. path is matched as a literal field name first, and then as
+// a dotted path. Strings are decoded; numbers and booleans are returned as written. If there is no usable key, detail
+// gives the reason.
 func keyOf(object []byte, path string) (key, detail string) {
 	raw, ok := find(object, path)
 	switch {
@@ -73,8 +72,8 @@ func find(object []byte, path string) ([]byte, bool) {
 
 const jsonSpace = " \t\r\n"
 
-// field returns the raw value of the last field of that name in object, which
-// must be valid JSON: being sure of that, it gets by with skipping.
+// field returns the raw value of the last field with the given name. object must be valid JSON, which lets field skip
+// values without parsing them.
 func field(object []byte, name string) (value []byte, found bool) {
 	rest := skipSpace(bytes.TrimLeft(object, jsonSpace)[1:])
 	for rest[0] != '}' {
@@ -94,7 +93,7 @@ func field(object []byte, name string) (value []byte, found bool) {
 
 func skipSpace(b []byte) []byte { return bytes.TrimLeft(b, jsonSpace) }
 
-// named tells whether a label, quotes included, spells name.
+// named reports whether a quoted JSON string equals name.
 func named(label []byte, name string) bool {
 	if bytes.IndexByte(label, '\\') < 0 && utf8.Valid(label) {
 		return string(label[1:len(label)-1]) == name

@@ -33,8 +33,7 @@ func TestKeys(t *testing.T) {
 	}
 }
 
-// Lines come from anywhere. Whatever passes for an object is taken apart as
-// encoding/json does it, and nothing panics.
+// Any valid object is parsed as encoding/json parses it, and no input panics.
 func FuzzFieldAgreesWithEncodingJSON(f *testing.F) {
 	for _, seed := range []string{
 		`{"page":"Foo","n":[1,{"page":2}]}`, `{"a":{"b":"}"},"page":"\"\\"}`, ` {} `, `{"page":1e9,"page":-0}`,

@@ -8,16 +8,15 @@ import (
 	"io"
 )
 
-// documents splits JSON that isn't one object a line: arrays of objects, indented
-// objects, objects side by side. An object that takes several lines is given without
-// its indentation. What is no JSON costs one object as long as its brackets close.
+// documents splits JSON that is not one object per line: arrays of objects, indented objects and concatenated objects.
+// Multi-line objects are compacted. Invalid JSON affects only one object, provided that its brackets balance.
 type documents struct {
 	in    *bufio.Reader
 	limit int
-	line  int // where the reader stands
+	line  int // the current line
 	given int // the line of the last piece
 	array bool
-	due   bool // within an array: a comma or its end
+	due   bool // in an array: a comma or ']' must come next
 	text  []byte
 	// oneArray makes next return errArrayEnd after the closing bracket of the first array.
 	oneArray bool
@@ -28,23 +27,23 @@ var errArrayEnd = errors.New("end of the array")
 // indentedLimit is how many bytes an object may have before its indentation is removed.
 func indentedLimit(limit int) int64 { return 4 * int64(limit) }
 
-// hasDocuments tells whether content begins with an array of objects, or with an
-// object that takes several lines. It reads ahead until that is certain.
+// hasDocuments reports whether content starts with an array of objects or a multi-line object. It reads ahead as far as
+// necessary.
 func hasDocuments(content *bufio.Reader) bool {
 	for {
 		seen, _ := content.Peek(max(content.Buffered(), 1))
 		if is, certain := isDocument(bytes.TrimLeft(skipMark(seen), jsonSpace)); certain {
 			return is
 		}
-		if _, err := content.Peek(len(seen) + 1); err != nil { // the end, or as much as can be seen
+		if _, err := content.Peek(len(seen) + 1); err != nil { // end of input, or the buffer is full
 			seen = bytes.TrimSpace(skipMark(seen))
 			return bytes.IndexByte(seen, '\n') >= 0 || bytes.HasPrefix(seen, []byte{'{'}) && hasSecondObject(seen)
 		}
 	}
 }
 
-// isDocument judges by the beginning of a text. Lines of which the first was cut short
-// are no document: what comes behind it contradicts it.
+// isDocument classifies a text by its beginning. NDJSON with a truncated first line is not a document, because the
+// following lines make it invalid JSON.
 func isDocument(text []byte) (is, certain bool) {
 	if len(text) == 0 || bytes.HasPrefix(byteOrderMark, text) {
 		return false, false
@@ -82,7 +81,7 @@ func (d *documents) next() (piece, error) {
 	begun := d.line
 	length, err := d.value(first)
 	if err == io.EOF {
-		err = broken("the file ends within what begins at line %d", begun)
+		err = broken("the file ends inside the value that starts at line %d", begun)
 	}
 	if err != nil {
 		return p, err
@@ -100,7 +99,7 @@ func (d *documents) next() (piece, error) {
 	return p, nil
 }
 
-// begin skips what stands between values and returns the first byte of the next.
+// begin skips separators and returns the first byte of the next value.
 func (d *documents) begin() (byte, error) {
 	for {
 		c, err := d.read()
@@ -118,7 +117,7 @@ func (d *documents) begin() (byte, error) {
 		case d.due && c == ',':
 			d.due = false
 		case d.due:
-			return 0, broken("%q stands where a comma or the end of the array is due", c)
+			return 0, broken("found %q instead of a comma or the end of the array", c)
 		case !d.array && c == ':': // its value must not be imported as an object
 			return 0, broken("a field at line %d is outside any object: check the brackets before it", d.line)
 		case !d.array && c == '[':
@@ -148,8 +147,8 @@ func (d *documents) read() (byte, error) {
 	return c, err
 }
 
-// value reads up to the end of what begins with c, and returns its length. It keeps
-// several times the limit, since indentation may be left out.
+// value reads the value that starts with c, and returns its length. It buffers several times the limit, because
+// indentation may be removed later.
 func (d *documents) value(c byte) (length int, err error) {
 	d.text = d.text[:0]
 	for depth, quoted, escaped := 0, false, false; ; {
@@ -177,7 +176,7 @@ func (d *documents) value(c byte) (length int, err error) {
 	}
 }
 
-// ends tells whether a value that has nothing open is over with c.
+// ends reports whether c ends a value at nesting depth zero.
 func (d *documents) ends(c byte) bool {
 	if c == '}' || c == ']' || c == '"' {
 		return true

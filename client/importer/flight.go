@@ -6,39 +6,37 @@ import (
 	"geomq/geo"
 )
 
-// parcel is a line between being read and being settled: acknowledged, found in
-// the log, or refused for good.
+// pendingLine is a line that has been read but is not yet settled, meaning acknowledged, found in the log, or
+// permanently rejected.
 type parcel struct {
 	serial  int64
 	line    int
 	subject string
 	key     string
 	body    []byte
-	// behind: no copy of the line can lie at or before this offset.
+	// afterOffset is an offset that every copy of the line must come after.
 	behind geo.Offset
-	// absentAt: at this moment no copy was in the log. It is the time of the
-	// first sending, later that of the last search.
+	// absentAt is the last time at which the line was known not to be in the log: its first send, or the last search.
 	absentAt time.Time
 	sends    int
-	// attempt is the one that sent it last, 0 before.
+	// attempt is the attempt that last sent the line, or 0.
 	attempt int64
 	refused bool // in that attempt
 	settled bool
-	// overtaken: a later line of the same subject is settled.
+	// overtaken is set if a later line with the same subject is settled.
 	overtaken bool
 }
 
-// flight holds the parcels in the order of their lines. It is a pure data
-// structure. Parcels leave it from the front only, so a settled one stays while
-// an earlier one is open.
+// flight holds the pending lines in order. It is a pure data structure. Lines are removed only from the front, so a
+// settled line remains until all earlier ones are settled.
 type flight struct {
 	parcels []*parcel
-	// base is the serial of parcels[0]; serials are dense.
+	// base is the serial of lines[0]. Serials are consecutive.
 	base int64
-	// parcels[:next] have been sent in this attempt, or are settled.
+	// lines[:next] were sent in this attempt or are settled.
 	next    int
 	attempt int64
-	// out counts the parcels sent in this attempt that have no answer.
+	// outstanding counts the lines sent in this attempt that have no reply.
 	out   int
 	bytes int
 }
@@ -47,7 +45,6 @@ func newFlight() *flight { return &flight{attempt: 1} }
 
 func (f *flight) len() int { return len(f.parcels) }
 
-// add takes a new line in at the end.
 func (f *flight) add(line int, subject string, body []byte) *parcel {
 	p := &parcel{serial: f.base + int64(len(f.parcels)), line: line, subject: subject, body: body}
 	f.parcels = append(f.parcels, p)
@@ -55,7 +52,7 @@ func (f *flight) add(line int, subject string, body []byte) *parcel {
 	return p
 }
 
-// peek is the next parcel to send in this attempt, nil if there is none.
+// peek returns the next line to send in this attempt, or nil.
 func (f *flight) peek() *parcel {
 	for f.next < len(f.parcels) && f.parcels[f.next].settled {
 		f.next++
@@ -66,8 +63,7 @@ func (f *flight) peek() *parcel {
 	return f.parcels[f.next]
 }
 
-// sent notes that what peek returned is on its way, at now, while the log's
-// highest known offset was end.
+// sent records that the line from peek was sent at now, when the log's highest known offset was end.
 func (f *flight) sent(now time.Time, end geo.Offset) {
 	p := f.parcels[f.next]
 	if p.sends == 0 {
@@ -79,7 +75,7 @@ func (f *flight) sent(now time.Time, end geo.Offset) {
 	f.out++
 }
 
-// find is the open parcel with that serial, nil if there is none.
+// find returns the unsettled line with the given serial, or nil.
 func (f *flight) find(serial int64) *parcel {
 	i := serial - f.base
 	if i < 0 || i >= int64(len(f.parcels)) || f.parcels[i].settled {
@@ -88,7 +84,7 @@ func (f *flight) find(serial int64) *parcel {
 	return f.parcels[i]
 }
 
-// settle closes an open parcel, whichever attempt the answer is for.
+// settle marks a line as settled, regardless of the attempt that the reply belongs to.
 func (f *flight) settle(p *parcel) {
 	if p.attempt == f.attempt && !p.refused {
 		f.out--
@@ -99,7 +95,7 @@ func (f *flight) settle(p *parcel) {
 	f.drop()
 }
 
-// drop lets the settled parcels at the front go.
+// drop removes the settled lines from the front.
 func (f *flight) drop() {
 	n := 0
 	for n < len(f.parcels) && f.parcels[n].settled {
@@ -111,8 +107,7 @@ func (f *flight) drop() {
 	f.next = max(f.next-n, 0)
 }
 
-// refuse notes that the log did not take a parcel in the attempt that the answer
-// is for; answers to earlier attempts tell nothing, and refuse returns false.
+// refuse records that the log rejected a line. It ignores replies to earlier attempts, and returns false for them.
 func (f *flight) refuse(p *parcel, attempt int64) bool {
 	if attempt != f.attempt || p.attempt != attempt || p.refused {
 		return false
@@ -122,7 +117,7 @@ func (f *flight) refuse(p *parcel, attempt int64) bool {
 	return true
 }
 
-// rewind begins a new attempt with the first open parcel.
+// rewind starts a new attempt at the first unsettled line.
 func (f *flight) rewind() {
 	f.next, f.out = 0, 0
 	f.attempt++
@@ -137,14 +132,14 @@ func (f *flight) rewind() {
 	}
 }
 
-// doubtful tells whether the next parcel may be in the log since before the
-// given moment, the earliest one of which the log still recognises an id.
+// needsSearch reports whether the next line may have been stored before dedupeCutoff, in which case the log would no
+// longer deduplicate it.
 func (f *flight) doubtful(recognised time.Time) bool {
 	p := f.peek()
 	return p != nil && p.sends > 0 && p.absentAt.Before(recognised)
 }
 
-// first is the first open parcel, nil if there is none.
+// first returns the first unsettled line, or nil.
 func (f *flight) first() *parcel {
 	if len(f.parcels) == 0 {
 		return nil
@@ -152,8 +147,7 @@ func (f *flight) first() *parcel {
 	return f.parcels[0]
 }
 
-// searched notes that a search which began at the moment at covered every
-// parcel that was sent and is open still.
+// searched records that a search starting at the given time covered all unsettled lines that were sent.
 func (f *flight) searched(at time.Time) {
 	for _, p := range f.parcels {
 		if p.sends > 0 {
@@ -162,7 +156,7 @@ func (f *flight) searched(at time.Time) {
 	}
 }
 
-// behind is the offset behind which all copies of open parcels lie.
+// afterOffset returns an offset that all copies of unsettled lines come after.
 func (f *flight) behind() geo.Offset {
 	if p := f.first(); p != nil {
 		return p.behind
@@ -170,7 +164,7 @@ func (f *flight) behind() geo.Offset {
 	return 0
 }
 
-// openLine finds an open parcel by its line.
+// openLine returns the unsettled line with the given number, or nil.
 func (f *flight) openLine(line int) *parcel {
 	low, high := 0, len(f.parcels)
 	for low < high {

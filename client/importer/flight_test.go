@@ -10,8 +10,7 @@ import (
 	"geomq/geo"
 )
 
-// simpleLog is a log that takes lines, forgets answers and refuses at will, in
-// the way of JetStream: an id that it has is a duplicate.
+// simpleLog models a log that deduplicates by ID, like JetStream.
 type simpleLog struct {
 	at    map[int]geo.Offset
 	order []int
@@ -26,8 +25,8 @@ func (l *simpleLog) take(line int) (geo.Offset, bool) {
 	return l.at[line], false
 }
 
-// Whatever is lost, a suffix at a time as connections lose it, each line enters
-// the log once and in order, and the flight ends up empty.
+// Connections lose a suffix of what was sent. Each line must still be stored once and in order, and the flight must
+// drain.
 func TestAFlightThatLosesSuffixesKeepsTheOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		f, log := newFlight(), &simpleLog{at: map[int]geo.Offset{}}
@@ -47,7 +46,7 @@ func TestAFlightThatLosesSuffixesKeepsTheOrder(t *testing.T) {
 			for i, p := range out[:arrive] {
 				offset, _ := log.take(p.line)
 				if p.behind >= offset {
-					t.Fatalf("line %d lies at %d, not behind %d", p.line, offset, p.behind)
+					t.Fatalf("line %d is at %d, not after %d", p.line, offset, p.behind)
 				}
 				if rapid.IntRange(0, 3).Draw(t, "lost") > 0 || i == 0 {
 					f.settle(p)
@@ -66,7 +65,7 @@ func TestAFlightThatLosesSuffixesKeepsTheOrder(t *testing.T) {
 	})
 }
 
-// fly sends lines 1 to n with subjects "s1", "s2", "s1", …
+// sendLines sends lines 1 to n with subjects "s1", "s2", "s1", …
 func fly(n int) (*flight, []*parcel) {
 	f := newFlight()
 	var sent []*parcel
@@ -89,7 +88,7 @@ func TestALineThatALaterOneOfItsSubjectPassesIsOvertaken(t *testing.T) {
 		t.Fatalf("overtaken: %v %v %v %v", sent[1].overtaken, sent[2].overtaken, sent[3].overtaken, sent[4].overtaken)
 	}
 	if got := f.peek(); got != sent[1] {
-		t.Fatalf("goes on with line %d", got.line)
+		t.Fatalf("resumes at line %d", got.line)
 	}
 }
 
@@ -98,9 +97,9 @@ func TestAnswersToAnEarlierAttempt(t *testing.T) {
 	f.rewind()
 	f.sent(time.Unix(1, 0), 0) // line 1 again
 	if f.refuse(sent[0], 1) {
-		t.Fatal("an old refusal counts")
+		t.Fatal("a stale rejection took effect")
 	}
-	f.settle(sent[1]) // an old acknowledgement counts
+	f.settle(sent[1]) // a stale acknowledgement is still valid
 	if f.out != 1 || f.peek() != sent[2] {
 		t.Fatalf("%d out, next %+v", f.out, f.peek())
 	}
@@ -117,18 +116,18 @@ func TestDoubtIsAboutLinesThatWereSentLongAgo(t *testing.T) {
 	f, sent := fly(1)
 	f.add(2, "s", nil)
 	if f.doubtful(time.Unix(100, 0)) {
-		t.Fatal("a line that was never sent is in doubt")
+		t.Fatal("an unsent line needs a search")
 	}
 	f.rewind()
 	if f.doubtful(time.Unix(0, 0)) || !f.doubtful(time.Unix(0, 1)) {
-		t.Fatal("doubt begins at another time than that of the sending")
+		t.Fatal("the need for a search does not depend on the send time")
 	}
 	f.searched(time.Unix(50, 0))
 	if f.doubtful(time.Unix(50, 0)) || !f.doubtful(time.Unix(51, 0)) {
-		t.Fatal("a search does not clear the doubt for its time")
+		t.Fatal("a search did not update the time")
 	}
 	f.settle(sent[0])
 	if f.behind() != 0 || f.doubtful(time.Unix(100, 0)) {
-		t.Fatal("a line that was never sent is in doubt after a search")
+		t.Fatal("an unsent line needs a search after a search")
 	}
 }

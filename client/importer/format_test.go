@@ -21,7 +21,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// pieces are what content is split into: texts, or "!" and what is wrong.
+// pieces splits content into texts. A fault is returned as "!" and its message.
 func pieces(t rapid.TB, content io.Reader, cfg Config) (got []string, err error) {
 	t.Helper()
 	in := &input{raw: content}
@@ -40,7 +40,7 @@ func pieces(t rapid.TB, content io.Reader, cfg Config) (got []string, err error)
 	for last := 0; ; {
 		r, err := p.next()
 		if r.line <= last {
-			t.Fatalf("line %d comes behind line %d", r.line, last)
+			t.Fatalf("line %d comes after line %d", r.line, last)
 		}
 		last = r.line
 		switch {
@@ -71,10 +71,10 @@ func TestObjectsHoweverTheyStand(t *testing.T) {
 		"arrays, page by page":   {"[{\"a\":1}]\n[]\n[{\"b\":2}]", []string{`{"a":1}`, `{"b":2}`}},
 		"not only objects":       {"[{\"a\":1}, 1, {\"b\":2}]", []string{`{"a":1}`, `!line 2: not a JSON object: "1"`, `{"b":2}`}},
 		"an array with a fault":  {"[\n{\"a\":tru},\n{\"b\":2}]", []string{`!line 2: not a JSON object: "{\"a\":tru}"`, `{"b":2}`}},
-		"an array that ends":     {"[\n{\"a\":1},\n{\"b\"", []string{`{"a":1}`, `!line 3: broken off: the file ends within what begins at line 3`}},
+		"an array that ends":     {"[\n{\"a\":1},\n{\"b\"", []string{`{"a":1}`, `!line 3: broken off: the file ends inside the value that starts at line 3`}},
 		"an array, not closed":   {"[{\"a\":1}", []string{`{"a":1}`, `!line 2: broken off: the file ends within its array`}},
-		"a comma is missing":     {"[{\"a\":1}\n{\"b\":2}]", []string{`{"a":1}`, `!line 2: broken off: '{' stands where a comma or the end of the array is due`}},
-		"too long in an array":   {"[\n{\"a\":\"" + strings.Repeat("x", 300) + "\"},{\"b\":2}]", []string{`!line 2: too long: 308 bytes, at most 200 fit`, `{"b":2}`}},
+		"a comma is missing":     {"[{\"a\":1}\n{\"b\":2}]", []string{`{"a":1}`, `!line 2: broken off: found '{' instead of a comma or the end of the array`}},
+		"too long in an array":   {"[\n{\"a\":\"" + strings.Repeat("x", 300) + "\"},{\"b\":2}]", []string{`!line 2: too long: 308 bytes, the limit is 200`, `{"b":2}`}},
 		"long by its indents":    {"{\n" + strings.Repeat(" ", 300) + "\"a\":1}", []string{`{"a":1}`}},
 		"a first line cut short": {"{\"a\":1\n{\"b\":2}\n", []string{`!line 1: not a JSON object: "{\"a\":1"`, `{"b":2}`}},
 		"a log before the lines": {"[INFO] export\n{\"b\":2}\n", []string{`!line 1: not a JSON object: "[INFO] export"`, `{"b":2}`}},
@@ -87,7 +87,7 @@ func TestObjectsHoweverTheyStand(t *testing.T) {
 		"a line cut before a value": {"{}\n{\"a\":[\n{\"b\":2}\n{\"c\":3}\n", []string{`{}`, `!line 2: not a JSON object: "{\"a\":["`, `{"b":2}`, `{"c":3}`}},
 		"a malformed indented one":  {"{}\n{\"a\":tru,\"b\":[\n{\n},\n{}\n]}\n{\"c\":3}", []string{`{}`, `!line 2: not a JSON object: "{\"a\":tru,\"b\":["`, `!line 3: ` + nested, `!line 4: not a JSON object: ","`, `!line 5: ` + nested, `!line 6: not a JSON object: "]}"`, `{"c":3}`}},
 		"an indented one that ends": {"{}\n{\"a\":[\n {}\n", []string{`{}`, `!line 2: not a JSON object: "{\"a\":["`, `!line 3: ` + nested}},
-		"an indented one, too long": {"{}\n{\n\"a\":\"" + strings.Repeat("x", 300) + "\"}\n{}", []string{`{}`, `!line 2: too long: 308 bytes, at most 200 fit`, `{}`}},
+		"an indented one, too long": {"{}\n{\n\"a\":\"" + strings.Repeat("x", 300) + "\"}\n{}", []string{`{}`, `!line 2: too long: 308 bytes, the limit is 200`, `{}`}},
 		"an object that ends early": {"{\n \"a\": 1}\n \"b\": {\"c\":2}\n}", []string{`{"a":1}`, `!line 3: not a JSON object: "\"b\""`, `!line 4: broken off: a field at line 3 is outside any object: check the brackets before it`}},
 		"side by side, no line end": {`{"a":1}{"b":2}`, []string{`{"a":1}`, `{"b":2}`}},
 		"lines that end with CR":    {"{\"a\":1}\r{\"b\":2}\r", []string{`{"a":1}`, `{"b":2}`}},
@@ -176,7 +176,7 @@ func TestRowsBecomeObjects(t *testing.T) {
 		"an open quote":         {"a,b\n\"1,2\n3,4\n", 0, []string{`!line 2: broken off: a quote that opens at line 2 is not closed`}},
 		"another encoding":      {"a\nz\xe9\n", 0, []string{`!line 2: not UTF-8: "z\xe9"`}},
 		"separators at the end": {"a,b,\n1,2,\n3,,\n4,5,6\n", 0, []string{`{"a":"1","b":"2"}`, `{"a":"3","b":""}`, `!line 4: not a row of the table: 3 fields, the header has 2`}},
-		"a title":               {"Orders\na,b\n1,2\n", 0, []string{`!line 2: broken off: 2 fields stand under one name; take away what stands above the header`}},
+		"a title":               {"Orders\na,b\n1,2\n", 0, []string{`!line 2: broken off: 2 fields, but the header has one; remove the lines above the header`}},
 		"text after a quote":    {"a,b\n\"5\" pipe\",1\n2,3", 0, []string{`!line 2: not a row of the table: field 1 has text after its closing quote; write a quote within quotes as ""`, `{"a":"2","b":"3"}`}},
 		"spaces around quotes":  {"a, \"b\"\n 1, \"x, y\" \n", 0, []string{`{"a":" 1","b":"x, y"}`}},
 		"line ends in quotes":   {"\"a\r\nb\",c\r\n\"1\n2\",\"3\r4\"\r\n", 0, []string{`{"a\r\nb":"1\n2","c":"3\r4"}`}},
@@ -185,7 +185,7 @@ func TestRowsBecomeObjects(t *testing.T) {
 		"empty rows first":      {",,\na,b,\n1,2,\n", 0, []string{`{"a":"1","b":"2"}`}},
 		"names in brackets":     {"[id],[name]\n1,2\n", 0, []string{`{"[id]":"1","[name]":"2"}`}},
 		"joined files":          {"\ufeffa,b\n1,2\n\ufeff\"a\",b\n3,4\n", 0, []string{`{"a":"1","b":"2"}`, `!line 3: not a row of the table: it repeats the header`, `{"a":"3","b":"4"}`}},
-		"a long row":            {"a,b\n1," + strings.Repeat("x", 300) + "\n2,3\n", 0, []string{`!line 2: too long: 302 bytes, at most 200 fit`, `{"a":"2","b":"3"}`}},
+		"a long row":            {"a,b\n1," + strings.Repeat("x", 300) + "\n2,3\n", 0, []string{`!line 2: too long: 302 bytes, the limit is 200`, `{"a":"2","b":"3"}`}},
 		"a long quoted row":     {"a,b\n1,\"" + strings.Repeat("x", 300) + "\n2,3\n\"\n", 0, []string{`!line 2: broken off: a quote that opens at line 2 is not closed within 200 bytes`}},
 		"a wide separator":      {"a¦b\n1¦2\n", '¦', []string{`{"a":"1","b":"2"}`}},
 		"only a header":         {"a,b", 0, nil},
@@ -197,15 +197,15 @@ func TestRowsBecomeObjects(t *testing.T) {
 		}
 	}
 	for content, part := range map[string]string{"a;b\n1;2": "--separator", "\"a\";\"b\"\n": "--separator", "a,a\n": "name of column 1", "a,,b\n": "has no name", ",Orders,,\n": "has no name",
-		"[1,2,3]": "is JSON", "[1, 2,\n3]": "is JSON", "[\"a\",\"b\"]\n": "is JSON", "[[1,2],[3,4]]": "is JSON", "\"a\",\"b\"\r\"1\",\"2\"\r": "old Macs",
-		"a,b\r1,2\r": "old Macs", "pr\xe9nom\n": "iconv", "[\n{\"a\":1},\n]": "leave out", "{\"a\":1}\n": "leave out"} {
+		"[1,2,3]": "is JSON", "[1, 2,\n3]": "is JSON", "[\"a\",\"b\"]\n": "is JSON", "[[1,2],[3,4]]": "is JSON", "\"a\",\"b\"\r\"1\",\"2\"\r": "CR line endings",
+		"a,b\r1,2\r": "CR line endings", "pr\xe9nom\n": "iconv", "[\n{\"a\":1},\n]": "leave out", "{\"a\":1}\n": "leave out"} {
 		if _, err := pieces(t, strings.NewReader(content), Config{Format: CSV}); !errors.Is(err, ErrFormat) || !strings.Contains(err.Error(), part) {
-			t.Errorf("%q: %v, want a word of %q", content, err, part)
+			t.Errorf("%q: %v, want it to contain %q", content, err, part)
 		}
 	}
 }
 
-// inUTF16 spells text as Windows does; high is 0 where the high byte comes first.
+// inUTF16 encodes text as UTF-16. high is 0 for big-endian.
 func inUTF16(text string, high int) []byte {
 	var b []byte
 	for _, unit := range utf16.Encode([]rune(text)) {
@@ -256,7 +256,7 @@ func TestEncodingsAndCompressions(t *testing.T) {
 		"cut zstd":         {packed[:len(packed)-3], "broken off: the file ends within its compressed data"},
 	} {
 		if got, err := pieces(t, bytes.NewReader(c.content), Config{}); err != nil || !strings.Contains(strings.Join(got, "\n"), c.want) {
-			t.Errorf("%s: %q, %v, want a word of %q", name, got, err, c.want)
+			t.Errorf("%s: %q, %v, want it to contain %q", name, got, err, c.want)
 		}
 	}
 }
@@ -275,7 +275,6 @@ func TestFormsThatAreNotReadAreNamed(t *testing.T) {
 	}
 }
 
-// A line that came is imported, though nobody knows when the next one will.
 func TestLinesThatComeOneByOneAreNotWaitedFor(t *testing.T) {
 	r, w := io.Pipe()
 	defer w.Close()
@@ -293,8 +292,7 @@ func TestLinesThatComeOneByOneAreNotWaitedFor(t *testing.T) {
 	}
 }
 
-// What is in another encoding ends the run, though malformed lines are skipped: the
-// lines behind it would be missing one by one.
+// An unsupported encoding stops the run even with policy Skip, which would otherwise drop line after line.
 func TestAnotherEncodingStopsARun(t *testing.T) {
 	_, js, cfg := setup(t, time.Minute)
 	const content = "{\"page\":\"one\"}\n{\"page\":\"caf\xe9\"}\n{\"page\":\"two\"}\n"
@@ -304,7 +302,7 @@ func TestAnotherEncodingStopsARun(t *testing.T) {
 	if !errors.As(err, &stopped) || !errors.Is(err, ErrFormat) || stopped.NextLine != 2 || result.Published != 1 {
 		t.Errorf("%v, %+v", err, result)
 	}
-	cfg.Input, cfg.Dedupe = strings.NewReader(content), true // converted, it will have other ids
+	cfg.Input, cfg.Dedupe = strings.NewReader(content), true // converting the file will change its IDs
 	if result, err = Run(t.Context(), cfg); !errors.Is(err, ErrFormat) || !strings.Contains(err.Error(), "line 2") || result.Published != 0 {
 		t.Errorf("with ids of the content: %v, %+v", err, result)
 	}

@@ -15,17 +15,16 @@ import (
 	"unicode/utf8"
 )
 
-// identity makes the message ids of a run: 16 hexadecimal digits, '-', the
-// line's number.
+// identity is the prefix of a run's message IDs. An ID is 16 hexadecimal digits, '-' and the line number.
 type identity string
 
 const (
 	identityBytes = 8
-	// maxID is the longest id: digits, hyphen and the digits of any int.
+	// maxID is the maximum length of an ID.
 	maxID = 2*identityBytes + 1 + 19
 )
 
-// newIdentity is one that no other run has.
+// newIdentity returns a random identity.
 func newIdentity() identity {
 	var b [identityBytes]byte
 	rand.Read(b[:])
@@ -34,7 +33,7 @@ func newIdentity() identity {
 
 func (id identity) of(line int) string { return string(id) + "-" + strconv.Itoa(line) }
 
-// line takes an id apart; ok is false for one of another run.
+// line returns the line number of an ID. ok is false if the ID belongs to another run.
 func (id identity) line(messageID string) (line int, ok bool) {
 	digits, ok := strings.CutPrefix(messageID, string(id)+"-")
 	if !ok {
@@ -44,12 +43,12 @@ func (id identity) line(messageID string) (line int, ok bool) {
 	return line, err == nil && line > 0 && strconv.Itoa(line) == digits
 }
 
-// digest reads content to its end and returns the identity of what it is, the alias, which
-// the same text has with a byte-order mark if this has none, or without, and an upper
-// bound of its lines: several objects of one line take the numbers behind it.
-// tick is called now and then. Content that breaks off is known by what could be read
-// of it; the error is returned for the caller to judge. ErrFormat is text in another
-// encoding.
+// digest reads content to its end. It returns the content's identity; its alias, which is the identity of the same text
+// with the byte-order mark added or removed; and an upper bound on its line numbers, allowing for several objects per
+// line. It calls tick periodically.
+//
+// Truncated content is identified by the part that could be read, and the error is returned as well. An unsupported
+// encoding is ErrFormat.
 func digest(ctx context.Context, content *bufio.Reader, tick func()) (id, alias identity, bound int, err error) {
 	sum, other := sha256.New(), sha256.New()
 	if mark, _ := content.Peek(len(byteOrderMark)); bytes.Equal(mark, byteOrderMark) {
@@ -74,12 +73,12 @@ func identityOf(sum hash.Hash) identity {
 // that are needlessly small.
 type onlyReader struct{ io.Reader }
 
-// lineCounter adds to a digest, counts the lines in it, and refuses what isn't UTF-8.
+// lineCounter feeds a digest, counts lines and rejects invalid UTF-8.
 type lineCounter struct {
 	ctx   context.Context
 	sum   io.Writer
-	ends  int // of lines
-	bound int // how many numbers more the objects of one line may take: its commas and closing braces
+	ends  int // number of line endings
+	bound int // commas and closing braces, which bound the extra line numbers of objects that share a line
 	text  []byte
 	tick  func()
 }
@@ -95,7 +94,7 @@ func (c *lineCounter) Write(p []byte) (int, error) {
 	if utf8.FullRune(c.text[valid:]) {
 		return 0, c.foreign()
 	}
-	c.text = append(c.text[:0], c.text[valid:]...) // a character whose rest is still to come
+	c.text = append(c.text[:0], c.text[valid:]...) // keep an incomplete trailing character
 	c.tick()
 	return c.sum.Write(p)
 }
@@ -104,7 +103,7 @@ func (c *lineCounter) foreign() error {
 	return fmt.Errorf("%w: line %d: %w", ErrFormat, c.ends+1, errNotUTF8)
 }
 
-// validUTF8 is how many bytes text begins with that are whole characters.
+// validUTF8 returns the length of the longest valid prefix of text.
 func validUTF8(text []byte) int {
 	if utf8.Valid(text) {
 		return len(text)
@@ -118,7 +117,7 @@ func validUTF8(text []byte) int {
 	}
 }
 
-// headerSize is how many bytes the header block of any line's message takes.
+// headerSize returns the maximum size of a message's header block.
 func headerSize() int {
 	return len(fmt.Sprintf("NATS/1.0\r\nNats-Msg-Id: %s\r\n\r\n", strings.Repeat("x", maxID)))
 }

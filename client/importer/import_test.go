@@ -21,7 +21,7 @@ import (
 	"geomq/geo"
 )
 
-// setup starts a broker with a log, and gives a Config that imports into it.
+// setup starts a broker with a log, and returns a Config that imports into it.
 func setup(t *testing.T, window time.Duration) (*testBroker, jetstream.JetStream, Config) {
 	t.Helper()
 	b := newBroker(t)
@@ -70,7 +70,7 @@ func TestEveryFormOfAFileGivesTheSameEntries(t *testing.T) {
 	}
 }
 
-// pipe is an input that can't be read twice and whose size nobody knows.
+// pipe returns an input that cannot seek.
 func pipe(content []byte) io.Reader {
 	r, w := io.Pipe()
 	go func() {
@@ -233,7 +233,7 @@ func TestASecondRunOfTheSameFileAddsNothing(t *testing.T) {
 	expectOnce(t, contents(t, js), lines)
 }
 
-// Each form keeps the ids that it has always had, and is recognised by the other one's.
+// Both forms keep their own IDs, for compatibility, and each recognizes the other's.
 func TestAByteOrderMarkMakesNoOtherFile(t *testing.T) {
 	t.Parallel()
 	plain := joined(edits(12, 100))
@@ -254,8 +254,7 @@ func TestAByteOrderMarkMakesNoOtherFile(t *testing.T) {
 	}
 }
 
-// A file that was imported under a wrong topic or key adds nothing under the right one, which
-// is no success.
+// A file that was imported under the wrong topic or key adds nothing under the right one, which must be reported.
 func TestLinesThatStandUnderAnotherSubject(t *testing.T) {
 	t.Parallel()
 	_, js, cfg := setup(t, 100*time.Millisecond)

@@ -13,25 +13,24 @@ import (
 
 const readBuffer = 128 << 10
 
-// input is what is imported, readable from the beginning as often as needed.
+// input is the data to import. It can be reread if it is seekable or spooled.
 type input struct {
 	raw io.Reader
-	// start is where in a seekable raw the input begins, seeker is nil for one
-	// that can be read once only.
+	// start is the initial position in raw. seeker is nil if raw cannot seek.
 	start  int64
 	seeker io.Seeker
-	// size is the number of bytes in raw, 0 where unknown.
+	// size is the number of bytes in raw, or 0 if unknown.
 	size int64
 	read atomic.Int64
 	// failure is the error of raw itself, as opposed to one of decompression.
 	failure error
 	spool   *os.File
-	// packing is how damage to the compression is called; empty where there is none.
+	// compressionCause is the Cause for corrupt compressed data, or empty if the input is not compressed.
 	packing Cause
 }
 
-// openInput looks at what r can do. With again set it copies what can't be read
-// twice into a temporary file first, which close removes.
+// openInput wraps r. If rereadable is set and r cannot seek, it first copies r to a temporary file, which close
+// removes.
 func openInput(ctx context.Context, r io.Reader, again bool) (*input, error) {
 	in := &input{raw: r}
 	if in.seekable(r) {
@@ -43,7 +42,7 @@ func openInput(ctx context.Context, r io.Reader, again bool) (*input, error) {
 	}
 	file, err := os.CreateTemp("", "geomq-import-*")
 	if err != nil {
-		return nil, fmt.Errorf("%w: keep a copy of it: %w", ErrInput, err)
+		return nil, fmt.Errorf("%w: create a temporary copy: %w", ErrInput, err)
 	}
 	in.spool = file
 	if in.size, err = io.Copy(file, in.raw); err != nil {
@@ -54,7 +53,7 @@ func openInput(ctx context.Context, r io.Reader, again bool) (*input, error) {
 	return in, nil
 }
 
-// seekable finds out whether r can be read twice, and its size.
+// seekable reports whether r can seek, and records its size if so.
 func (in *input) seekable(r io.Reader) bool {
 	s, ok := r.(io.Seeker)
 	if !ok {
@@ -82,7 +81,7 @@ func (in *input) close() {
 	}
 }
 
-// Read counts what comes from raw.
+// Read counts the bytes read from raw.
 func (in *input) Read(p []byte) (int, error) {
 	n, err := in.raw.Read(p)
 	in.read.Add(int64(n))
@@ -92,8 +91,8 @@ func (in *input) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// open returns the content from its beginning, unpacked and in UTF-8; calling it again
-// needs a seekable input. The error wraps ErrInput or ErrFormat.
+// open returns the content from the beginning, decompressed and as UTF-8. Calling it again requires a seekable input.
+// The error wraps ErrInput or ErrFormat.
 func (in *input) open() (*bufio.Reader, error) {
 	in.read.Store(0)
 	if in.seeker != nil {
@@ -104,8 +103,7 @@ func (in *input) open() (*bufio.Reader, error) {
 	return in.unpack(bufio.NewReaderSize(in, readBuffer))
 }
 
-// damaged tells whether err came from what the input holds and not from reading, and
-// gives it as the fault of a line.
+// damaged converts err to a Fault if it was caused by the content rather than by I/O.
 func (in *input) damaged(line int, err error) (*Fault, bool) {
 	if in.failure != nil {
 		return nil, false

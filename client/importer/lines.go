@@ -13,15 +13,13 @@ type lineReader struct {
 	in    *bufio.Reader
 	limit int
 	begun bool
-	// long is the part of a line that did not fit into the reader's buffer.
+	// long accumulates a line that exceeds the reader's buffer.
 	long []byte
 }
 
-// next returns a line without its end, "\n" or "\r\n", and its length, which is
-// more than the limit, and the text nil, for a line that is too long. A last line
-// needs no end. At the end of the stream the error is io.EOF; an error in the
-// middle of a line hides what was read of it. The text is valid until next is
-// called again.
+// next returns a line without its "\n" or "\r\n", and its length. For a line that exceeds the limit, the text is nil.
+// The last line needs no line ending. The error is io.EOF at the end of the stream; after any other error a partial
+// line is discarded. The text is valid until the next call.
 func (l *lineReader) next() (text []byte, length int, err error) {
 	if !l.begun {
 		l.begun = true
@@ -36,8 +34,7 @@ func (l *lineReader) next() (text []byte, length int, err error) {
 	return l.gather(part, err)
 }
 
-// gather puts a line together that the buffer does not hold whole, and keeps no
-// more of it than the limit allows.
+// gather assembles a line that exceeds the buffer, keeping at most the limit.
 func (l *lineReader) gather(part []byte, err error) ([]byte, int, error) {
 	l.long = l.long[:0]
 	length := 0
@@ -58,8 +55,7 @@ func (l *lineReader) gather(part []byte, err error) ([]byte, int, error) {
 	}
 }
 
-// trimLong takes the end off a gathered line; tail is the piece of the stream
-// that it ends with.
+// trimLong removes the line ending from an assembled line whose last chunk is tail.
 func (l *lineReader) trimLong(tail []byte, length int) ([]byte, int, error) {
 	if length <= len(l.long) {
 		return l.trim(l.long, length)

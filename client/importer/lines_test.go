@@ -10,8 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// Splitting agrees with the obvious way to do it, however the stream is cut into
-// reads and however small the buffer is.
+// The result must not depend on read sizes or the buffer size.
 func TestLinesAreSplitLikeTheObviousWay(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		content := rapid.SliceOfN(rapid.SampledFrom([]byte("ab\r\n\n{\xef\xbb\xbf")), 0, 120).Draw(t, "content")
@@ -33,7 +32,7 @@ func TestLinesAreSplitLikeTheObviousWay(t *testing.T) {
 			}
 		}
 		if text, _, err := l.next(); err != io.EOF {
-			t.Fatalf("behind the end: %q, %v", text, err)
+			t.Fatalf("after the end: %q, %v", text, err)
 		}
 	})
 }

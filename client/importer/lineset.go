@@ -13,8 +13,7 @@ func newLineSet(limit int) *lineSet {
 	return &lineSet{bits: make([]uint64, limit/64+1), limit: limit}
 }
 
-// add ignores lines beyond the limit: nothing but a foreign message could name
-// one.
+// add ignores lines beyond the limit, which only another publisher's message could refer to.
 func (s *lineSet) add(line int) {
 	if line < 1 || line > s.limit || s.has(line) {
 		return

@@ -16,8 +16,7 @@ import (
 
 const (
 	lookupBatch = 5000
-	// lookupSilence ends a search during a run that gets nothing from the
-	// broker; recovery counts the time and has it repeated.
+	// lookupIdleTimeout aborts a search during a run if the broker sends nothing. recovery then retries it.
 	lookupSilence = 10 * time.Second
 )
 
@@ -26,19 +25,18 @@ type lookup struct {
 	js     jetstream.JetStream
 	stream string
 	id     identity
-	// alias is another identity of the same lines, if they may have one.
+	// alias is an optional second identity of the same lines.
 	alias identity
-	// from is the first offset to look at.
+	// from is the first offset to search.
 	from geo.Offset
-	// silence ends a search that gets nothing from the broker for so long.
+	// idleTimeout aborts the search if the broker sends nothing for this long.
 	silence time.Duration
-	// found is called for each line with its subject, told after every so many offsets.
+	// found is called for each matching line, and progress periodically.
 	found func(line int, at geo.Offset, subject string)
 	told  func(at, end geo.Offset)
 }
 
-// run searches up to what is the log's end when it begins. It reads the headers
-// alone.
+// run searches up to the log's current end. It reads only headers.
 func (l *lookup) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -76,8 +74,7 @@ func (l *lookup) run(ctx context.Context) error {
 	return l.explain(ctx, err)
 }
 
-// identified is the key of an entry and its subject, also of one that was pulled back into
-// the log from another region.
+// idAndSubject returns the message ID and subject of an entry, including one that was restored from another region.
 func identified(ctx context.Context, forms *form.Stream, m ordered.Message) (key, subject string, err error) {
 	e, escaped, err := forms.Entry(ctx, m)
 	if err != nil && !errors.Is(err, entry.ErrStored) {
@@ -96,5 +93,5 @@ func (l *lookup) explain(ctx context.Context, err error) error {
 	if cause := context.Cause(ctx); cause != nil && !errors.Is(cause, context.Canceled) {
 		err = cause
 	}
-	return fmt.Errorf("search %s for lines that it has: %w", l.stream, err)
+	return fmt.Errorf("search %s for imported lines: %w", l.stream, err)
 }

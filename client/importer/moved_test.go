@@ -13,8 +13,7 @@ import (
 	"geomq/geo"
 )
 
-// The broker comes back at another port in the middle, as one that was moved does: whoever
-// knows the deployment is asked where it is.
+// The broker restarts on another port during the import.
 func TestABrokerThatHasMovedIsFoundAgain(t *testing.T) {
 	t.Parallel()
 	b, _, cfg := setup(t, time.Minute)
@@ -54,8 +53,8 @@ func TestTheKeyStandsInTheHeaderByWhichALogIsSpread(t *testing.T) {
 	}
 }
 
-// A gateway leads to another region while lines are on their way. What reached the log
-// that is left isn't written into the next one, as far as that region knows of it.
+// A gateway fails over while lines are in flight. Lines that the new region has replicated from the old log are not
+// published again.
 func TestAGatewayThatChangesRegion(t *testing.T) {
 	t.Parallel()
 	east, home, cfg := setup(t, time.Minute)
@@ -74,10 +73,10 @@ func TestAGatewayThatChangesRegion(t *testing.T) {
 	acked := 0
 	cfg.OnAck = func(int, geo.Offset, bool) {
 		if acked++; acked < 1000 || before != nil || entries(t, home) == acked {
-			return // no line is on its way
+			return // no line is in flight
 		}
 		gateway.drop()
-		east.restart() // so that all it was sent is stored
+		east.restart() // so that everything it received is stored
 		before = contents(t, east.connect())
 		for _, h := range before {
 			if _, err := js.Publish(t.Context(), "replica."+h.subject, nil, jetstream.WithMsgID(h.id)); err != nil {
@@ -94,7 +93,6 @@ func TestAGatewayThatChangesRegion(t *testing.T) {
 	expectOnce(t, append(before, contentsOf(t, js, there)...), lines)
 }
 
-// entries is how many entries the log has.
 func entries(t *testing.T, js jetstream.JetStream) int {
 	t.Helper()
 	s, err := js.Stream(t.Context(), testStream)
@@ -104,7 +102,6 @@ func entries(t *testing.T, js jetstream.JetStream) int {
 	return int(s.CachedInfo().State.Msgs)
 }
 
-// While lines are imported the log gets two queues in place of one.
 func TestALogGetsMoreQueues(t *testing.T) {
 	t.Parallel()
 	_, js, cfg := setup(t, time.Minute)

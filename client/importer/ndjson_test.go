@@ -12,14 +12,13 @@ import (
 	"geomq/client"
 )
 
-// pages are keys of all the kinds that a subject can and can't hold.
+// pages are keys, with and without characters that a subject must escape.
 var pages = []string{
 	"Peter Pan", "A.B.C", "*", ">", "$JS.API", "", "Война и мир", "東京", "100%", "tab\there",
 	"line\nbreak", "…", "naïve", "a/b", "emoji 🎈", "trailing ", "%2E", strings.Repeat("long ", 100),
 }
 
-// edits makes n lines that look like a wiki's stream of edits: few pages are
-// edited often, many once.
+// edits generates n lines that resemble a wiki's edit stream, with a skewed distribution of pages.
 func edits(seed uint64, n int) []string {
 	random := rand.New(rand.NewPCG(seed, 1))
 	zipf := rand.NewZipf(random, 1.3, 2, uint64(n))
@@ -85,13 +84,13 @@ func expectOnce(t *testing.T, got []held, lines []string) {
 		want := testTopic + "." + client.Token(pageOf(h.body))
 		switch {
 		case n == 0:
-			t.Fatalf("offset %d holds what is no line: %q", h.offset, h.body)
+			t.Fatalf("offset %d holds an unknown line: %q", h.offset, h.body)
 		case seen[n]:
 			t.Fatalf("offset %d holds line %d a second time", h.offset, n)
 		case h.subject != want:
 			t.Fatalf("line %d has subject %q, want %q", n, h.subject, want)
 		case last[h.subject] > n:
-			t.Fatalf("line %d of %s came behind line %d", n, h.subject, last[h.subject])
+			t.Fatalf("line %d of %s came after line %d", n, h.subject, last[h.subject])
 		}
 		seen[n], last[h.subject] = true, n
 	}

@@ -28,7 +28,7 @@ func TestRestartsOfTheBrokerLoseRepeatAndReorderNothing(t *testing.T) {
 	cfg.OnAck = func(line int, offset geo.Offset, _ bool) {
 		acked[line] = offset
 		if n := len(acked); n == 1500 || n == 4000 || n == 6001 {
-			b.restart() // with a window of lines on the way
+			b.restart() // with a window of lines in flight
 		}
 	}
 	result := imported(t, cfg)
@@ -36,7 +36,7 @@ func TestRestartsOfTheBrokerLoseRepeatAndReorderNothing(t *testing.T) {
 		t.Fatalf("%+v", result)
 	}
 	if result.Resent == 0 {
-		t.Fatal("no line was on its way at any of the restarts: the test tests nothing")
+		t.Fatal("no line was in flight at any restart, so the test is ineffective")
 	}
 	got := contents(t, js)
 	expectOnce(t, got, lines)
@@ -89,8 +89,8 @@ func TestARestartDuringADedupeRunOfAHalfImportedFile(t *testing.T) {
 	expectOnce(t, contents(t, js), lines)
 }
 
-// The acknowledgements of a window get lost and the path is cut until the log
-// has forgotten the ids: sending again would store each of the lines twice.
+// A window of acknowledgements is lost, and the network is cut until the IDs have left the duplicate window. A blind
+// resend would store those lines twice.
 func TestAnOutageLongerThanTheDuplicateWindowStoresNothingTwice(t *testing.T) {
 	t.Parallel()
 	b, js, cfg := setup(t, 500*time.Millisecond)
@@ -107,7 +107,7 @@ func TestAnOutageLongerThanTheDuplicateWindowStoresNothingTwice(t *testing.T) {
 	}
 	go func() {
 		<-cut
-		for endOf(js) < acked.Load()+100 { // until so many are in the log without an acknowledgement
+		for endOf(js) < acked.Load()+100 { // until 100 lines are stored but unacknowledged
 			runtime.Gosched()
 		}
 		proxy.drop()
@@ -139,7 +139,7 @@ func TestADeadPathIsGivenUpAndReplaced(t *testing.T) {
 	n := 0
 	cfg.OnAck = func(int, geo.Offset, bool) {
 		if n++; n == 700 {
-			proxy.deafen() // this connection alone: nobody closes it
+			proxy.deafen() // only this connection, and it stays open
 		}
 	}
 	if result := imported(t, cfg); result.Recognised == 0 || result.Published != len(lines) {
@@ -225,7 +225,7 @@ func TestALogThatWillNotTakeALine(t *testing.T) {
 	}
 }
 
-// shrink makes the log take short messages only.
+// shrink lowers the log's message size limit.
 func shrink(t *testing.T, js jetstream.JetStream) {
 	ctx := context.Background()
 	stream, err := js.Stream(ctx, testStream)
@@ -289,7 +289,7 @@ func TestCancellingWhileTheInputBlocks(t *testing.T) {
 				cancel()
 			}
 		}()
-		// The line in front of the unfinished one does not wait for it.
+		// The complete line must not wait for the incomplete one.
 		cfg.OnAck = func(int, geo.Offset, bool) { cancel() }
 		if _, err := Run(ctx, cfg); !errors.Is(err, context.Canceled) {
 			t.Fatal(err)

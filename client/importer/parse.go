@@ -11,27 +11,26 @@ import (
 	"geomq/client"
 )
 
-// record is one line of the input and what is to be done with it.
+// record is one parsed line of the input.
 type record struct {
 	line    int
 	subject string
-	key     string // as it stands in the line; empty where none is wanted
+	key     string // unescaped; empty if Config.Key is not set
 	body    []byte
-	fault   *Fault // it is malformed
+	fault   *Fault // set if the line is malformed
 	blank   bool
-	there   bool // the log has it
-	// moved is set where the log has it under another subject.
+	there   bool // already in the log
+	// moved is set if the log has the line under another subject.
 	moved *Moved
 }
 
 const (
-	// A batch goes to the publisher when it has this many lines or bytes, or
-	// when more would have to be waited for.
+	// A batch is sent to the publisher when it has this many lines or bytes, or when reading more would block.
 	batchLines = 128
 	batchBytes = 64 << 10
 )
 
-// parser turns lines into records, on a goroutine of its own.
+// parser turns lines into records on its own goroutine.
 type parser struct {
 	in    *input
 	split splitter
@@ -41,12 +40,11 @@ type parser struct {
 	there *lineSet
 	under map[int]string
 	out   chan []record
-	// err is why the input could not be read to its end; it is set before out
-	// is closed.
+	// err is the error that ended reading early. It is set before out is closed.
 	err error
 }
 
-// run fills out until the input ends or ctx does, then closes it.
+// run fills out until the input ends or ctx is cancelled, and then closes it.
 func (p *parser) run(ctx context.Context) {
 	defer close(p.out)
 	var batch []record
@@ -82,7 +80,7 @@ func (p *parser) send(ctx context.Context, batch []record) bool {
 	}
 }
 
-// finish sends what is left, with the place where the input broke off.
+// finish sends the last batch, with a fault if the input is truncated or corrupt.
 func (p *parser) finish(ctx context.Context, batch []record, line int, err error) {
 	if !errors.Is(err, io.EOF) {
 		if fault, ok := p.in.damaged(line, err); ok {
@@ -96,7 +94,7 @@ func (p *parser) finish(ctx context.Context, batch []record, line int, err error
 	}
 }
 
-// next reads and judges one piece.
+// next reads and validates one line.
 func (p *parser) next() (record, error) {
 	piece, err := p.split.next()
 	r, text := record{line: piece.line}, piece.text
@@ -130,7 +128,7 @@ func (p *parser) next() (record, error) {
 	return r, nil
 }
 
-// subject is where an object goes, and its key; a detail tells why it has none.
+// subject returns the subject and key of an object. If it has no key, detail gives the reason.
 func (p *parser) subject(object []byte) (subject, key, detail string) {
 	if p.key == "" {
 		return p.topic, "", ""
@@ -139,7 +137,7 @@ func (p *parser) subject(object []byte) (subject, key, detail string) {
 	return p.topic + "." + client.Token(key), key, detail
 }
 
-// moved compares the subject of a line that the log has, if that is known.
+// moved returns a non-nil result if the log is known to have the line under another subject.
 func (p *parser) moved(line int, text []byte) *Moved {
 	is, known := p.under[line]
 	if !known || !isObject(text) {
@@ -151,7 +149,7 @@ func (p *parser) moved(line int, text []byte) *Moved {
 	return nil
 }
 
-// excerpt is the beginning of a line in quotes.
+// excerpt returns the quoted beginning of a line.
 func excerpt(text []byte) string {
 	const most = 40
 	if len(text) > most {

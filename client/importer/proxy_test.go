@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// proxy stands between a client and the broker and does what bad networks do.
+// proxy injects network faults between a client and the broker.
 type proxy struct {
 	t        *testing.T
 	listener net.Listener
@@ -23,7 +23,7 @@ type proxy struct {
 // link is one connection through the proxy.
 type link struct {
 	client, broker net.Conn
-	deaf           bool // what the broker says is thrown away
+	deaf           bool // discard data from the broker
 }
 
 func newProxy(t *testing.T, target string) *proxy {
@@ -98,8 +98,8 @@ func (p *proxy) copy(l *link, to, from net.Conn, deaf *bool) {
 	}
 }
 
-// deafen throws away from now on what the broker says on the connections that
-// there are; what the client says still arrives.
+// blackholeReplies discards all further data from the broker on existing connections. Data from the client still
+// arrives.
 func (p *proxy) deafen() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -120,7 +120,7 @@ func (p *proxy) drop() {
 	clear(p.links)
 }
 
-// lead has the next connections go to another broker.
+// redirect sends new connections to another broker.
 func (p *proxy) lead(url string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

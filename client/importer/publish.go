@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// tick is how often time is looked at when nothing else happens.
+	// tick is the interval at which timeouts are checked.
 	tick = 20 * time.Millisecond
-	// quitWait is how long a cancelled run waits for what is on its way.
+	// cancelGracePeriod is how long a cancelled run waits for lines in flight.
 	quitWait = 2 * time.Second
-	// reportEvery is the least time between two calls of Config.Progress.
+	// progressInterval is the minimum time between calls of Config.Progress.
 	reportEvery = 100 * time.Millisecond
 )
 
-// publish is the loop that owns a run. It returns io.EOF at the end of the input.
+// publish is the main loop of a run. It returns io.EOF at the end of the input.
 func (r *run) publish(ctx context.Context) error {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
@@ -33,7 +33,7 @@ func (r *run) publish(ctx context.Context) error {
 		}
 		select {
 		case <-done:
-			done = nil // advance has its say now
+			done = nil // advance handles the cancellation
 		case batch, ok := <-r.wanted():
 			r.receive(batch, ok)
 		case a := <-r.answers:
@@ -47,7 +47,7 @@ func (r *run) publish(ctx context.Context) error {
 				}
 			}
 			if errors.Is(err, ErrLog) && r.result.Acknowledged() == 0 {
-				return err // it was never permitted; later it may be a broker that is opening
+				return err // never permitted; after a success, the broker may just be recovering
 			}
 			r.cfg.Logger.Info("import interrupted", "log", r.target.name, "reason", err)
 			r.recovery.lost(time.Now(), err)
@@ -63,7 +63,7 @@ func (r *run) publish(ctx context.Context) error {
 	}
 }
 
-// wanted is where to get more lines from, nil while there is no use for them.
+// nextRecords returns the channel of parsed lines, or nil while no more are needed.
 func (r *run) wanted() <-chan []record {
 	if len(r.backlog) > 0 || r.halt != nil || r.quit != nil || r.recovery.stage != flowing {
 		return nil
@@ -71,7 +71,7 @@ func (r *run) wanted() <-chan []record {
 	return r.records
 }
 
-// receive takes over a batch, or the end of the input.
+// receive handles a batch, or the end of the input.
 func (r *run) receive(batch []record, ok bool) {
 	if ok {
 		r.backlog = batch
@@ -84,7 +84,7 @@ func (r *run) receive(batch []record, ok bool) {
 	}
 }
 
-// advance does all that can be done without waiting. Its error ends the run.
+// advance does all work that does not block. An error ends the run.
 func (r *run) advance(ctx context.Context) error {
 	if r.quit == nil && ctx.Err() != nil {
 		r.quit, r.deadline = ctx.Err(), time.Now().Add(quitWait)
@@ -107,7 +107,7 @@ func (r *run) advance(ctx context.Context) error {
 	}
 }
 
-// act carries out one decision; again tells whether to ask for another.
+// act executes one decision of recovery, and reports whether to ask for another.
 func (r *run) act(ctx context.Context) (again bool, err error) {
 	now := time.Now()
 	switch r.recovery.decide(r.view(now)) {
@@ -140,8 +140,7 @@ func (r *run) view(now time.Time) view {
 	}
 }
 
-// dial opens another wire in place of a broken one, to any server of the cluster
-// that is known, or else to where the cluster is now.
+// dial replaces a broken connection. It tries all known servers of the cluster, and then Config.Find.
 func (r *run) dial(ctx context.Context) {
 	url := strings.Join(append([]string{r.cfg.URL}, r.control.DiscoveredServers()...), ",")
 	r.wire.close()
@@ -159,7 +158,7 @@ func (r *run) dial(ctx context.Context) {
 			d.target, d.err = w.target(ctx, &r.cfg)
 		}
 		if d.err == nil && !sameLog(d.target.name, log) {
-			d.err = fmt.Errorf("%w: %s leads to %s now, not to %s", ErrLog, r.cfg.Topic, d.target.name, log)
+			d.err = fmt.Errorf("%w: %s is now routed to %s, not to %s", ErrLog, r.cfg.Topic, d.target.name, log)
 		}
 		if d.err != nil {
 			w.close()
@@ -169,8 +168,7 @@ func (r *run) dial(ctx context.Context) {
 	}()
 }
 
-// follow opens a wire to servers that are told anew, and has the run's other connection
-// look for them, too.
+// dialRelocated connects to a new URL, and points the control connection to it too.
 func (r *run) follow(url string) (*wire, error) {
 	if err := r.control.SetServerPool(strings.Split(url, ",")); err != nil {
 		return nil, err
@@ -178,8 +176,7 @@ func (r *run) follow(url string) (*wire, error) {
 	return dial(&r.cfg, url, r.answers)
 }
 
-// fill moves lines from the backlog into the window, and deals with those that
-// are not to be sent.
+// fill moves lines from the backlog into the window, and counts those that are not to be sent.
 func (r *run) fill() {
 	for len(r.backlog) > 0 && r.flight.len() < r.cfg.Window && r.flight.bytes < r.cfg.WindowBytes {
 		rec := &r.backlog[0]
@@ -211,7 +208,7 @@ func (r *run) admit(rec *record) {
 	}
 }
 
-// stopAt ends the run at a malformed line, once everything before is settled.
+// stopAt ends the run at a malformed line, once all earlier lines are settled.
 func (r *run) stopAt(f Fault) {
 	r.result.fault(f, r.cfg.MaxReports)
 	r.backlog, r.records, r.stopped = nil, nil, f.Line
@@ -221,7 +218,7 @@ func (r *run) stopAt(f Fault) {
 	}
 }
 
-// sendAll sends as long as there is something to send and no doubt about it.
+// sendAll sends lines until none is left or the next one needs a search.
 func (r *run) sendAll() {
 	for {
 		now := time.Now()
@@ -231,7 +228,7 @@ func (r *run) sendAll() {
 	}
 }
 
-// sendNext sends one line; it returns false if that can't be done now.
+// sendNext sends one line, and reports whether it could.
 func (r *run) sendNext(now time.Time) bool {
 	p := r.flight.peek()
 	if p == nil {
@@ -256,10 +253,10 @@ func (r *run) sendNext(now time.Time) bool {
 	}
 }
 
-// search settles the lines in flight that the log has, or one that was left.
+// search settles the lines in flight that the current log or a previous one already has.
 func (r *run) search(ctx context.Context) {
 	at := time.Now()
-	r.cfg.Logger.Info("searching the log for lines in doubt", "log", r.target.name)
+	r.cfg.Logger.Info("searching the log for unacknowledged lines", "log", r.target.name)
 	for queue := range r.target.queues {
 		if err := r.searchIn(ctx, queue, r.from(queue)); err != nil {
 			r.recovery.failed(time.Now(), err)

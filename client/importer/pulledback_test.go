@@ -13,8 +13,8 @@ import (
 	"geomq/geo/entry"
 )
 
-// TestLinesThatWerePulledBackAreStillThere: the log lost everything and got it
-// back from another region, in escaped form; a second run must know every line.
+// The log lost all its data and restored it from another region, in escaped form. A second run must recognize every
+// line.
 func TestLinesThatWerePulledBackAreStillThere(t *testing.T) {
 	t.Parallel()
 	_, js, cfg := setup(t, 500*time.Millisecond)
@@ -35,7 +35,7 @@ func TestLinesThatWerePulledBackAreStillThere(t *testing.T) {
 	}
 }
 
-// pullBack fills the empty log with entries as another region gives them back.
+// restoreEntries fills an empty log as a restore from another region does.
 func pullBack(t *testing.T, js jetstream.JetStream, all []held) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), deadline)

@@ -7,9 +7,8 @@ import (
 
 const pumpBuffer = 64 << 10
 
-// pump lets a context end the reading of something whose Read may block for
-// ever, a terminal for instance. The goroutine that reads is the one thing of a
-// run that may outlive it: nothing can end it but the Read it waits in.
+// pump makes a reader that may block forever, such as a terminal, cancellable. Its goroutine is the only one that may
+// outlive a run, because a blocked Read cannot be interrupted.
 type pump struct {
 	ctx    context.Context
 	chunks chan chunk

@@ -5,21 +5,18 @@ import (
 	"time"
 )
 
-// stage is what a run does about sending.
+// stage is the sending state of a run.
 type stage int
 
 const (
 	// flowing: lines are sent as fast as the window allows.
 	flowing stage = iota
-	// settling: something went wrong; nothing is sent until all that is out has
-	// been answered or no answer comes any more.
+	// settling: after a failure, nothing is sent until all outstanding lines have a reply or time out.
 	settling
-	// blocked: nothing is out; waiting for the connection, or for the moment to
-	// try again.
+	// blocked: nothing is outstanding; waiting for a connection or for the backoff to end.
 	blocked
-	// probing: a single line is out to find out whether all is well again.
-	// Without it a whole window would run against a broker whose log is not
-	// ready yet, which takes the later part of it and so changes the order.
+	// probing: a single line was sent to test the broker. Otherwise a whole window could be sent to a log that is not
+	// ready yet, which would accept only the later lines and so reorder them.
 	probing
 )
 
@@ -29,10 +26,10 @@ type action int
 const (
 	hold    action = iota // wait for the next event
 	send                  // send as the window allows
-	rewind                // begin a new attempt with the first open line
-	sendOne               // send the first open line
-	search                // search the log for the lines in doubt
-	hangUp                // close the connection, it is dead
+	rewind                // start a new attempt at the first unsettled line
+	sendOne               // send the first unsettled line
+	search                // search the log for unacknowledged lines
+	hangUp                // close the dead connection
 	dialUp                // open a connection, then call dialled
 	giveUp
 )
@@ -43,45 +40,40 @@ const (
 	probeWait    = 2 * time.Second
 )
 
-// Reasons that recovery finds by itself.
+// Failures that recovery detects itself.
 var (
-	errSilent = errors.New("the broker does not answer")
-	errDoubt  = errors.New("it is not certain which lines the log has")
+	errSilent = errors.New("the broker does not respond")
+	errDoubt  = errors.New("it is unknown which lines the log has stored")
 )
 
-// view is what recovery decides from.
+// view is the input of recovery's decisions.
 type view struct {
 	now       time.Time
 	connected bool
 	dialling  bool
-	// out counts the lines that were sent and have no answer, open all lines
-	// that are not settled.
+	// outstanding counts the lines that were sent and have no reply, and open all unsettled lines.
 	out, open int
-	// doubt: the next line to send may be in the log, and for so long that the
-	// log would not recognise it.
+	// needsSearch is set if the next line may have been stored too long ago for the log to deduplicate it.
 	doubt bool
 }
 
-// recovery decides when to send, to wait and to give up. It is a pure state
-// machine: trouble, lost, dialled, failed and progress tell it what happened;
-// decide says what to do, and is asked again after each action until it says
-// hold, send or giveUp.
+// recovery is a pure state machine that decides when to send, wait and abort. Its inputs are rejected, lost, dialled,
+// failed and progress. The caller calls decide after each action until it returns hold, send or abort.
 type recovery struct {
 	patience, ackWait time.Duration
 
 	stage   stage
 	entered time.Time // when the stage began
-	// heard is when the broker last settled a line, or when sending began.
+	// lastProgress is when a line was last settled, or when sending started.
 	heard time.Time
-	// stalled is when progress ended; it counts outside of flowing.
+	// stalled is when progress stopped. It is meaningful only outside of flowing.
 	stalled time.Time
 	retryAt time.Time
 	backoff time.Duration
-	// reason is the last trouble, for messages.
+	// reason is the last failure, for error messages.
 	reason error
-	// rewound and searched say what was done since the stage became blocked.
-	// A search clears the way for one line even if it took so long that the
-	// doubt is back.
+	// rewound and searched record what was done since the stage became blocked. A search allows one line to be sent,
+	// even if it took so long that another search would be due.
 	rewound, searched bool
 }
 
@@ -92,21 +84,21 @@ func (r *recovery) enter(s stage, now time.Time) {
 	r.stage, r.entered = s, now
 }
 
-// block puts the next try off.
+// block delays the next attempt.
 func (r *recovery) block(now time.Time, wait time.Duration) {
 	r.enter(blocked, now)
 	r.retryAt = now.Add(wait)
 	r.rewound, r.searched = false, false
 }
 
-// failed says that trying again did not help: the next try comes later.
+// failed records a failed retry and increases the backoff.
 func (r *recovery) failed(now time.Time, reason error) {
 	r.reason = reason
 	r.block(now, r.backoff)
 	r.backoff = min(2*r.backoff, maxBackoff)
 }
 
-// trouble says that a line was not taken while the connection stands.
+// rejected records that a line was not stored although the connection is up.
 func (r *recovery) trouble(now time.Time, reason error) {
 	switch r.stage {
 	case flowing:
@@ -117,8 +109,7 @@ func (r *recovery) trouble(now time.Time, reason error) {
 	}
 }
 
-// lost says that the connection broke, for whatever is out no answer is to be
-// expected.
+// lost records that the connection broke, so outstanding lines will get no reply.
 func (r *recovery) lost(now time.Time, reason error) {
 	r.reason = reason
 	if r.stage != blocked {
@@ -126,7 +117,7 @@ func (r *recovery) lost(now time.Time, reason error) {
 	}
 }
 
-// dialled says how opening a connection went.
+// dialled records the result of a connection attempt.
 func (r *recovery) dialled(now time.Time, err error) {
 	if err != nil {
 		r.failed(now, err)
@@ -135,7 +126,7 @@ func (r *recovery) dialled(now time.Time, err error) {
 	r.retryAt, r.backoff = now, firstBackoff
 }
 
-// progress says that a line was settled.
+// progress records that a line was settled.
 func (r *recovery) progress(now time.Time) {
 	r.heard, r.stalled = now, now
 	if r.stage == probing {
@@ -143,10 +134,10 @@ func (r *recovery) progress(now time.Time) {
 	}
 }
 
-// began says that something is sent while nothing is out.
+// started records a send while nothing was outstanding.
 func (r *recovery) began(now time.Time) { r.heard = now }
 
-// waiting is for how long there has been no progress; zero where all is well.
+// waiting returns how long the run has been stalled, or zero.
 func (r *recovery) waiting(now time.Time) time.Duration {
 	if r.stage == flowing {
 		return 0
@@ -154,7 +145,7 @@ func (r *recovery) waiting(now time.Time) time.Duration {
 	return now.Sub(r.stalled)
 }
 
-// decide says what to do at the moment of v.
+// decide returns the next action.
 func (r *recovery) decide(v view) action {
 	if r.waiting(v.now) > r.patience {
 		return giveUp

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// script drives a recovery through a story, a second being a number.
+// script drives a recovery with a fake clock.
 type script struct {
 	t *testing.T
 	r recovery
@@ -72,10 +72,10 @@ func TestADoubtIsClearedBeforeAnythingIsSentAgain(t *testing.T) {
 	s := newScript(t).state(true, 4, false)
 	s.r.lost(s.v.now, errTest)
 	s.state(true, 0, true).want(rewind).wait(firstBackoff).want(search)
-	// The search took so long that the doubt is back: one line goes all the same.
+	// The search took so long that another is due, but one line is sent anyway.
 	s.want(sendOne).state(true, 1, true)
 	s.r.progress(s.v.now)
-	// In the flow a doubt stops the sending, and needs another search.
+	// While flowing, such a line stops sending and triggers another search.
 	s.state(true, 0, true).want(rewind, search)
 }
 
@@ -112,11 +112,11 @@ func TestAcknowledgementsThatTrickleAreProgress(t *testing.T) {
 }
 
 func TestPatienceCountsFromTheLastProgress(t *testing.T) {
-	s := newScript(t).state(true, 0, false).wait(time.Hour).want(send) // nothing to send for long
+	s := newScript(t).state(true, 0, false).wait(time.Hour).want(send) // a long idle period
 	s.r.lost(s.v.now, errTest)
 	s.state(false, 0, false).want(rewind, hold).wait(59 * time.Second).want(dialUp)
 	s.v.dialling = true
-	s.r.progress(s.v.now) // an answer from before the loss
+	s.r.progress(s.v.now) // a reply from before the connection was lost
 	s.wait(60 * time.Second).want(hold).wait(time.Millisecond).want(giveUp)
 }
 
@@ -132,7 +132,7 @@ func TestRepeatedRefusalsOfTheProbeComeFurtherApart(t *testing.T) {
 		for s.r.decide(s.v) == hold {
 			s.wait(10 * time.Millisecond)
 		}
-		s.r.enter(blocked, s.v.now) // take the decision back
+		s.r.enter(blocked, s.v.now) // undo the decision
 	}
 	if took := s.v.now.Sub(begin); took < 7*time.Second || took > 10*time.Second {
 		t.Fatalf("eight probes took %s", took)

@@ -7,7 +7,7 @@ import (
 	"geomq/geo"
 )
 
-// Cause says why a line was skipped.
+// Cause is the reason why a line was skipped.
 type Cause string
 
 // The causes.
@@ -15,72 +15,66 @@ const (
 	NotAnObject Cause = "not a JSON object"
 	TooLong     Cause = "too long"
 	NoKey       Cause = "no key"
-	// Damaged is input whose compression breaks off or contradicts itself; all
-	// that comes behind it is lost, so it is always the last line.
+	// Damaged is truncated or corrupt gzip data. Nothing after it can be read, so it is always the last line.
 	Damaged Cause = "damaged gzip"
-	// Broken is any other input that breaks off or contradicts itself; what comes behind
-	// is lost, too.
+	// Broken is any other truncated or corrupt input. Nothing after it can be read either.
 	Broken Cause = "broken off"
-	// NotUTF8 is a line in another encoding. Since others are in it as well, most likely,
-	// it ends the run whatever Config.OnError says.
+	// NotUTF8 is a line in another encoding. The other lines probably are too, so it ends the run regardless of
+	// Config.OnError.
 	NotUTF8 Cause = "not UTF-8"
-	// NoRow is text that is no row of a CSV file with this header.
+	// NoRow is a CSV row that does not match the header.
 	NoRow Cause = "not a row of the table"
-	// Refused is a line that the log would not take.
+	// Refused is a line that the log rejected.
 	Refused Cause = "refused by the log"
 )
 
 // Fault is one malformed line.
 type Fault struct {
-	// Line counts from 1. In arrays, indented objects and CSV it is where the object
-	// begins, or the next one if that is taken.
+	// Line counts from 1. For arrays, indented objects and CSV it is the line on which the object starts, or the next
+	// unused number.
 	Line   int
 	Cause  Cause
 	Detail string
 }
 
-// String writes the fault for people: "line 12: no key: …".
+// String formats the fault as "line 12: no key: …".
 func (f Fault) String() string { return fmt.Sprintf("line %d: %s: %s", f.Line, f.Cause, f.Detail) }
 
-// Moved is a line that the log has under another subject than the one that is wanted now.
+// Moved describes a line that the log has under the subject Is, while this run would use Wanted.
 type Moved struct {
 	Line       int
 	Is, Wanted string
 }
 
-// Result says what a run did. Lines = Published + AlreadyThere + Blank + all of
-// Skipped, once a run has come to its end.
+// Result summarizes a run. After a complete run, Lines = Published + AlreadyThere + Blank + the sum of Skipped.
 type Result struct {
-	// Stream is the log's stream, or the log where it has several queues,
-	// ORDERS@us-east.
+	// Stream is the log's stream or, if it has several queues, their common name, such as ORDERS@us-east.
 	Stream string
-	// Lines counts the lines that were dealt with, from FromLine on.
+	// Lines counts the processed lines, starting at FromLine.
 	Lines int
-	// Published counts the lines that this run put into the log.
+	// Published counts the lines that this run stored.
 	Published int
-	// AlreadyThere counts the lines that were in the log before it.
+	// AlreadyThere counts the lines that the log had before this run.
 	AlreadyThere int
-	// Moved is the first of them that stands under another subject than this run would give
-	// it, since the file was imported with another topic or key; nil where none was seen.
+	// Moved is the first of those that is stored under a different subject, because the file was imported with another
+	// topic or key. It is nil if none was found.
 	Moved   *Moved
 	Blank   int
 	Skipped map[Cause]int
 	// Faults holds the first few of the skipped lines.
 	Faults []Fault
-	// Resent counts how often a line was sent again. Recognised counts the lines
-	// whose first acknowledgement got lost and that turned out to be in the log,
-	// by a search of it or because it recognised the line that was sent again.
+	// Resent counts retransmissions. Recognised counts the lines whose first acknowledgement was lost, and that a
+	// search or the log's deduplication then found to be stored.
 	Resent, Recognised int
-	// Reordered counts lines that a later one of their subject overtook.
+	// Reordered counts the lines that were stored after a later line with the same subject.
 	Reordered int
 	// Bytes is the sum of the published lines' lengths.
 	Bytes   int64
 	Elapsed time.Duration
-	// FirstOffset and LastOffset are the lowest and the highest offset that was
-	// acknowledged, 0 where none was or the log has several queues. Other
-	// publishers' entries may lie between.
+	// FirstOffset and LastOffset are the lowest and highest acknowledged offsets, or 0 if there are none or the log has
+	// several queues. Other publishers' messages may lie between them.
 	FirstOffset, LastOffset geo.Offset
-	// NextLine is the first line that is not dealt with.
+	// NextLine is the first unprocessed line.
 	NextLine int
 }
 
@@ -93,11 +87,10 @@ func (r *Result) SkippedLines() int {
 	return sum
 }
 
-// BrokeOff tells whether the input ended before its end: NextLine and what comes behind
-// it could not be read.
+// BrokeOff reports whether the input is truncated or corrupt, so that NextLine and later lines could not be read.
 func (r *Result) BrokeOff() bool { return r.Skipped[Damaged]+r.Skipped[Broken] > 0 }
 
-// Acknowledged counts the lines that are in the log for certain.
+// Acknowledged returns the number of lines known to be in the log.
 func (r *Result) Acknowledged() int { return r.Published + r.AlreadyThere }
 
 func (r *Result) fault(f Fault, limit int) {
@@ -108,7 +101,7 @@ func (r *Result) fault(f Fault, limit int) {
 	}
 }
 
-// span widens the acknowledged offsets by one.
+// span extends the range of acknowledged offsets to include o.
 func (r *Result) span(o geo.Offset) {
 	if r.FirstOffset == 0 || o < r.FirstOffset {
 		r.FirstOffset = o
@@ -116,31 +109,28 @@ func (r *Result) span(o geo.Offset) {
 	r.LastOffset = max(r.LastOffset, o)
 }
 
-// Phase is what a run is busy with.
+// Phase is a phase of a run.
 type Phase string
 
-// The phases, in the order in which a run goes through them.
+// The phases, in order.
 const (
-	// Reading is the first pass over the file, for its digest.
+	// Reading is the first pass over the file, which computes its digest.
 	Reading Phase = "reading"
-	// Searching is looking for the file's lines in the log; Done and Total are
-	// offsets then.
+	// Searching scans the log for the file's lines. Done and Total are offsets in this phase.
 	Searching Phase = "searching"
-	// Publishing is the main part.
+	// Publishing sends the lines.
 	Publishing Phase = "publishing"
 )
 
-// Progress is how far a run is.
+// Progress describes the state of a run.
 type Progress struct {
 	Phase Phase
-	// Done of Total: bytes of the input as it is stored, or offsets of the log
-	// in phase Searching. Total is 0 where it isn't known.
+	// Done and Total are bytes of the raw input, or offsets of the log in phase Searching. Total is 0 if unknown.
 	Done, Total int64
-	// Lines counts what was dealt with, Rate is how many of them a second.
+	// Lines is the number of processed lines, and Rate the number per second.
 	Lines int
 	Rate  float64
-	// Waiting says for how long the broker has made no progress, and Trouble
-	// why; zero and nil where all is well.
+	// Waiting is how long the run has been stalled, and Trouble is the cause. Both are zero while it makes progress.
 	Waiting time.Duration
 	Trouble error
 }

@@ -23,7 +23,7 @@ type rows struct {
 	object bytes.Buffer
 }
 
-// newRows reads the header. The error wraps ErrFormat or is one of reading.
+// newRows reads the header. The error wraps ErrFormat or is an I/O error.
 func newRows(content *bufio.Reader, limit int, separator rune) (*rows, error) {
 	r := &rows{in: csvReader{in: content, limit: limit, separator: separator}}
 	for {
@@ -36,7 +36,7 @@ func newRows(content *bufio.Reader, limit int, separator rune) (*rows, error) {
 		}
 		mark, ok := bytes.CutPrefix(header.text, []byte("sep="))
 		switch {
-		case ok && utf8.RuneCount(mark) == 1: // Excel's way to name it
+		case ok && utf8.RuneCount(mark) == 1: // Excel's separator declaration
 			r.in.separator, _ = utf8.DecodeRune(mark)
 		case !header.blank():
 			if err := r.setHeader(header); err != nil {
@@ -55,13 +55,13 @@ func (r *rows) setHeader(header *csvRow) error {
 		bytes.HasPrefix(text, []byte("[")) && (json.Valid(text) || isJSONPrefix(text)):
 		return fmt.Errorf("%s is JSON, not CSV; to import JSON objects, leave out --format csv", excerpt(text))
 	case header.bareCR:
-		return errors.New("lines end as on old Macs; convert it, e.g. tr '\\r' '\\n'")
+		return errors.New("it has CR line endings; convert it, e.g. tr '\\r' '\\n'")
 	case header.length > r.in.limit:
 		return errors.New(tooLong(header.line, header.length, r.in.limit).Detail)
 	case !utf8.Valid(text):
 		return errNotUTF8
 	case len(header.fields) == 1 && strings.ContainsAny(header.fields[0], ",;\t|"):
-		return fmt.Errorf("%s is one column; say what separates columns, e.g. --separator ';'", excerpt(text))
+		return fmt.Errorf("%s is a single column; specify the separator, e.g. --separator ';'", excerpt(text))
 	case header.err != nil:
 		return header.err
 	}
@@ -108,7 +108,7 @@ func (r *rows) next() (piece, error) {
 	switch err = row.err; {
 	case err != nil:
 	case len(r.keys) == 1 && len(fields) > 1:
-		return p, broken("%d fields stand under one name; take away what stands above the header", len(fields))
+		return p, broken("%d fields, but the header has one; remove the lines above the header", len(fields))
 	case len(fields) != len(r.keys):
 		err = fmt.Errorf("%d fields, the header has %d", len(fields), len(r.keys))
 	case len(fields) > 1 && slices.Equal(fields, r.header):
@@ -134,8 +134,7 @@ func (r *rows) next() (piece, error) {
 	return p, nil
 }
 
-// upTo leaves out empty fields at the end, where there are more than least: many
-// programs end rows with a separator.
+// trimEmptyFields removes trailing empty fields beyond minFields, because many programs end rows with a separator.
 func upTo(least int, fields []string) []string {
 	for len(fields) > least && fields[len(fields)-1] == "" {
 		fields = fields[:len(fields)-1]
@@ -147,6 +146,6 @@ func asJSON(text string) string {
 	var b strings.Builder
 	out := json.NewEncoder(&b)
 	out.SetEscapeHTML(false)
-	_ = out.Encode(text) // a string can be written
+	_ = out.Encode(text) // encoding a string cannot fail
 	return strings.TrimSuffix(b.String(), "\n")
 }

@@ -14,11 +14,9 @@ import (
 	"geomq/geo"
 )
 
-// Run imports cfg.Input and blocks until that is done. Result says what was
-// done, whatever the error. An error wraps ErrConfig, client.ErrUnreachable,
-// client.ErrNoLog, ErrLog or ErrInput where nothing was published, and is a
-// *Stopped after that. When ctx ends, Run waits up to two seconds for what is on
-// its way.
+// Run imports cfg.Input and blocks until it is done. The Result is valid even if there is an error. If nothing was
+// published, the error wraps ErrConfig, client.ErrUnreachable, client.ErrNoLog, ErrLog or ErrInput; otherwise it is a
+// *Stopped. When ctx ends, Run waits up to two seconds for lines in flight.
 func Run(ctx context.Context, cfg Config) (Result, error) {
 	begin := time.Now()
 	if err := cfg.complete(); err != nil {
@@ -33,27 +31,26 @@ func Run(ctx context.Context, cfg Config) (Result, error) {
 	return r.result, err
 }
 
-// compared is for how many lines that the log has it is looked whether their subject would
-// be the same now: after a wrong topic or key it is another for nearly all.
+// maxComparedSubjects is the number of already imported lines whose subject is compared. A sample is enough, because a
+// different topic or key changes almost all subjects.
 const compared = 1000
 
-// dialResult is a new wire with the log that it leads to, or why there is none.
+// dialResult is a new connection and its target log, or an error.
 type dialResult struct {
 	wire   *wire
 	target target
 	err    error
 }
 
-// run is one call of Run; the goroutine that made it owns it.
+// run is the state of one call of Run, owned by the calling goroutine.
 type run struct {
 	cfg Config
-	// control asks about the log and searches it; wire is what lines are
-	// published on, nil while there is none.
+	// control is used to query and search the log. publishConn is used for publishing, and is nil while disconnected.
 	control *nats.Conn
 	js      jetstream.JetStream
 	wire    *wire
 	answers chan answer
-	// dialled gets the wire that is being opened while dialling.
+	// dialled receives the new connection while dialling is set.
 	dialled  chan dialResult
 	dialling bool
 
@@ -61,7 +58,7 @@ type run struct {
 	input    *input
 	id       identity
 	there    *lineSet
-	under    map[int]string // the subjects of some that are there
+	under    map[int]string // a sample, by line
 	flight   *flight
 	recovery recovery
 	result   Result
@@ -71,13 +68,11 @@ type run struct {
 	parser  *parser
 	backlog []record // read and not in flight yet
 	taken   int      // the last line that left the backlog
-	// end is the highest offset of the log that is known; of several queues it
-	// tells nothing.
+	// end is the log's highest known offset. It is meaningless with several queues.
 	end geo.Offset
-	// stopped is the line at which Policy Stop ended the run, 0 where none did.
+	// stopped is the line at which policy Stop ended the run, or 0.
 	stopped int
-	// halt ends the run once everything in flight is settled; quit ends it at
-	// once, with the time from which on nothing is waited for.
+	// halt ends the run once all lines in flight are settled. quit ends it by deadline at the latest.
 	halt, quit error
 	deadline   time.Time
 
@@ -131,7 +126,7 @@ func (r *run) disconnect() {
 	r.control.Close()
 }
 
-// identify settles the run's ids and, with Dedupe, which lines are in the log.
+// identify chooses the run's IDs and, with Dedupe, finds the lines that the log already has.
 func (r *run) identify(ctx context.Context) error {
 	if !r.cfg.Dedupe {
 		r.id = newIdentity()
@@ -166,7 +161,7 @@ func (r *run) identify(ctx context.Context) error {
 	return nil
 }
 
-// unreadable says that nothing of the input can be imported.
+// unreadable wraps an error that prevents importing any of the input.
 func unreadable(err error) error {
 	if errors.Is(err, ErrFormat) {
 		return err

@@ -15,7 +15,7 @@ import (
 	"geomq/geo"
 )
 
-// take deals with one answer and with those that wait behind it.
+// take handles one reply and any others that are queued.
 func (r *run) take(ctx context.Context, a answer) error {
 	for {
 		if err := r.answer(ctx, a); err != nil {
@@ -32,7 +32,7 @@ func (r *run) take(ctx context.Context, a answer) error {
 func (r *run) answer(ctx context.Context, a answer) error {
 	p := r.flight.find(a.serial)
 	if p != nil && a.err == nil && !r.target.has(a.stream) && sameLog(a.stream, r.target.name) {
-		// The log has other queues by now; the next wire tells which.
+		// The log's queues have changed. Reconnecting discovers the new ones.
 		r.target.leave(a.stream, a.offset-1)
 		r.wire.close()
 	}
@@ -40,7 +40,7 @@ func (r *run) answer(ctx context.Context, a answer) error {
 	case p == nil:
 		return nil
 	case a.err == nil && !r.target.has(a.stream):
-		return fmt.Errorf("%w: %s went into %s, not into %s; name the log that captures the topic", ErrLog, p.subject, a.stream, r.target.name)
+		return fmt.Errorf("%w: %s was stored in %s, not in %s; specify the log that stores the topic", ErrLog, p.subject, a.stream, r.target.name)
 	case a.err == nil:
 		r.settled(p, a.stream, a.offset, outcomeOf(p, a))
 	case refusedForGood(a.err):
@@ -52,7 +52,7 @@ func (r *run) answer(ctx context.Context, a answer) error {
 				return err
 			}
 		}
-		r.recovery.trouble(time.Now(), fmt.Errorf("line %d was not taken: %w", p.line, a.err))
+		r.recovery.trouble(time.Now(), fmt.Errorf("line %d was rejected: %w", p.line, a.err))
 	}
 	return nil
 }
@@ -65,12 +65,12 @@ func (r *run) checkRight(ctx context.Context, p *parcel) error {
 	return nil
 }
 
-// outcome is how a line came to be in the log.
+// outcome records when a line was stored.
 type outcome int
 
 const (
-	stored     outcome = iota // by this sending
-	recognised                // by an earlier sending of this run
+	stored     outcome = iota // by this send
+	recognised                // by an earlier send of this run
 	before                    // before this run
 )
 
@@ -110,7 +110,7 @@ func (r *run) settled(p *parcel, queue string, offset geo.Offset, how outcome) {
 	r.recovery.progress(time.Now())
 }
 
-// refused counts a line that the log will never take.
+// refused counts a line that the log has permanently rejected.
 func (r *run) refused(p *parcel, err error) {
 	f := Fault{Line: p.line, Cause: Refused, Detail: err.Error()}
 	r.flight.settle(p)
@@ -122,7 +122,7 @@ func (r *run) refused(p *parcel, err error) {
 	r.result.fault(f, r.cfg.MaxReports)
 }
 
-// report calls Progress unless it was called a moment ago.
+// report calls Progress, at most once per progressInterval.
 func (r *run) report(phase Phase, done, total int64) {
 	now := time.Now()
 	if now.Sub(r.reported) < reportEvery {
@@ -141,7 +141,7 @@ func (r *run) report(phase Phase, done, total int64) {
 	r.cfg.Progress(p)
 }
 
-// ackLog writes down what is acknowledged.
+// ackLog records acknowledged lines.
 type ackLog struct {
 	out     *bufio.Writer
 	scratch []byte
@@ -149,7 +149,7 @@ type ackLog struct {
 
 func newAckLog(w io.Writer) *ackLog { return &ackLog{out: bufio.NewWriter(w)} }
 
-// add names the queue only where the log has several.
+// add includes the queue only if it is not empty.
 func (l *ackLog) add(line int, offset geo.Offset, queue string) {
 	l.scratch = strconv.AppendInt(l.scratch[:0], int64(line), 10)
 	l.scratch = append(l.scratch, ' ')
@@ -160,7 +160,7 @@ func (l *ackLog) add(line int, offset geo.Offset, queue string) {
 	l.out.Write(append(l.scratch, '\n'))
 }
 
-// flush reports what any of the writes before ran into.
+// flush also returns the errors of earlier writes.
 func (l *ackLog) flush() error {
 	if err := l.out.Flush(); err != nil {
 		return fmt.Errorf("write the list of acknowledged lines: %w", err)

@@ -8,26 +8,26 @@ import (
 	"geomq/client"
 )
 
-// piece is what becomes one entry: an object as text, blank, or what is wrong with it.
+// piece is one unit of the input: an object, a blank line or a fault.
 type piece struct {
-	// line is where it begins, or the next one if that is taken.
+	// line is the line on which it starts, or the next unused number.
 	line  int
-	text  []byte // valid until the next piece is asked for
+	text  []byte // valid until the next call of next
 	fault *Fault
 	// object is set if text is known to be a valid JSON object.
 	object bool
 }
 
-// splitter takes an input apart.
+// splitter splits an input into pieces.
 type splitter interface {
-	// next gives the next piece. With an error, io.EOF at the end, the piece tells where.
+	// next returns the next piece. The piece's line is valid even with an error, which is io.EOF at the end.
 	next() (piece, error)
-	// ready tells whether the next one can be had without waiting for the input.
+	// ready reports whether next can return without blocking.
 	ready() bool
 }
 
-// split finds out how the objects stand in content, as far as Config.Format leaves it
-// open. The error wraps ErrFormat or is one of reading.
+// split returns the splitter for content, detecting the JSON layout if necessary. The error wraps ErrFormat or is an
+// I/O error.
 func split(content *bufio.Reader, limit int, cfg *Config) (splitter, error) {
 	switch {
 	case cfg.Format == CSV:
@@ -39,16 +39,15 @@ func split(content *bufio.Reader, limit int, cfg *Config) (splitter, error) {
 }
 
 func tooLong(line, length, limit int) *Fault {
-	return &Fault{line, TooLong, fmt.Sprintf("%s bytes, at most %s fit", client.Thousands(uint64(length)), client.Thousands(uint64(limit)))}
+	return &Fault{line, TooLong, fmt.Sprintf("%s bytes, the limit is %s", client.Thousands(uint64(length)), client.Thousands(uint64(limit)))}
 }
 
-// brokenError ends an input that contradicts itself: where its next object begins is
-// not known.
+// brokenError ends an input that is so malformed that the start of the next object cannot be found.
 type brokenError struct{ detail string }
 
 func (e *brokenError) Error() string { return e.detail }
 
 func broken(format string, args ...any) error { return &brokenError{fmt.Sprintf(format, args...)} }
 
-// skipMark leaves out the byte-order mark that a text may begin with.
+// skipMark removes a leading byte-order mark.
 func skipMark(text []byte) []byte { return bytes.TrimPrefix(text, byteOrderMark) }

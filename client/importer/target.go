@@ -17,30 +17,28 @@ import (
 	"geomq/geo"
 )
 
-// target is the log that is imported into.
+// target is the log to import into.
 type target struct {
-	// name is the log's stream, or what its queues have in common.
+	// name is the log's stream, or the common name of its queues.
 	name string
-	// queues are the log's streams with the last offset of each when the run
-	// began; most logs have one.
+	// queues maps the log's streams to their last offsets at the start of the run. Most logs have one.
 	queues map[string]geo.Offset
-	// left are the streams of logs that were written before a gateway led to another
-	// region. Lines in doubt lie behind these offsets.
+	// previous holds the streams that were written before a gateway switched to another region. Unacknowledged lines
+	// can only come after these offsets.
 	left map[string]geo.Offset
-	// window is how long the log recognises an id.
+	// window is the log's duplicate window.
 	window time.Duration
-	// limit is the longest body in bytes.
+	// limit is the maximum body size in bytes.
 	limit int
-	// keyHeader is the header by which the log is spread over its queues, if any.
+	// keyHeader is the header that partitions the log, if any.
 	keyHeader string
 }
 
-// strayWindow stands for the window of a log with several queues where lines have
-// no key: sent again, one may come to a queue that doesn't know its id. So the log
-// is searched before, and this is how long that may be ago.
+// keylessDedupeWindow replaces the duplicate window for keyless lines in a log with several queues. A resent line may
+// go to a queue that has not seen its ID, so the log is searched first; this bounds the age of that search.
 const strayWindow = 10 * time.Second
 
-// findTarget looks the log up. The error wraps client.ErrNoLog or ErrLog.
+// findTarget looks up the log. The error wraps client.ErrNoLog or ErrLog.
 func findTarget(ctx context.Context, nc *nats.Conn, js jetstream.JetStream, cfg *Config) (target, error) {
 	subject := cfg.Topic
 	if cfg.Key != "" {
@@ -75,8 +73,8 @@ func findTarget(ctx context.Context, nc *nats.Conn, js jetstream.JetStream, cfg 
 	return t, nil
 }
 
-// streamsFor are those that may take the subject: the one that is named, else
-// whichever captures it, or the queues of a log over which it is spread.
+// streamsFor returns the streams that may store subject: the named one, or the one that captures it, or the queues of a
+// partitioned log.
 func streamsFor(ctx context.Context, js jetstream.JetStream, name, subject string) ([]*jetstream.StreamInfo, error) {
 	if name == "" {
 		var err error
@@ -122,10 +120,10 @@ func (t *target) sameStreams(as *target) bool {
 	return maps.EqualFunc(t.queues, as.queues, func(geo.Offset, geo.Offset) bool { return true })
 }
 
-// sole tells whether all lines are in one stream.
+// sole reports whether all lines go to one stream.
 func (t *target) sole() bool { return len(t.queues) == 1 && len(t.left) == 0 }
 
-// sameLog tells whether two streams hold one log, as written in any regions.
+// sameLog reports whether two streams belong to the same log, of any origin.
 func sameLog(one, other string) bool {
 	one, _, _ = strings.Cut(form.LogOf(one), "@")
 	other, _, _ = strings.Cut(form.LogOf(other), "@")
@@ -139,7 +137,7 @@ func (t *target) leave(stream string, last geo.Offset) {
 	t.left[stream] = last
 }
 
-// from is the first offset of a queue at which a line in flight can stand.
+// from returns the first offset of a queue at which a line in flight may be stored.
 func (r *run) from(queue string) geo.Offset {
 	if r.target.sole() {
 		return r.flight.behind() + 1
@@ -147,9 +145,8 @@ func (r *run) from(queue string) geo.Offset {
 	return r.target.queues[queue] + 1
 }
 
-// move goes on in the log that a new wire leads to: behind a gateway it may be another
-// region's. What was sent before is looked for in both, here and in what this region
-// has of the log that is left, before it is sent again.
+// move switches to the target of a new connection, which through a gateway may be another region's log. Before lines
+// are resent, they are searched for in both the new log and this region's replica of the previous one.
 func (r *run) move(to target) {
 	if to.sameStreams(&r.target) {
 		return
@@ -164,28 +161,28 @@ func (r *run) move(to target) {
 			delete(to.left, queue)
 		}
 	}
-	r.cfg.Logger.Info("import goes on in another log", "log", to.name, "before", r.target.name)
+	r.cfg.Logger.Info("import continues in another log", "log", to.name, "before", r.target.name)
 	if !slices.Contains(strings.Split(r.result.Stream, ", "), to.name) {
 		r.result.Stream += ", " + to.name
 	}
 	r.result.FirstOffset, r.result.LastOffset = 0, 0
 	r.target = to
-	r.flight.searched(time.Time{}) // never in this one
+	r.flight.searched(time.Time{}) // the new log has never been searched
 }
 
 func explain(err error, what string) error {
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
 		return client.NoLogFor(what)
 	}
-	return fmt.Errorf("%w: look %s up: %w", ErrLog, what, err)
+	return fmt.Errorf("%w: look up %s: %w", ErrLog, what, err)
 }
 
 func captures(subjects []string, subject string) bool {
 	return slices.ContainsFunc(subjects, func(s string) bool { return geo.Topic(s).Overlaps(geo.Topic(subject)) })
 }
 
-// lineLimit is the longest body that the broker and the log take next to our
-// header, and that the caller wants; limits of 0 and less are none.
+// lineLimit returns the maximum body size that the broker, the log and the caller allow, after subtracting the header.
+// Limits of 0 or less are ignored.
 func lineLimit(payload, message, line int) int {
 	limit := payload
 	if message > 0 {

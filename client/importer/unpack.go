@@ -13,7 +13,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// packings are the compressions that are undone, by how they begin.
+// compressions lists the supported compression formats by magic number.
 var packings = []struct {
 	magic string
 	cause Cause
@@ -26,7 +26,7 @@ var packings = []struct {
 	{"BZh", Broken, func(r io.Reader) (io.Reader, error) { return bzip2.NewReader(r), nil }},
 }
 
-// foreign are forms that somebody else has to undo, by what they hold at an offset.
+// unsupportedFormats lists formats that the user must convert first, by magic number and its offset.
 var foreign = []struct {
 	at          int
 	magic, name string
@@ -42,8 +42,8 @@ var foreign = []struct {
 	{257, "ustar", "a tar archive; unpack it, and import the files in it"},
 }
 
-// unpack undoes compression and UTF-16. It waits for no more of a stream than it
-// takes to tell lines of JSON from what they are not.
+// decode decompresses the input and converts UTF-16 to UTF-8. It blocks for no more input than it needs to detect the
+// format.
 func (in *input) unpack(r *bufio.Reader) (*bufio.Reader, error) {
 	for _, p := range packings {
 		if begins(r, 0, p.magic) {
@@ -67,8 +67,7 @@ func (in *input) unpack(r *bufio.Reader) (*bufio.Reader, error) {
 	return r, nil
 }
 
-// begins tells whether r holds magic at an offset, as far as it can be seen: lines that
-// come one by one are not waited for.
+// hasMagic reports whether r has magic at the given offset. It does not block on input that arrives line by line.
 func begins(r *bufio.Reader, at int, magic string) bool {
 	start, _ := r.Peek(1)
 	if at == 0 && len(start) == 1 && start[0] == magic[0] {
@@ -79,8 +78,8 @@ func begins(r *bufio.Reader, at int, magic string) bool {
 	return len(start) == at+len(magic) && string(start[at:]) == magic
 }
 
-// unpacker opens the compressed stream at the first Read, so that a damaged header is
-// found where a damaged body would be.
+// lazyDecompressor opens the compressed stream on the first Read, so that a corrupt header is reported in the same way
+// as a corrupt body.
 type unpacker struct {
 	packed io.Reader
 	open   func(io.Reader) (io.Reader, error)
@@ -101,23 +100,23 @@ func (u *unpacker) Read(p []byte) (int, error) {
 	return u.plain.Read(p)
 }
 
-// none is half a pair of surrogates.
+// loneSurrogate represents an unpaired surrogate.
 const none rune = -1
 
 var errHalf = errors.New("the file ends in the middle of a UTF-16 character")
 
-// utf16Reader gives UTF-16 as UTF-8, without a byte-order mark. What is no character
-// becomes a byte that no UTF-8 holds.
+// utf16Reader converts UTF-16 to UTF-8 and drops the byte-order mark. An invalid character becomes an invalid UTF-8
+// byte.
 type utf16Reader struct {
 	in        *bufio.Reader
-	low, high int // where the bytes of a unit are
+	low, high int // byte positions within a code unit
 	begun     bool
 }
 
 func (u *utf16Reader) Read(p []byte) (n int, err error) {
 	for n+utf8.UTFMax <= len(p) {
 		if n > 0 && u.in.Buffered() < 4 {
-			return n, nil // so that a stream is read as it comes
+			return n, nil // do not block on streamed input
 		}
 		r, err := u.rune()
 		if err != nil {
@@ -146,7 +145,7 @@ func (u *utf16Reader) rune() (rune, error) {
 		return none, nil
 	}
 	r := utf16.DecodeRune(first, u.of(second))
-	if r == utf8.RuneError { // DecodeRune's word for no pair
+	if r == utf8.RuneError { // not a valid pair
 		return none, nil
 	}
 	u.in.Discard(2)

@@ -20,41 +20,37 @@ import (
 )
 
 const (
-	// answerBuffer is how many answers may wait to be looked at; more of them
-	// wait within nats.go.
+	// replyBuffer is the capacity of the reply channel. Further replies queue inside nats.go.
 	answerBuffer = 1024
 	dialTimeout  = 2 * time.Second
 )
 
-// answer is what a log said about one sending of a line.
+// reply is the log's response to one send of a line.
 type answer struct {
 	serial, attempt int64
 	stream          string
 	offset          geo.Offset
 	duplicate       bool
-	// err is why the line was not taken.
+	// err is the reason why the line was rejected.
 	err error
 }
 
-// wire is one connection to the broker, to publish lines and gather the answers.
+// publishConn is a connection for publishing lines and receiving replies.
 //
-// It does not come back after a loss, as nats.go would: on a connection that was
-// replaced unnoticed, new lines would overtake those that got lost with the old
-// one. For the same reason nats.go's asynchronous publisher is not used: it sends
-// a refused line again by itself, behind later ones.
+// It never reconnects: after a transparent reconnect, new lines would overtake those lost with the old connection. For
+// the same reason it does not use the asynchronous publisher of nats.go, which retries a rejected line after later
+// ones.
 type wire struct {
 	nc      *nats.Conn
 	prefix  string
 	answers chan<- answer
-	// lost holds why the connection is of no use: it closed, or a line was not
-	// permitted.
+	// lost receives the reason why the connection is unusable: it closed, or a publish was not permitted.
 	lost   chan error
 	done   chan struct{}
 	closed sync.Once
 }
 
-// dial opens a wire to one of the servers in url. It takes no longer than
-// dialTimeout for each.
+// dial connects to one of the servers in url, allowing dialTimeout for each.
 func dial(cfg *Config, url string, answers chan<- answer) (*wire, error) {
 	w := &wire{answers: answers, lost: make(chan error, 1), done: make(chan struct{})}
 	options := append(append([]nats.Option(nil), cfg.Options...),
@@ -78,7 +74,7 @@ func dial(cfg *Config, url string, answers chan<- answer) (*wire, error) {
 	return w, nil
 }
 
-// target is the log that lines sent here go to.
+// target returns the log that this connection publishes to.
 func (w *wire) target(ctx context.Context, cfg *Config) (target, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
@@ -89,7 +85,7 @@ func (w *wire) target(ctx context.Context, cfg *Config) (target, error) {
 	return findTarget(ctx, w.nc, js, cfg)
 }
 
-// close is safe to call more than once, and on no wire at all.
+// close is idempotent, and safe to call on a nil receiver.
 func (w *wire) close() {
 	if w == nil {
 		return
@@ -102,7 +98,7 @@ func (w *wire) close() {
 
 func (w *wire) connected() bool { return w != nil && w.nc.IsConnected() }
 
-// losses is where lost arrives; nil, so that nothing does, on no wire.
+// losses returns lost, or nil for a nil receiver.
 func (w *wire) losses() <-chan error {
 	if w == nil {
 		return nil
@@ -129,15 +125,14 @@ func lossOf(err error) error {
 	return fmt.Errorf("the connection was lost: %w", err)
 }
 
-// judge looks at errors that belong to no call. A publish that is not permitted
-// gets no answer, just this.
+// handleAsyncError detects forbidden publishes, which get no reply and are reported only asynchronously.
 func (w *wire) judge(err error) {
 	if errors.Is(err, nats.ErrPermissionViolation) {
 		put(w.lost, fmt.Errorf("%w: %w", ErrLog, err))
 	}
 }
 
-// send puts a parcel on the wire under its id, with its key in a header of that name, if any.
+// send publishes a line with its ID. If keyHeader is not empty, that header carries the key.
 func (w *wire) send(p *parcel, attempt int64, id, keyHeader string) error {
 	m := nats.Msg{
 		Subject: p.subject,
@@ -162,7 +157,7 @@ func (w *wire) receive(msg *nats.Msg) {
 	}
 }
 
-// parse reads an answer; what is none is left out.
+// parse decodes a reply, and reports whether msg is one.
 func (w *wire) parse(msg *nats.Msg) (answer, bool) {
 	attempt, serial, ok := strings.Cut(strings.TrimPrefix(msg.Subject, w.prefix), ".")
 	var a answer
@@ -181,7 +176,7 @@ func (w *wire) parse(msg *nats.Msg) (answer, bool) {
 	return a, true
 }
 
-// read fills in what JetStream says.
+// read decodes a JetStream acknowledgement.
 func (a *answer) read(data []byte) {
 	var ack struct {
 		Error     *jetstream.APIError `json:"error"`
@@ -190,7 +185,7 @@ func (a *answer) read(data []byte) {
 		Duplicate bool                `json:"duplicate"`
 	}
 	if err := json.Unmarshal(data, &ack); err != nil {
-		a.err = fmt.Errorf("an answer that is none of JetStream's: %w", err)
+		a.err = fmt.Errorf("invalid JetStream acknowledgement: %w", err)
 		return
 	}
 	switch {
@@ -202,7 +197,7 @@ func (a *answer) read(data []byte) {
 	a.stream, a.offset, a.duplicate = ack.Stream, geo.Offset(ack.Sequence), ack.Duplicate
 }
 
-// refusedForGood tells whether trying again doesn't change that a line is refused.
+// isPermanentRejection reports whether err is a rejection that retrying cannot fix.
 func refusedForGood(err error) bool {
 	var api *jetstream.APIError
 	if errors.As(err, &api) {

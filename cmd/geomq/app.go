@@ -13,19 +13,19 @@ import (
 	"geomq/node/dev"
 )
 
-// app is what a process gives to its commands.
+// app holds the process environment that commands use.
 type app struct {
 	in  io.Reader
 	out term.Output
-	// err is for everything that is not the result: progress, notices, errors.
+	// err receives everything except results: progress, notices and errors.
 	err    term.Output
 	lookup func(name string) (string, bool)
 	now    func() time.Time
-	// tick is how often something that is watched is drawn again.
+	// tick is the refresh interval of watched output.
 	tick time.Duration
-	// devData is the folder in which `geomq dev` keeps its data by default.
+	// devData returns the default data directory of `geomq dev`.
 	devData func() (string, error)
-	// serve runs one node, runDev a whole deployment.
+	// serve runs one node, and runDev a whole deployment.
 	serve   serving
 	runDev  func(context.Context, devRequest) error
 	version string
@@ -40,7 +40,6 @@ func newApp() *app {
 	}
 }
 
-// printLines writes lines to the result stream.
 func (a *app) printLines(lines []string) error {
 	if len(lines) == 0 {
 		return nil
@@ -49,12 +48,12 @@ func (a *app) printLines(lines []string) error {
 	return err
 }
 
-// notice writes one line beside the result.
+// notice writes one line to standard error.
 func (a *app) notice(format string, args ...any) {
 	fmt.Fprintf(a.err, format+"\n", args...)
 }
 
-// printJSON writes v to the result stream, indented for reading.
+// printJSON writes v as indented JSON.
 func (a *app) printJSON(v any) error {
 	encoder := json.NewEncoder(a.out)
 	encoder.SetEscapeHTML(false)
@@ -62,7 +61,7 @@ func (a *app) printJSON(v any) error {
 	return encoder.Encode(v)
 }
 
-// printJSONLine writes v as one line.
+// printJSONLine writes v as JSON on one line.
 func (a *app) printJSONLine(v any) error {
 	encoder := json.NewEncoder(a.out)
 	encoder.SetEscapeHTML(false)

@@ -9,15 +9,13 @@ import (
 )
 
 const (
-	// askTimeout bounds a question to a whole deployment, probeTimeout one that
-	// only finds out whether somebody answers, completeTimeout all that the
-	// shell waits for when it completes a word.
+	// requestTimeout bounds a request to the whole deployment, probeTimeout a reachability check, and completeTimeout a
+	// shell completion.
 	askTimeout      = 15 * time.Second
 	probeTimeout    = 2 * time.Second
 	completeTimeout = 800 * time.Millisecond
 )
 
-// ask puts a question with its timeout.
 func ask(ctx context.Context, d *deployment, scope admin.Scope, timeout time.Duration) (admin.Status, error) {
 	return read(ctx, d, func(node *admin.Client) (admin.Status, error) {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -26,8 +24,8 @@ func ask(ctx context.Context, d *deployment, scope admin.Scope, timeout time.Dur
 	})
 }
 
-// read puts a question to the node, and where that is gone by now to one at the next
-// address. Orders are not for it: what was broken off may have been carried out.
+// queryAny runs query against the current node, and fails over to the next address if the node is unreachable. It must
+// not be used for operations, because an interrupted operation may have been applied.
 func read[T any](ctx context.Context, d *deployment, question func(*admin.Client) (T, error)) (T, error) {
 	answer, err := question(d.node)
 	for errors.Is(err, admin.ErrNoAnswer) && ctx.Err() == nil && d.moveOn(ctx) {
@@ -36,7 +34,7 @@ func read[T any](ctx context.Context, d *deployment, question func(*admin.Client
 	return answer, err
 }
 
-// moveOn takes the next address at which a node answers, if there is one.
+// failOver switches to the next reachable node, and reports whether there is one.
 func (d *deployment) moveOn(ctx context.Context) bool {
 	for i, next := range d.next {
 		other, err := open(next.url, d.credentials)

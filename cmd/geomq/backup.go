@@ -15,10 +15,10 @@ import (
 	"geomq/geo"
 )
 
-// addressHelp says where backups can be.
 const addressHelp = `
-ADDRESS is a folder (/backups/us-east), which keeps many backups, a single file
-that ends in .tar for one, or a bucket (s3://bucket/prefix).`
+
+ADDRESS is a directory (/backups/us-east) or a bucket (s3://bucket/prefix),
+which can hold many backups, or a .tar file, which holds one.`
 
 type backupFlags struct {
 	where
@@ -32,20 +32,21 @@ func newBackup(a *app) *cobra.Command {
 	var f backupFlags
 	cmd := &cobra.Command{
 		Use:   "backup ADDRESS",
-		Short: "Back up a region while it works, list backups and prove them",
-		Long: `backup ADDRESS brings what a region has into a folder, a file or a bucket, while
-its nodes run: logs, clients' own streams, buckets and object stores, all
-consumers and consumer groups with their positions, ledgers, users and
-configuration. geomq restore makes a region of it.
+		Short: "Back up a running region, and list and verify backups",
+		Long: `backup ADDRESS copies a running region to a directory, a file or a bucket. It
+includes logs, plain JetStream streams, KV buckets, object stores, consumers and
+consumer groups with their positions, ledgers, users and configuration. Use
+geomq restore to restore it.
 
-Where there is a backup already, only what is new is read. One that was broken
-off is no backup; the next one goes on with what it had written. At the end all
-that is new is read back and compared with the logs' seals.
+Backups are incremental: only data that is not at ADDRESS yet is read. An
+interrupted backup cannot be restored, but the next one reuses its data. At the
+end, all new data is read back and verified against the logs' seals.
 
-A backup holds all messages, and hashes of users' passwords, so keep it where
-only you can read it. Gossip key, private keys, passwords and the webhook of
-alerts are not in it.` + addressHelp + `
-Where nodes have a users file, it takes the role admin.`,
+A backup contains all messages and the users' password hashes, so restrict
+access to it. It does not contain the gossip key, private keys, passwords or the
+alert webhook.` + addressHelp + `
+
+If the nodes have a users file, the role admin is required.`,
 		Example: `  geomq backup /backups/us-east --keep 14
   geomq backup s3://backups/geomq --region eu-west
   geomq backup us-east.tar
@@ -54,22 +55,22 @@ Where nodes have a users file, it takes the role admin.`,
 		Args: arguments("ADDRESS"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if f.keep < 0 {
-				return usagef("--keep is how many backups stay: 1 or more")
+				return usagef("--keep is the number of backups to keep, and must be at least 1")
 			}
 			return a.backUp(cmd.Context(), &f, args[0])
 		},
 	}
 	f.where.flags(cmd)
-	cmd.Flags().StringVar(&f.region, "region", "", "back up `REGION` (default: that of the node that answers)")
-	cmd.Flags().IntVar(&f.keep, "keep", 0, "afterwards remove this region's backups but for the newest `N` (default: keep all)")
-	cmd.Flags().BoolVar(&f.trusted, "no-check", false, "don't read back what was written")
+	cmd.Flags().StringVar(&f.region, "region", "", "back up `REGION` (default: the region of the node that is contacted)")
+	cmd.Flags().IntVar(&f.keep, "keep", 0, "afterwards, delete all but the newest `N` backups of this region (default: keep all)")
+	cmd.Flags().BoolVar(&f.trusted, "no-check", false, "do not verify the backup after writing it")
 	cmd.Flags().BoolVar(&f.json, "json", false, "print one JSON object")
 	a.completeFlag(cmd, "region", &f.where, regionNames)
 	cmd.AddCommand(newBackupList(a), newBackupCheck(a))
 	return cmd
 }
 
-// madeBackup is what people are told of one.
+// backupSummary is the command's output for one backup.
 type madeBackup struct {
 	ID       string     `json:"id"`
 	Region   geo.Region `json:"region"`
@@ -77,7 +78,8 @@ type madeBackup struct {
 	Seconds  float64    `json:"seconds"`
 	Streams  int        `json:"streams"`
 	Messages uint64     `json:"messages"`
-	// Bytes are those of the messages, New those that were read for it, Stored what its objects take.
+	// Bytes is the size of all messages, New the size of those read for this backup, and Stored the size of its
+	// objects.
 	Bytes   uint64         `json:"bytes"`
 	New     uint64         `json:"new_bytes"`
 	Stored  uint64         `json:"stored_bytes"`
@@ -105,16 +107,16 @@ func (a *app) backUp(ctx context.Context, f *backupFlags, address string) error 
 	bar := newBackupBar(a, "backing up")
 	index, err := backup.Make(ctx, backup.Config{Source: &backup.Nodes{Client: d.node, Name: geo.Region(f.region)}, Store: in, Keep: f.keep, Tell: bar.show})
 	bar.clear()
-	if index != nil && err != nil { // it is there
-		a.notice("the backup is whole, but older ones could not be removed: %s", term.Clean(err.Error()))
+	if index != nil && err != nil { // the backup itself succeeded
+		a.notice("the backup is complete, but older ones could not be deleted: %s", term.Clean(err.Error()))
 		err = nil
 	}
 	if err != nil {
-		return fmt.Errorf("%w; there is no new backup, and those from before are as they were", err)
+		return fmt.Errorf("%w; no backup was created, and earlier backups are unchanged", err)
 	}
 	report := &backup.Report{}
 	if !f.trusted {
-		bar := newBackupBar(a, "reading back")
+		bar := newBackupBar(a, "verifying")
 		report, err = backup.CheckNew(ctx, in, index, bar.show)
 		bar.clear()
 		if err != nil {
@@ -131,19 +133,19 @@ func (a *app) backUp(ctx context.Context, f *backupFlags, address string) error 
 	if f.json {
 		err = a.printJSON(m)
 	} else {
-		err = a.printLines(append([]string{fmt.Sprintf("%s of %s: %s in %s, %s; %s were new, and %s are kept; %s",
+		err = a.printLines(append([]string{fmt.Sprintf("%s of %s: %s in %s, %s; %s new, %s stored; %s",
 			m.ID, m.Region, plural(int(m.Messages), "message"), plural(int(m.Streams), "stream"), table.Bytes(m.Bytes), table.Bytes(m.New), table.Bytes(m.Stored),
 			table.Duration(time.Duration(m.Seconds*float64(time.Second))))}, reportLines(m.Checked)...))
 	}
 	return errors.Join(err, damaged(report))
 }
 
-// damaged is the error for a backup that isn't what it should be.
+// corruptionError returns an error if r reports corruption.
 func damaged(r *backup.Report) error {
 	if len(r.Damage) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w in %s: make another one, and see whether the region's own copy is well: geomq status", backup.ErrDamaged, plural(int(len(r.Damage)), "place"))
+	return fmt.Errorf("%w in %s: create a new backup, and check the region's own data with geomq status", backup.ErrDamaged, plural(int(len(r.Damage)), "place"))
 }
 
 func reportLines(r *backup.Report) (lines []string) {
@@ -151,18 +153,18 @@ func reportLines(r *backup.Report) (lines []string) {
 		return nil
 	}
 	for _, text := range r.Damage {
-		lines = append(lines, "damaged: "+term.Clean(text))
+		lines = append(lines, "corrupt: "+term.Clean(text))
 	}
-	return append(lines, fmt.Sprintf("read back: %s, %s equal to their seals", plural(int(r.Messages), "message"), plural(int(r.Sealed), "block")))
+	return append(lines, fmt.Sprintf("verified: %s, %s matching their seals", plural(int(r.Messages), "message"), plural(int(r.Sealed), "block")))
 }
 
 func newBackupList(a *app) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:     "ls ADDRESS",
-		Aliases: []string{"list"}, // else it would be taken for a folder to back up into
+		Aliases: []string{"list"}, // otherwise "list" would be taken as the backup directory
 		Short:   "List the backups at an address",
-		Long:    `ls lists the backups at an address, the oldest first.` + addressHelp,
+		Long:    `ls lists the backups at an address, oldest first.` + addressHelp,
 		Example: `  geomq backup ls /backups/us-east`,
 		Args:    arguments("ADDRESS"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -177,7 +179,7 @@ func newBackupList(a *app) *cobra.Command {
 			}
 			shown := []madeBackup{}
 			t := table.New(table.Column{Title: "BACKUP"}, table.Column{Title: "REGION"}, table.Column{Title: "MESSAGES", Right: true}, table.Column{Title: "SIZE", Right: true},
-				table.Column{Title: "NEW", Right: true}, table.Column{Title: "KEPT", Right: true}, table.Column{Title: "TOOK", Right: true})
+				table.Column{Title: "NEW", Right: true}, table.Column{Title: "STORED", Right: true}, table.Column{Title: "DURATION", Right: true})
 			for _, x := range all {
 				m := made(x)
 				shown = append(shown, m)
@@ -201,10 +203,10 @@ func newBackupCheck(a *app) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "check ADDRESS [BACKUP]",
-		Short: "Prove a backup without restoring it",
-		Long: `check reads all of a backup, the newest one unless BACKUP names another: each
-object has to be what was written, and each sealed block of a log equal to the
-seal that its origin has made. What is damaged is listed; the exit code is 1.` + addressHelp,
+		Short: "Verify a backup without restoring it",
+		Long: `check reads a whole backup: BACKUP, or the newest one. It verifies the checksum
+of every object, and compares every sealed block of a log with its origin's
+seal. If it finds corruption, it lists it and exits with code 1.` + addressHelp,
 		Example: `  geomq backup check /backups/us-east`,
 		Args:    arguments("ADDRESS", "[BACKUP]"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -231,7 +233,7 @@ seal that its origin has made. What is damaged is listed; the exit code is 1.` +
 	return cmd
 }
 
-// openBackup finds a backup by its name, or the newest one of a region, of any where that is empty.
+// openBackup opens the named backup, or the newest backup of region. An empty region matches any.
 func openBackup(ctx context.Context, address string, region geo.Region, name []string) (store.Store, *backup.Index, error) {
 	from, err := store.Open(ctx, address)
 	if err != nil {

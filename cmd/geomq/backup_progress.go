@@ -9,8 +9,8 @@ import (
 	"geomq/cmd/geomq/internal/term"
 )
 
-// backupBar shows on stderr how far a backup or a restore is: a line that is redrawn on a terminal, one every few
-// seconds elsewhere.
+// backupBar shows the progress of a backup or restore on stderr. It redraws one line on a terminal, and otherwise
+// prints a line every few seconds.
 type backupBar struct {
 	a           *app
 	doing       string
@@ -18,7 +18,6 @@ type backupBar struct {
 	began, told time.Time
 }
 
-// drawEvery is how often the line of a terminal is drawn again.
 const drawEvery = 100 * time.Millisecond
 
 func newBackupBar(a *app, doing string) *backupBar {

@@ -25,9 +25,9 @@ type benchFlags struct {
 func newBench(a *app) *cobra.Command {
 	group := &cobra.Command{
 		Use:   "bench",
-		Short: "Measure geomq on this machine",
-		Long: `bench holds the commands that measure geomq on this machine. They start what
-they need in their own process and take no running deployment.`,
+		Short: "Benchmark geomq on this machine",
+		Long: `bench benchmarks geomq on this machine. Its commands start their own nodes and
+do not use a running deployment.`,
 		Example: "  geomq bench mirror",
 	}
 	asGroup(group)
@@ -39,16 +39,16 @@ func newBenchMirror(a *app) *cobra.Command {
 	var f benchFlags
 	cmd := &cobra.Command{
 		Use:   "mirror",
-		Short: "Compare catching up with JetStream's own mirror",
-		Long: `mirror lets a fresh replica catch up with an origin that holds many events:
-a geomq region over its link, and in turn a JetStream mirror over a leafnode
-connection with s2. Everything runs in this process, on the same disk, through
-the same proxies; first without delay, then with a round trip of --delay.
+		Short: "Compare replica catch-up with a JetStream mirror",
+		Long: `mirror measures how fast an empty replica catches up with an origin that holds
+many events. It alternates between a geomq link and a JetStream mirror over a
+leafnode connection with s2 compression. Both run in this process, on the same
+disk and through the same proxies: first without added latency, then with a
+round-trip time of --delay.
 
-Each side has one round for warming up, and then --rounds that count. The ratio
-is geomq's entries/s in terms of the mirror's: the median over pairs of rounds
-that ran one after the other. Compare ratios, not rates: those move with all
-that the machine does besides.`,
+Each side runs one warm-up round and then --rounds measured rounds. The ratio is
+geomq's throughput divided by the mirror's, as the median over consecutive pairs
+of rounds. Compare ratios, because absolute rates vary with the machine's load.`,
 		Example: `  geomq bench mirror
   geomq bench mirror --input events.ndjson.gz --events 100000 --json
   geomq bench mirror --rounds 1 --profile /tmp`,
@@ -62,7 +62,7 @@ that the machine does besides.`,
 		},
 	}
 	f.add(cmd, "`N` events in the origin")
-	cmd.Flags().DurationVar(&f.delay, "delay", 80*time.Millisecond, "`ROUND_TRIP` of the second series; 0 leaves it out")
+	cmd.Flags().DurationVar(&f.delay, "delay", 80*time.Millisecond, "round-trip time (`RTT`) of the second series; 0 skips it")
 	return cmd
 }
 
@@ -70,15 +70,15 @@ func newBenchPublish(a *app) *cobra.Command {
 	f := benchFlags{Config: bench.Config{Delays: []time.Duration{0}}}
 	cmd := &cobra.Command{
 		Use:   "publish",
-		Short: "Compare publishing, while a replica copies, with plain JetStream",
-		Long: `publish has one client write to a geomq region while the link of a second region
-copies what it writes, and in turn to a plain NATS server with a JetStream
-mirror at a leafnode. Up to 2,000 events are under way. Everything runs in this
+		Short: "Compare publishing during replication with plain JetStream",
+		Long: `publish measures one client that writes to a geomq region while a second region
+replicates it. It alternates with a plain NATS server that has a JetStream
+mirror on a leafnode. Up to 2,000 events are in flight. Everything runs in this
 process.
 
-A round's rate ends with the last acknowledgement, its processor time and bytes
-when the replica has everything, seals included. Rounds and ratio are as in
-geomq bench mirror.`,
+Throughput is measured up to the last acknowledgement. CPU time and bytes are
+measured until the replica has everything, including seals. Rounds and the ratio
+are as in geomq bench mirror.`,
 		Example: `  geomq bench publish
   geomq bench publish --input events.ndjson.gz --events 100000 --json`,
 		Args: arguments(),
@@ -90,14 +90,14 @@ geomq bench mirror.`,
 	return cmd
 }
 
-// add has the flags that all comparisons with JetStream have.
+// add registers the flags that all comparisons with JetStream share.
 func (f *benchFlags) add(cmd *cobra.Command, events string) {
 	cmd.Flags().IntVar(&f.Events, "events", 200_000, events)
-	cmd.Flags().StringVar(&f.Input, "input", "", "NDJSON `FILE` of events, gzip or not; repeated with variations if it is short (default: made up)")
+	cmd.Flags().StringVar(&f.Input, "input", "", "NDJSON `FILE` of events, optionally gzipped; repeated with variations if too short (default: synthetic events)")
 	cmd.Flags().IntVar(&f.Rounds, "rounds", 5, "`N` rounds of each side")
-	cmd.Flags().StringVar(&f.Dir, "dir", "", "`DIR` for the stores while it runs (default: the system's for temporary files)")
+	cmd.Flags().StringVar(&f.Dir, "dir", "", "`DIR` for temporary data (default: the system's temporary directory)")
 	cmd.Flags().StringVar(&f.Profiles, "profile", "", "existing `DIR` for a CPU profile of every round")
-	cmd.Flags().BoolVar(&f.json, "json", false, "print the figures as one JSON object")
+	cmd.Flags().BoolVar(&f.json, "json", false, "print the results as one JSON object")
 }
 
 func (a *app) runBench(ctx context.Context, f *benchFlags, name string, measure func(context.Context, bench.Config) (*bench.Report, error)) error {
@@ -112,7 +112,7 @@ func (a *app) runBench(ctx context.Context, f *benchFlags, name string, measure 
 	return a.printLines(a.benchLines(report))
 }
 
-// benchError has a configuration that measures nothing count as a mistake of the caller.
+// benchError turns an invalid benchmark configuration into a usage error.
 func benchError(err error) error {
 	if errors.Is(err, bench.ErrConfig) {
 		return &usageError{err}
@@ -120,11 +120,11 @@ func benchError(err error) error {
 	return err
 }
 
-// benchLines is one table of all rounds and what follows from them.
+// benchLines returns a table of all rounds and a summary.
 func (a *app) benchLines(r *bench.Report) []string {
 	t := table.New(
 		table.Column{Title: "ROUND TRIP"}, table.Column{Title: "ROUND", Right: true}, table.Column{Title: "SIDE"},
-		table.Column{Title: "TOOK", Right: true}, table.Column{Title: "ENTRIES/S", Right: true},
+		table.Column{Title: "DURATION", Right: true}, table.Column{Title: "ENTRIES/S", Right: true},
 		table.Column{Title: "CPU", Right: true}, table.Column{Title: "WIRE B/ENTRY", Right: true},
 	)
 	var results []string
@@ -152,12 +152,12 @@ func benchSide(s *bench.Series, side string) string {
 		table.Count(uint64(s.PerSecond(side))), table.Duration(s.Processor(side)), s.WirePerEntry(side))
 }
 
-// machine says what the figures were measured on.
+// machine describes the machine that ran the benchmark.
 func machine() string {
 	return fmt.Sprintf("%s, %s/%s", plural(runtime.GOMAXPROCS(0), "core"), runtime.GOOS, runtime.GOARCH) + ", " + runtime.Version()
 }
 
-// machineDocument is the same as JSON.
+// machineDocument is the JSON form of machine.
 func machineDocument() map[string]any {
 	return map[string]any{"cores": runtime.GOMAXPROCS(0), "os": runtime.GOOS, "arch": runtime.GOARCH, "go": runtime.Version()}
 }

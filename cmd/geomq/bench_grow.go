@@ -26,22 +26,22 @@ func newBenchGrow(a *app) *cobra.Command {
 	var f benchGrowFlags
 	cmd := &cobra.Command{
 		Use:   "grow",
-		Short: "Draw what more logs, regions and consumer groups cost",
-		Long: `grow starts deployments of growing size, one after the other: each broker is a
-process of this program on loopback, with default settings. It draws a curve for
-each of --logs, --regions and --groups; where one grows, the others stay at
-2 regions, 1 log and no group. Groups are spread over 20 logs.
+		Short: "Measure how cost scales with logs, regions and consumer groups",
+		Long: `grow starts a series of deployments of increasing size. Each broker is a
+separate process on loopback, with default settings. It plots one curve for each
+of --logs, --regions and --groups. The dimensions that do not vary stay at 2
+regions, 1 log and no groups. Groups are spread over 20 logs.
 
-  START    all nodes were launched, until every node is ready, every link runs,
-           and geomq status finds nothing amiss
-  CREATE   making the groups, 16 at a time
-  RESTART  the same as START for one node after a kill -9, with its data
-  STATUS   geomq status, and METRICS a page of /metrics: medians of 5
-  MEMORY   what the largest node has resident, and IDLE how much of a core all
-           nodes together take while nothing happens
+  START    time from launch until every node is ready, every link is running
+           and geomq status reports no problems
+  CREATE   time to create the groups, 16 at a time
+  RESTART  like START, for one node that restarts with its data after kill -9
+  STATUS   latency of geomq status, median of 5; METRICS is that of /metrics
+  MEMORY   resident memory of the largest node
+  IDLE     CPU usage of all nodes together when idle, in percent of one core
 
-Beside each bar stands how the figure grew since the one before: n^1.0 is in
-proportion, more bends upwards. Processes and data are removed at the end, also
+Each bar shows the growth since the previous point: n^1.0 is linear, and a
+higher exponent is superlinear. Processes and data are removed at the end, even
 after Ctrl-C.`,
 		Example: `  geomq bench grow --logs 10,100,400,1000
   geomq bench grow --logs 1,10,50 --brokers 3
@@ -54,17 +54,17 @@ after Ctrl-C.`,
 			return a.runBenchGrow(ctx, &f)
 		},
 	}
-	cmd.Flags().IntSliceVar(&f.logs, "logs", nil, "`NUMBERS` of logs, parted by commas")
+	cmd.Flags().IntSliceVar(&f.logs, "logs", nil, "comma-separated `NUMBERS` of logs")
 	cmd.Flags().IntSliceVar(&f.regions, "regions", nil, "`NUMBERS` of regions")
 	cmd.Flags().IntSliceVar(&f.groups, "groups", nil, "`NUMBERS` of consumer groups")
 	cmd.Flags().IntVar(&f.Brokers, "brokers", 1, "`NUMBER` of brokers in each region: 1, or 3 to 9 for a cluster with mode: sync")
 	cmd.Flags().DurationVar(&f.Heartbeat, "heartbeat", 0, "link.heartbeat of all nodes, a `TIME` from 100ms to 10s; 0 is the default, 1s")
-	cmd.Flags().StringVar(&f.Dir, "dir", "", "`DIR` for all data while it runs (default: the system's for temporary files)")
-	cmd.Flags().BoolVar(&f.json, "json", false, "print the figures as one JSON object")
+	cmd.Flags().StringVar(&f.Dir, "dir", "", "`DIR` for temporary data (default: the system's temporary directory)")
+	cmd.Flags().BoolVar(&f.json, "json", false, "print the results as one JSON object")
 	return cmd
 }
 
-// growCurve is what grows, and which of all points show it.
+// growCurve is one varying dimension and its measured points.
 type growCurve struct {
 	of     string
 	counts []int
@@ -95,7 +95,7 @@ func (f *benchGrowFlags) curves() (curves []growCurve) {
 func (a *app) runBenchGrow(ctx context.Context, f *benchGrowFlags) error {
 	curves := f.curves()
 	if len(curves) == 0 {
-		return usagef("say what is to grow: --logs, --regions or --groups")
+		return usagef("specify at least one of --logs, --regions and --groups")
 	}
 	var err error
 	if f.Program, err = os.Executable(); err != nil {
@@ -109,7 +109,7 @@ func (a *app) runBenchGrow(ctx context.Context, f *benchGrowFlags) error {
 	if len(points) == 0 {
 		return err
 	}
-	if f.json { // after an error, too: what was measured by then is worth having
+	if f.json { // partial results are printed even after an error
 		return errors.Join(err, a.printJSON(benchGrowDocument(points)))
 	}
 	for i := range curves {
@@ -119,7 +119,7 @@ func (a *app) runBenchGrow(ctx context.Context, f *benchGrowFlags) error {
 	return errors.Join(err, a.printLines(a.benchGrowLines(curves)))
 }
 
-// growMeasure is one figure of a point.
+// growMeasure is one metric of a point.
 type growMeasure struct {
 	title string
 	value func(*grow.Point) float64
@@ -140,14 +140,14 @@ var growMeasures = []growMeasure{
 	{"IDLE", func(p *grow.Point) float64 { return p.Idle }, func(p *grow.Point) string { return fmt.Sprintf("%.1f %%", 100*p.Idle) }},
 }
 
-// measures are those that the curve's points have.
+// measures returns the metrics for which the curve has data.
 func (c *growCurve) measures() []growMeasure {
 	return slices.DeleteFunc(slices.Clone(growMeasures), func(m growMeasure) bool {
 		return !slices.ContainsFunc(c.points, func(p grow.Point) bool { return m.value(&p) > 0 })
 	})
 }
 
-// benchGrowLines is a table of everything, and a curve for each figure.
+// benchGrowLines returns a table of all results and a chart for each metric.
 func (a *app) benchGrowLines(curves []growCurve) (lines []string) {
 	for _, c := range curves {
 		columns := []table.Column{{Title: strings.ToUpper(c.of), Right: true}}
@@ -173,7 +173,7 @@ func (a *app) benchGrowLines(curves []growCurve) (lines []string) {
 	return append(lines, machine(), "$ "+commandLine())
 }
 
-// draw is a bar for each point, and how the figure grew since the one before.
+// draw returns a bar for each point, with the growth since the previous one.
 func (c *growCurve) draw(m growMeasure) []string {
 	const width = 40
 	most := 0.0

@@ -26,7 +26,7 @@ func TestBenchGrowDrawsWhereACurveBends(t *testing.T) {
 
 func TestBenchGrowRefusesWhatMeasuresNothing(t *testing.T) {
 	for _, c := range []struct{ flag, message string }{
-		{"--json", "--logs, --regions or --groups"}, {"--logs=10,0", "Logs is 0"}, {"--regions=1", "Regions is 1"}, {"--groups=-1", "Groups is -1"},
+		{"--json", "--logs, --regions and --groups"}, {"--logs=10,0", "Logs is 0"}, {"--regions=1", "Regions is 1"}, {"--groups=-1", "Groups is -1"},
 		{"--logs=1 --heartbeat=1m", "link.heartbeat"}, {"--logs=1 --brokers=2", "1, or from 3 to 9"}, {"--logs=1 --brokers=0", "Brokers is 0"},
 	} {
 		r := newCLI(nil).run(t.Context(), append([]string{"bench", "grow"}, strings.Fields(c.flag)...)...)

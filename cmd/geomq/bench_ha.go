@@ -26,25 +26,26 @@ func newBenchHA(a *app) *cobra.Command {
 	var f benchHAFlags
 	cmd := &cobra.Command{
 		Use:   "ha",
-		Short: "Kill masters, and measure what each mode costs and how fast it goes on",
-		Long: `ha starts a region for each pair of mode and flush: real brokers as processes of
-this program on loopback, with default settings, a gateway, and one plain NATS
-client there. It measures how much the client gets acknowledged at most, and how
-long an ack takes at --rate. Then it kills the log's master --kills times, and
-measures how long it takes until something published after that is acknowledged
-(FIRST ACK). In the end every entry that was ever acknowledged has to be there.
+		Short: "Measure throughput and failover time of each mode by killing masters",
+		Long: `ha starts a region for each combination of mode and flush: brokers as separate
+processes on loopback with default settings, a gateway, and one plain NATS
+client. It measures peak throughput, and the acknowledgement latency at --rate.
+Then it kills the log's master --kills times, and measures the time until a new
+message is acknowledged (FIRST ACK). Finally it checks that every acknowledged
+message is still there.
 
-  single        The broker is started again at once, which FIRST ACK includes.
-  multi-master  Three brokers keep a queue each. FIRST ACK is when both others
-                have acknowledged something new. Then the dead one is started
-                again; ALL QUEUES is the time until its queue goes on, too.
-  async         A master and a slave, with a witness elsewhere that has no copy.
-                What the slave lacked is LOST from the log, and in the LEDGER of
-                the dead master when that is back.
-  sync          Three brokers keep each entry by majority.
+  single        The broker is restarted immediately; FIRST ACK includes that.
+  multi-master  Three brokers have one queue each. FIRST ACK is the time until
+                both survivors have acknowledged a new message. The killed
+                broker is then restarted; ALL QUEUES is the time until its
+                queue resumes too.
+  async         A master, a slave, and a remote witness without data. Messages
+                that the slave was missing are LOST from the log, and appear in
+                the old master's LEDGER when it returns.
+  sync          Three brokers store each message by quorum.
 
-Processes and data are removed at the end, also after Ctrl-C. The exit code is 1
-where anything acknowledged is neither in the log nor in a ledger.`,
+Processes and data are removed at the end, even after Ctrl-C. The exit code is 1
+if an acknowledged message is neither in the log nor in a ledger.`,
 		Example: `  geomq bench ha
   geomq bench ha --mode sync --kills 10 --json
   geomq bench ha --mode sync --stop`,
@@ -56,12 +57,12 @@ where anything acknowledged is neither in the log nor in a ledger.`,
 		},
 	}
 	cmd.Flags().StringSliceVar(&f.modes, "mode", nil, "`MODES` to measure (default: "+strings.Join(modeNames(), ",")+")")
-	cmd.Flags().IntVar(&f.Kills, "kills", 5, "`N` masters to kill for each pair of mode and flush")
-	cmd.Flags().BoolVar(&f.Stop, "stop", false, "stop masters for 10 s with all their connections open, instead of killing them")
-	cmd.Flags().IntVar(&f.Rate, "rate", 2000, "`N` publishes a second while masters die")
-	cmd.Flags().DurationVar(&f.Burst, "burst", 3*time.Second, "`TIME` of publishing as much as gets through")
-	cmd.Flags().StringVar(&f.Dir, "dir", "", "`DIR` for all data while it runs (default: the system's for temporary files)")
-	cmd.Flags().BoolVar(&f.json, "json", false, "print the figures as one JSON object")
+	cmd.Flags().IntVar(&f.Kills, "kills", 5, "`N` masters to kill for each combination of mode and flush")
+	cmd.Flags().BoolVar(&f.Stop, "stop", false, "suspend masters for 10 s with their connections open, instead of killing them")
+	cmd.Flags().IntVar(&f.Rate, "rate", 2000, "`N` publishes per second while masters are killed")
+	cmd.Flags().DurationVar(&f.Burst, "burst", 3*time.Second, "`TIME` to publish at full speed")
+	cmd.Flags().StringVar(&f.Dir, "dir", "", "`DIR` for temporary data (default: the system's temporary directory)")
+	cmd.Flags().BoolVar(&f.json, "json", false, "print the results as one JSON object")
 	return cmd
 }
 
@@ -89,14 +90,14 @@ func (a *app) runBenchHA(ctx context.Context, f *benchHAFlags) error {
 	if err != nil && len(rows) == 0 {
 		return err
 	}
-	if f.json { // after an error, too: what was measured by then is worth having
+	if f.json { // partial results are printed even after an error
 		err = errors.Join(err, a.printJSON(benchHADocument(rows)))
 	} else {
 		err = errors.Join(err, a.printLines(a.benchHALines(rows)))
 	}
 	if lost := slices.IndexFunc(rows, func(r ha.Row) bool { return r.Lost > r.Ledger }); err == nil && lost >= 0 {
 		r := rows[lost]
-		err = fmt.Errorf("mode %s with flush %s has %d acknowledged entries neither in the log nor in a ledger", r.Mode, r.Flush, r.Lost-r.Ledger)
+		err = fmt.Errorf("mode %s with flush %s has %d acknowledged messages that are neither in the log nor in a ledger", r.Mode, r.Flush, r.Lost-r.Ledger)
 	}
 	return err
 }
@@ -104,8 +105,8 @@ func (a *app) runBenchHA(ctx context.Context, f *benchHAFlags) error {
 func (a *app) benchHALines(rows []ha.Row) []string {
 	t := table.New(
 		table.Column{Title: "MODE"}, table.Column{Title: "FLUSH"}, table.Column{Title: "PUBLISHES/S", Right: true},
-		table.Column{Title: "THEN", Right: true}, table.Column{Title: "ACK P50", Right: true}, table.Column{Title: "ACK P99", Right: true},
-		table.Column{Title: "FIRST ACK", Right: true}, table.Column{Title: "FROM-TO"}, table.Column{Title: "ALL QUEUES", Right: true},
+		table.Column{Title: "AT RATE", Right: true}, table.Column{Title: "ACK P50", Right: true}, table.Column{Title: "ACK P99", Right: true},
+		table.Column{Title: "FIRST ACK", Right: true}, table.Column{Title: "MIN-MAX"}, table.Column{Title: "ALL QUEUES", Right: true},
 		table.Column{Title: "KILLS", Right: true}, table.Column{Title: "ACKED", Right: true}, table.Column{Title: "LOST", Right: true},
 		table.Column{Title: "LEDGER", Right: true},
 	)

@@ -16,10 +16,11 @@ func newBenchTuning(a *app) *cobra.Command {
 	var mbits []int
 	cmd := &cobra.Command{
 		Use:   "tuning",
-		Short: "Find the best settings of links for a path",
-		Long: `tuning lets fresh replicas catch up over paths of several lengths and widths,
-with one setting of their link changed at a time, and says what was best.
-Compare within a path: rates move with all that the machine does besides.`,
+		Short: "Find the best link settings for a network path",
+		Long: `tuning measures replica catch-up over simulated networks with various latencies
+and bandwidths. It varies one link setting at a time and reports the best one.
+Compare results within one row, because absolute rates vary with the machine's
+load.`,
 		Example: `  geomq bench tuning --delay 80ms --mbit 100
   geomq bench tuning --input events.ndjson.gz --json`,
 		Args: arguments(),
@@ -27,7 +28,7 @@ Compare within a path: rates move with all that the machine does besides.`,
 			var rates []int
 			for _, n := range mbits {
 				if n < 0 || n > 100_000 {
-					return usagef("--mbit is 1 to 100000, or 0 for no limit")
+					return usagef("--mbit must be between 1 and 100000, or 0 for no limit")
 				}
 				rates = append(rates, n*1e6/8)
 			}
@@ -43,14 +44,14 @@ Compare within a path: rates move with all that the machine does besides.`,
 		},
 	}
 	f.add(cmd, "`N` events in the origin")
-	cmd.Flags().DurationSliceVar(&f.Delays, "delay", []time.Duration{time.Millisecond, 80 * time.Millisecond, 200 * time.Millisecond}, "`ROUND_TRIPS` of the paths, parted by commas")
-	cmd.Flags().IntSliceVar(&mbits, "mbit", []int{100, 0}, "`WIDTHS` of the paths in Mbit/s; 0 is without a limit")
+	cmd.Flags().DurationSliceVar(&f.Delays, "delay", []time.Duration{time.Millisecond, 80 * time.Millisecond, 200 * time.Millisecond}, "comma-separated round-trip times (`RTTS`) to simulate")
+	cmd.Flags().IntSliceVar(&mbits, "mbit", []int{100, 0}, "`BANDWIDTHS` to simulate, in Mbit/s; 0 is unlimited")
 	return cmd
 }
 
 func tuningTable(r *bench.Report) *table.Table {
-	t := table.New(table.Column{Title: "ROUND TRIP"}, table.Column{Title: "WIDTH"}, table.Column{Title: "DEFAULTS", Right: true},
-		table.Column{Title: "BEST", Right: true}, table.Column{Title: "WITH"}, table.Column{Title: "DEFAULTS REACH", Right: true})
+	t := table.New(table.Column{Title: "ROUND TRIP"}, table.Column{Title: "BANDWIDTH"}, table.Column{Title: "DEFAULTS", Right: true},
+		table.Column{Title: "BEST", Right: true}, table.Column{Title: "SETTING"}, table.Column{Title: "DEFAULTS/BEST", Right: true})
 	for i := range r.Series {
 		s := &r.Series[i]
 		best, ratio := s.Best()

@@ -12,8 +12,8 @@ func TestWhatIsSaidOfAnOrderThatWasBrokenOff(t *testing.T) {
 		order admin.Order
 		want  string
 	}{
-		{admin.DrainRegionOrder{Region: "us-east"}, "the logs of us-east are opened again"},
-		{admin.FailbackOrder{Region: "us-east"}, "what was done stays"},
+		{admin.DrainRegionOrder{Region: "us-east"}, "the logs of us-east are reopened"},
+		{admin.FailbackOrder{Region: "us-east"}, "completed steps remain in effect"},
 	} {
 		if got := brokenOff(c.order).Error(); !strings.Contains(got, c.want) {
 			t.Errorf("%T: %q", c.order, got)

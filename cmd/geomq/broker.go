@@ -17,8 +17,8 @@ import (
 func newBroker(a *app) *cobra.Command {
 	group := &cobra.Command{
 		Use:     "broker",
-		Short:   "Look at the brokers of regions, and empty one before it is stopped",
-		Long:    "broker holds the commands about single brokers of a region.",
+		Short:   "List brokers, and drain one before stopping it",
+		Long:    "broker manages the individual brokers of a region.",
 		Example: "  geomq broker ls\n  geomq broker drain us-east-2",
 	}
 	asGroup(group)
@@ -29,10 +29,10 @@ func newBroker(a *app) *cobra.Command {
 func newBrokerLs(a *app) *cobra.Command {
 	return newView(a, &cobra.Command{
 		Use:   "ls",
-		Short: "List brokers, and which logs each of them is the master of",
-		Long: `ls lists every broker that was heard of, with the logs whose writes it accepts
-(its region's own and replicas of others), how many copies it keeps besides, and
-how many of these are not in sync.`,
+		Short: "List brokers and the logs that each is the master of",
+		Long: `ls lists every known broker with the logs that it is the master of (its region's
+own logs and replicas), the number of logs that it is a slave of, and how many
+of those are out of sync.`,
 		Example: `  geomq broker ls
   geomq broker ls --json | jq '.brokers[] | select(.state == "drained")'`,
 	}, view{
@@ -54,10 +54,10 @@ type brokerRow struct {
 	Node   string     `json:"node"`
 	// State is up, drained or silent.
 	State string `json:"state"`
-	// Master are the streams of logs that it accepts writes of.
+	// Master lists the streams for which the broker accepts writes.
 	Master []string `json:"master"`
-	// Slave is how many copies it keeps of logs that others are the masters of,
-	// Behind how many of these are not in sync.
+	// Slave is the number of logs that the broker copies from another master, and Behind the number of those that are
+	// out of sync.
 	Slave  int `json:"slave"`
 	Behind int `json:"behind"`
 }
@@ -90,8 +90,7 @@ func brokerRows(st *admin.Status) []brokerRow {
 	return rows
 }
 
-// awayFrom names the nodes of a region that gossip has forgotten: the others miss their
-// copies.
+// missingNodes returns the nodes of a region that gossip no longer lists, but whose copies are reported as offline.
 func awayFrom(st *admin.Status, r *admin.Region) (names []string) {
 	for i := range st.Logs {
 		l := &st.Logs[i]
@@ -144,10 +143,10 @@ func newBrokerDrain(a *app) *cobra.Command {
 	var undo bool
 	cmd := &cobra.Command{
 		Use:   "drain NODE",
-		Short: "Empty a broker, so that it can be stopped without anybody noticing",
-		Long: `drain has the broker of NODE hand over all that it leads to the others of its
-region, and gateways send its clients there, gently. When it is done the node
-may be stopped. It works again once it is started, or with --undo.` + orderHelp,
+		Short: "Drain a broker so that it can be stopped without disruption",
+		Long: `drain moves all leadership from the broker NODE to the other brokers of its
+region, and gateways gradually move its clients to them. When it finishes, the
+node can be stopped. The drain ends when the node restarts, or with --undo.` + orderHelp,
 		Example: `  geomq broker drain us-east-2 --dry-run
   geomq broker drain us-east-2 --yes
   geomq broker drain us-east-2 --undo --yes`,
@@ -170,8 +169,8 @@ may be stopped. It works again once it is started, or with --undo.` + orderHelp,
 		},
 	}
 	f.flags(cmd)
-	cmd.Flags().StringVar(&region, "region", "", "`REGION` of the broker, where several have one of that name")
-	cmd.Flags().BoolVar(&undo, "undo", false, "let a drained broker work again")
+	cmd.Flags().StringVar(&region, "region", "", "`REGION` of the broker, if several regions have one of that name")
+	cmd.Flags().BoolVar(&undo, "undo", false, "return a drained broker to service")
 	a.completeFirst(cmd, &f.where, brokerNames)
 	a.completeFlag(cmd, "region", &f.where, regionNames)
 	return cmd
@@ -185,8 +184,7 @@ func brokerNames(st *admin.Status) []string {
 	return names
 }
 
-// regionOfBroker finds the region of the broker called name, which must be region
-// where that is given.
+// regionOfBroker returns the region of the named broker. If region is not empty, only that region is searched.
 func regionOfBroker(st *admin.Status, name string, region geo.Region) (geo.Region, error) {
 	var found []geo.Region
 	for _, r := range brokerRows(st) {
@@ -200,5 +198,5 @@ func regionOfBroker(st *admin.Status, name string, region geo.Region) (geo.Regio
 	case 1:
 		return found[0], nil
 	}
-	return "", usagef("%v each have a broker %s: say which with --region", found, name)
+	return "", usagef("%v each have a broker %s: choose one with --region", found, name)
 }

@@ -16,11 +16,10 @@ import (
 func newBucket(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "bucket",
-		Short: "Make, watch and remove KV buckets that all regions have",
-		Long: `bucket holds the commands about KV buckets that all regions have. Any NATS
-client uses one by its name, in whatever region it is: it reads next door, and
-what it puts goes to the bucket's home, which decides. A key has the same
-revisions everywhere.`,
+		Short: "Manage KV buckets that are replicated to all regions",
+		Long: `bucket manages KV buckets that are replicated to all regions. Any NATS client
+can use one by name in any region. Reads are served locally, and writes are
+forwarded to the bucket's home region. A key has the same revisions everywhere.`,
 		Example: "  geomq bucket ls",
 	}
 	asGroup(cmd)
@@ -33,24 +32,24 @@ func newBucketCreate(a *app) *cobra.Command {
 	order := admin.CreateBucketOrder{}
 	cmd := &cobra.Command{
 		Use:   "create NAME --home REGION",
-		Short: "Make a KV bucket in all regions",
-		Long: `create makes the bucket NAME in every region. Its home decides what is in it:
-put it where most is written. While the home is lost, the bucket can be read
-everywhere and written nowhere.` + orderHelp,
+		Short: "Create a KV bucket in all regions",
+		Long: `create creates the bucket NAME in every region. All writes go through its home
+region, so choose the region with the most writers. While the home region is
+down, the bucket is read-only.` + orderHelp,
 		Example: `  geomq bucket create conf --home us-east --yes
   geomq bucket create flags --home eu-west --history 5 --yes
   nats kv put conf color red   # in any region`,
 		Args: arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if order.Home == "" {
-				return usagef("geomq bucket create needs --home REGION: the one that decides what is in the bucket")
+				return usagef("geomq bucket create needs --home REGION: the region that handles the bucket's writes")
 			}
 			order.Bucket = geo.Bucket(args[0])
 			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
 		},
 	}
 	f.flags(cmd)
-	cmd.Flags().StringVar((*string)(&order.Home), "home", "", "`REGION` that decides what is in the bucket (required)")
+	cmd.Flags().StringVar((*string)(&order.Home), "home", "", "`REGION` that handles the bucket's writes (required)")
 	cmd.Flags().IntVar(&order.History, "history", 1, "keep the newest `N` revisions of each key")
 	a.completeFlag(cmd, "home", &f.where, regionNames)
 	return cmd
@@ -61,21 +60,20 @@ func newBucketMove(a *app) *cobra.Command {
 	order := admin.MoveBucketOrder{}
 	cmd := &cobra.Command{
 		Use:   "move NAME --home REGION",
-		Short: "Give a bucket another home",
-		Long: `move has REGION decide from now on what is in the bucket NAME. Keys keep their
-revisions. Puts are refused for a few seconds meanwhile, and watchers go on by
-themselves.
+		Short: "Change a bucket's home region",
+		Long: `move makes REGION the home of the bucket NAME. Keys keep their revisions. Writes
+are rejected for a few seconds, and watchers resume automatically.
 
-Where the present home is lost, --lost moves the bucket without it, with all
-that the other regions have. What only the old home had acknowledged is not in
-the bucket, and goes into its ledger when it is back (geomq ledger ls). New
-revisions begin 50,000 higher then.` + orderHelp,
+If the current home is down, --lost moves the bucket without it, using the data
+that the other regions have. Writes that only the old home had acknowledged are
+missing from the bucket, and go to its ledger when that region returns (geomq
+ledger ls). New revisions then start 50,000 higher.` + orderHelp,
 		Example: `  geomq bucket move conf --home eu-west --yes
   geomq bucket move conf --home eu-west --lost --reason "us-east burnt down" --yes`,
 		Args: arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if order.Home == "" {
-				return usagef("geomq bucket move needs --home REGION: the one that is to decide what is in the bucket")
+				return usagef("geomq bucket move needs --home REGION: the new home region")
 			}
 			order.Bucket, order.Reason = geo.Bucket(args[0]), f.reason
 			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
@@ -83,8 +81,8 @@ revisions begin 50,000 higher then.` + orderHelp,
 	}
 	f.flags(cmd)
 	f.reasonFlag(cmd)
-	cmd.Flags().StringVar((*string)(&order.Home), "home", "", "`REGION` that decides from now on (required)")
-	cmd.Flags().BoolVar(&order.Lost, "lost", false, "the present home is lost: go on without it")
+	cmd.Flags().StringVar((*string)(&order.Home), "home", "", "the new home `REGION` (required)")
+	cmd.Flags().BoolVar(&order.Lost, "lost", false, "the current home is down: move the bucket without it")
 	a.completeFirst(cmd, &f.where, bucketNames)
 	a.completeFlag(cmd, "home", &f.where, regionNames)
 	return cmd
@@ -94,9 +92,9 @@ func newBucketDelete(a *app) *cobra.Command {
 	var f orderFlags
 	cmd := &cobra.Command{
 		Use:   "delete NAME",
-		Short: "Remove a bucket from all regions, with all that is in it",
-		Long: `delete removes the bucket NAME from every region, with all that is in it. A
-region that is down follows when it is back.` + orderHelp,
+		Short: "Delete a bucket and its data from all regions",
+		Long: `delete deletes the bucket NAME and all its data from every region. A region that
+is down deletes it when it returns.` + orderHelp,
 		Example: "  geomq bucket delete conf --yes",
 		Args:    arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -120,14 +118,14 @@ func bucketNames(st *admin.Status) (names []string) {
 func newBucketList(a *app) *cobra.Command {
 	return newView(a, &cobra.Command{
 		Use:   "ls",
-		Short: "List the buckets that all regions have",
-		Long: `ls lists the buckets that all regions have. Those that clients have made for
-themselves live in one region alone: see "nats kv ls" there.`,
+		Short: "List the replicated buckets",
+		Long: `ls lists the buckets that are replicated to all regions. Buckets that clients
+create themselves exist in one region only; use "nats kv ls" there.`,
 		Example: "  geomq bucket ls\n  geomq bucket ls --json | jq -r '.buckets[].name'",
 	}, view{
 		lines: func(out term.Output, st *admin.Status) []string {
 			if len(st.Buckets) == 0 {
-				return append([]string{"there are no buckets; make one with: geomq bucket create NAME --home REGION"}, problemLines(out, st)...)
+				return append([]string{"there are no buckets; create one with: geomq bucket create NAME --home REGION"}, problemLines(out, st)...)
 			}
 			return append(bucketTable(st).Lines(out), problemLines(out, st)...)
 		},
@@ -169,9 +167,9 @@ func newBucketShow(a *app) *cobra.Command {
 	var f viewFlags
 	cmd := &cobra.Command{
 		Use:   "show NAME",
-		Short: "Show how a bucket is in each region",
-		Long: `show tells for each region whether clients can read and write the bucket there,
-and which revision is the newest they find.`,
+		Short: "Show the state of a bucket in each region",
+		Long: `show reports for each region whether clients can read and write the bucket, and
+its latest revision there.`,
 		Example: "  geomq bucket show conf\n  geomq bucket show conf --watch",
 		Args:    arguments("NAME"),
 	}
@@ -186,7 +184,7 @@ and which revision is the newest they find.`,
 		return view{
 			check: func(st *admin.Status) error {
 				if of(st) == nil {
-					return fmt.Errorf("there is no bucket %q that all regions have; see geomq bucket ls", args[0])
+					return fmt.Errorf("there is no replicated bucket %q; see geomq bucket ls", args[0])
 				}
 				return nil
 			},

@@ -32,7 +32,7 @@ func TestReleasedInterfaceIsUnchanged(t *testing.T) {
 	recorded := strings.FieldsFunc(string(text), func(r rune) bool { return r == '\n' })
 	module := loadModule(t)
 	api := describeAPI(t, module, recorded)
-	current := slices.Concat(commandLines(newRoot(newCLI(nil).app)), exitCodeLines(), optionLines(), eventLines(),
+	current := slices.Concat(commandLines("", newRoot(newCLI(nil).app)), exitCodeLines(), optionLines(), eventLines(),
 		metricLines(t), routeLines(t, module), wireLines(t, module), jsonLines(t, module, api), api.lines)
 
 	for _, line := range linesNotIn(current, recorded, api) {
@@ -58,17 +58,18 @@ func linesNotIn(list, lines []string, api *goAPI) []string {
 	})
 }
 
-// commandLines describes cmd and its subcommands, with their aliases and flags.
-func commandLines(cmd *cobra.Command) (lines []string) {
-	lines = append(lines, "command "+cmd.CommandPath())
-	for _, alias := range cmd.Aliases {
-		lines = append(lines, "command "+cmd.Parent().CommandPath()+" "+alias)
-	}
-	cmd.NonInheritedFlags().VisitAll(func(f *pflag.Flag) {
-		lines = append(lines, strings.TrimSpace(fmt.Sprintf("flag %s --%s %s %s", cmd.CommandPath(), f.Name, f.Value.Type(), f.Shorthand)))
-	})
-	for _, child := range cmd.Commands() {
-		lines = append(lines, commandLines(child)...)
+// commandLines describes cmd and its subcommands with their flags, under each of their names and aliases.
+// parent is the path of cmd's parent, followed by a space.
+func commandLines(parent string, cmd *cobra.Command) (lines []string) {
+	for _, name := range append([]string{cmd.Name()}, cmd.Aliases...) {
+		path := parent + name
+		lines = append(lines, "command "+path)
+		cmd.NonInheritedFlags().VisitAll(func(f *pflag.Flag) {
+			lines = append(lines, strings.TrimSpace(fmt.Sprintf("flag %s --%s %s %s", path, f.Name, f.Value.Type(), f.Shorthand)))
+		})
+		for _, child := range cmd.Commands() {
+			lines = append(lines, commandLines(path+" ", child)...)
+		}
 	}
 	return lines
 }

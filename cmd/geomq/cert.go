@@ -21,29 +21,29 @@ func newCert(a *app) *cobra.Command {
 	var browser bool
 	cmd := &cobra.Command{
 		Use:   "cert NAME",
-		Short: "Make a certificate for a node, a gateway or a client",
-		Long: `cert writes NAME.crt and NAME.key, signed by the authority in ca.crt and ca.key
-in the same folder, which is made at the first time. Copy ca.crt to every node,
-and keep ca.key to yourself: who has it can let anybody in.
+		Short: "Create a certificate for a node, a gateway or a client",
+		Long: `cert writes NAME.crt and NAME.key, signed by the CA in ca.crt and ca.key in the
+same directory. The CA is created on first use. Copy ca.crt to every node, and
+keep ca.key secret: anyone who has it can issue valid certificates.
 
-A node's certificate names all hosts by which others reach it. Clients need no
---host. The commands of geomq take theirs from GEOMQ_CERT, GEOMQ_KEY and
-GEOMQ_CA. Nodes read a new certificate without being started again, and
-geomq status warns 30 days before one expires.
+A node's certificate must list every host name and address at which others reach
+it. Clients need no --host. geomq commands read their certificate from
+GEOMQ_CERT, GEOMQ_KEY and GEOMQ_CA. Nodes load a renewed certificate without a
+restart, and geomq status warns 30 days before one expires.
 
---p12 also writes NAME.p12, which a browser takes: import it with the password
-that is printed, and have the browser trust ca.crt. geomq desk needs neither.
-A certificate that is there already is used, unless --host or --days is given.`,
+--p12 also writes NAME.p12 for browsers. Import it with the printed password,
+and add ca.crt to the browser's trusted CAs; geomq dashboard needs neither. With
+--p12, an existing certificate is reused unless --host or --days is given.`,
 		Example: `  geomq cert us-east-1 --host us-east-1.example.com,10.0.1.5 --region us-east --dir certs
   geomq cert billing --dir certs
   geomq cert alice --p12`,
 		Args: arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if args[0] != filepath.Base(args[0]) || args[0] == "ca" {
-				return usagef("%q can't be the name of a certificate's files; choose a word such as us-east-1, and the folder with --dir", args[0])
+				return usagef("%q is not a valid certificate name; use a name such as us-east-1, and set the directory with --dir", args[0])
 			}
 			if days < 1 {
-				return usagef("--days %d: a certificate has to be good for a day at least", days)
+				return usagef("--days %d: a certificate must be valid for at least one day", days)
 			}
 			files := certs.In(folder, args[0])
 			if _, err := geo.ParseRegion(region); region != "" && err != nil {
@@ -64,7 +64,7 @@ A certificate that is there already is used, unless --host or --days is given.`,
 				return &usageError{err}
 			}
 			if errors.Is(err, fs.ErrExist) {
-				return fmt.Errorf("%w; move it away, or choose another name", err)
+				return fmt.Errorf("%w; move it, or choose another name", err)
 			}
 			if err != nil {
 				return err
@@ -72,10 +72,10 @@ A certificate that is there already is used, unless --host or --days is given.`,
 			return a.printLines(lines)
 		},
 	}
-	cmd.Flags().StringSliceVar(&hosts, "host", nil, "`HOSTS` parted by commas: names and IP addresses")
-	cmd.Flags().StringVar(&region, "region", "", "`REGION` for whose nodes alone it is good (default: any, and clients)")
-	cmd.Flags().IntVar(&days, "days", int(certs.Life/(24*time.Hour)), "for how many days it is good; Apple's systems take no more than 825")
-	cmd.Flags().BoolVar(&browser, "p12", false, "write a file for browsers, too")
-	cmd.Flags().StringVar(&folder, "dir", ".", "folder to write into")
+	cmd.Flags().StringSliceVar(&hosts, "host", nil, "comma-separated `HOSTS`: names and IP addresses")
+	cmd.Flags().StringVar(&region, "region", "", "restrict the certificate to nodes of `REGION` (default: any node or client)")
+	cmd.Flags().IntVar(&days, "days", int(certs.Life/(24*time.Hour)), "validity in days; Apple systems accept at most 825")
+	cmd.Flags().BoolVar(&browser, "p12", false, "also write a PKCS #12 file for browsers")
+	cmd.Flags().StringVar(&folder, "dir", ".", "output directory")
 	return cmd
 }

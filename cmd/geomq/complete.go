@@ -10,20 +10,18 @@ import (
 	"geomq/admin"
 )
 
-// names picks words for the shell out of a status.
+// names extracts shell completion candidates from a status.
 type names func(*admin.Status) []string
 
-// completeFlag lets the shell complete the values of a flag by asking the
-// deployment.
+// completeFlag completes the values of a flag by querying the deployment.
 func (a *app) completeFlag(cmd *cobra.Command, flag string, w *where, pick names) {
-	// The error says that there is no such flag; TestEveryCommandExplainsItself
-	// completes each of them.
+	// This fails only if the flag does not exist, and a test completes every flag.
 	_ = cmd.RegisterFlagCompletionFunc(flag, func(cmd *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
 		return a.complete(cmd.Context(), *w, pick, typed), cobra.ShellCompDirectiveNoFileComp
 	})
 }
 
-// completeFirst lets the shell complete the first argument.
+// completeFirst completes the first argument by querying the deployment.
 func (a *app) completeFirst(cmd *cobra.Command, w *where, pick names) {
 	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
 		if len(args) > 0 {
@@ -33,7 +31,7 @@ func (a *app) completeFirst(cmd *cobra.Command, w *where, pick names) {
 	}
 }
 
-// complete keeps silent about every error: the person is in the middle of a line.
+// complete ignores all errors, because printing them would garble the user's command line.
 func (a *app) complete(ctx context.Context, w where, pick names, typed string) []string {
 	if ctx == nil {
 		ctx = context.Background()
@@ -51,7 +49,6 @@ func (a *app) complete(ctx context.Context, w where, pick names, typed string) [
 	return slices.DeleteFunc(pick(&st), func(name string) bool { return !strings.HasPrefix(name, typed) })
 }
 
-// regionNames lists the regions of st.
 func regionNames(st *admin.Status) []string {
 	var all []string
 	for _, r := range st.Regions {
@@ -78,7 +75,7 @@ func streamNames(st *admin.Status) []string {
 	return sortedOnce(all)
 }
 
-// topicNames lists what can be published to, wildcards cut off.
+// topicNames lists the topics of st without their wildcards.
 func topicNames(st *admin.Status) []string {
 	var all []string
 	for _, l := range st.Logs {

@@ -19,8 +19,8 @@ import (
 func newConfig(a *app) *cobra.Command {
 	config := &cobra.Command{
 		Use:     "config",
-		Short:   "Check a configuration and look up its fields",
-		Long:    "config holds the commands about the file that \"geomq server\" reads.",
+		Short:   "Validate a configuration and list its fields",
+		Long:    "config works with the configuration file of \"geomq server\".",
 		Example: "  geomq config check geomq.yaml",
 	}
 	asGroup(config)
@@ -32,18 +32,19 @@ func newConfigCheck(a *app) *cobra.Command {
 	var asJSON, alert bool
 	cmd := &cobra.Command{
 		Use:   "check FILE",
-		Short: "Report every problem of a configuration at once",
-		Long: `check reads a configuration as "geomq server" would and reports every problem
-with the path of its field and its line. It also reads the users file, and the
-files of tls, or says that these are not on this machine: whether the
-certificate goes with its key, is signed by tls.ca, has not expired, and is for
-the hosts that others connect to.
-It names the users with unrestricted rights, and warns of logs and topics in the
-users file that the configuration lacks. Neither changes the exit code.
-Nothing is started, and the data folder is not touched. Exit code 0 means that
-the file is valid, 1 that it is not.
+		Short: "Validate a configuration and report all its problems",
+		Long: `check reads a configuration as "geomq server" would, and reports every problem
+with its field path and line. It also reads the users file. If the tls files are
+on this machine, it checks that the certificate matches its key, is signed by
+tls.ca, has not expired, and covers the hosts that others connect to.
 
---alert also sends a message to the webhook of alerts, which has to take it.`,
+It lists users with unrestricted rights, and warns about logs and topics in the
+users file that are not in the configuration. Neither changes the exit code.
+
+It starts nothing and does not touch the data directory. The exit code is 0 if
+the file is valid, and 1 otherwise.
+
+--alert also sends a test alert, and fails unless alerts.webhook accepts it.`,
 		Example: `  geomq config check geomq.yaml
   geomq config check geomq.yaml --json
   geomq config check geomq.yaml --alert`,
@@ -71,16 +72,16 @@ the file is valid, 1 that it is not.
 			}
 			lines := append(configSummary(args[0], cfg), review.lines()...)
 			if cfg.TLS.On() && !read {
-				lines = append(lines, "the files of tls are not on this machine: run this once more where they are")
+				lines = append(lines, "the tls files are not on this machine: run this check again on the machine that has them")
 			}
 			if alert {
-				lines = append(lines, "alerts.webhook took a message: look whether it has arrived")
+				lines = append(lines, "alerts.webhook accepted a test alert: check that it arrived")
 			}
 			return a.printLines(lines)
 		},
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print {\"ok\":…,\"problems\":[…]}")
-	cmd.Flags().BoolVar(&alert, "alert", false, "send a message to alerts.webhook, too")
+	cmd.Flags().BoolVar(&alert, "alert", false, "also send a test alert to alerts.webhook")
 	return cmd
 }
 
@@ -124,12 +125,11 @@ func (r usersReview) lines() (lines []string) {
 	return lines
 }
 
-// tryAlert tells the webhook that nothing is wrong.
 func tryAlert(ctx context.Context, cfg *configs.Config) error {
 	if cfg.Alerts.Webhook == "" {
 		return usagef("--alert: the file has no alerts.webhook")
 	}
-	nothing := admin.Trouble{Region: cfg.Region, Node: cfg.Node, Text: "nothing is wrong, geomq only tries whether alerts arrive here"}
+	nothing := admin.Trouble{Region: cfg.Region, Node: cfg.Node, Text: "this is a test alert from geomq; no action is needed"}
 	m := alerts.Message{At: time.Now(), Region: cfg.Region, Node: cfg.Node, Alerts: []alerts.Alert{{ID: alerts.TestID, Over: true, Trouble: nothing}}}
 	if err := alerts.Send(ctx, cfg.Alerts, m); err != nil {
 		return fmt.Errorf("alerts.webhook: %w", err)
@@ -137,8 +137,7 @@ func tryAlert(ctx context.Context, cfg *configs.Config) error {
 	return nil
 }
 
-// configDocument prints what is wrong with a configuration as JSON; a file that
-// can't be read at all is an ordinary error.
+// configDocument prints the problems of a configuration as JSON. An unreadable file is returned as an ordinary error.
 func (a *app) configDocument(err error, review usersReview) error {
 	var problems configs.Problems
 	if err != nil && !errors.As(err, &problems) {
@@ -155,7 +154,7 @@ func (a *app) configDocument(err error, review usersReview) error {
 	return &quietExit{exitFailed}
 }
 
-// describeConfig writes one problem a line under a line that counts them.
+// describeConfig formats the number of problems, followed by one problem per line.
 func describeConfig(file string, err error) error {
 	var problems configs.Problems
 	if !errors.As(err, &problems) {
@@ -175,7 +174,7 @@ func plural(n int, word string) string {
 	return count + "s"
 }
 
-// configSummary says what a valid configuration makes.
+// configSummary summarizes a valid configuration.
 func configSummary(file string, c *configs.Config) []string {
 	lines := []string{
 		fmt.Sprintf("ok: %s", file),
@@ -203,8 +202,8 @@ func newConfigReference(a *app) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:     "reference",
-		Short:   "List every field of a configuration with its default",
-		Long:    "reference lists every field that a configuration may have, what it is for and\nwhat it is when absent.",
+		Short:   "List every configuration field with its default",
+		Long:    "reference lists every configuration field with its meaning and default value.",
 		Example: "  geomq config reference | less",
 		Args:    arguments(),
 		RunE: func(*cobra.Command, []string) error {
@@ -215,7 +214,7 @@ func newConfigReference(a *app) *cobra.Command {
 			for _, f := range configs.Reference() {
 				t.Row(table.Text(f.Path), table.Text(f.Default), table.Text(f.Text))
 			}
-			// Nothing is cut from a text that is for reading, even if it wraps.
+			// Let long lines wrap instead of truncating them.
 			return a.printLines(t.Lines(term.Output{Writer: a.out.Writer, Colour: a.out.Colour}))
 		},
 	}

@@ -11,7 +11,7 @@ import (
 	"geomq/geo/files"
 )
 
-// loadCursor reads what saveCursor wrote; a file that isn't there says nothing.
+// loadCursor reads a file written by saveCursor. A missing file is an empty cursor.
 func loadCursor(path string) (client.Cursor, error) {
 	if path == "" {
 		return nil, nil
@@ -25,12 +25,12 @@ func loadCursor(path string) (client.Cursor, error) {
 	}
 	var cursor client.Cursor
 	if err := json.Unmarshal(text, &cursor); err != nil {
-		return nil, fmt.Errorf("%s holds no cursor: %w; remove it to begin where --from says", path, err)
+		return nil, fmt.Errorf("%s is not a valid cursor: %w; delete it to start at --from", path, err)
 	}
 	return cursor, nil
 }
 
-// saveCursor replaces the file at once, so that a crash leaves the old or the new.
+// saveCursor replaces the file atomically.
 func saveCursor(path string, cursor client.Cursor) error {
 	text, err := json.Marshal(cursor)
 	if err != nil {

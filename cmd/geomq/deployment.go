@@ -22,16 +22,15 @@ const (
 )
 
 var (
-	// errNoDeployment says that no node answered anywhere it was looked for.
-	errNoDeployment = errors.New("no geomq node answers")
-	// errNoRegion says that the deployment has no region of that name, or none
-	// that can be used now.
+	// errNoDeployment means that no node responded at any address.
+	errNoDeployment = errors.New("no geomq node is reachable")
+	// errNoRegion means that the deployment has no usable region of that name.
 	errNoRegion = errors.New("no such region")
-	// errAway says that no broker of a region is known.
-	errAway = errors.New("does not answer")
+	// errRegionUnreachable means that no broker of a region is known.
+	errAway = errors.New("is unreachable")
 )
 
-// where is how the command line names a deployment.
+// connectionFlags select a deployment.
 type where struct {
 	admin string
 	dev   string
@@ -39,26 +38,26 @@ type where struct {
 
 // flags adds --admin and --dev to cmd.
 func (w *where) flags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&w.admin, "admin", "", "admin `URL` of any node; several, parted by commas, are tried in turn")
-	cmd.Flags().StringVar(&w.dev, "dev", "", "use the \"geomq dev\" that keeps its data in `DIR`")
+	cmd.Flags().StringVar(&w.admin, "admin", "", "admin `URL` of any node, or a comma-separated list to try in order")
+	cmd.Flags().StringVar(&w.dev, "dev", "", "use the \"geomq dev\" deployment whose data is in `DIR`")
 }
 
-// endpoint is an address at which a node may answer.
+// endpoint is the admin address of a node.
 type endpoint struct {
 	url string
-	// region is the node's, where it is known beforehand.
+	// region is the node's expected region, if known.
 	region geo.Region
 }
 
-// deployment is a deployment of which one node has been found.
+// deployment is a connection to one node of a deployment.
 type deployment struct {
 	credentials
 	node *admin.Client
-	// next are the addresses to go on at where the node is gone.
+	// next are the addresses to fail over to.
 	next []endpoint
 }
 
-// find looks for a node that answers.
+// find connects to the first reachable node.
 func (a *app) find(ctx context.Context, w where) (*deployment, error) {
 	endpoints, err := a.endpoints(w)
 	if err != nil {
@@ -68,7 +67,7 @@ func (a *app) find(ctx context.Context, w where) (*deployment, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(endpoints) == 1 { // the question itself will show whether it answers
+	if len(endpoints) == 1 { // no probe needed: the request itself will fail if the node is down
 		return open(endpoints[0].url, as)
 	}
 	var tried []string
@@ -91,10 +90,10 @@ func (a *app) find(ctx context.Context, w where) (*deployment, error) {
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
-	if len(refused) > 0 { // they are there: another start wouldn't help
+	if len(refused) > 0 { // the nodes are running, so do not suggest starting one
 		return nil, errors.Join(refused...)
 	}
-	return nil, fmt.Errorf("%w at %s; start one with: geomq dev, or name one with --admin", errNoDeployment, strings.Join(tried, ", "))
+	return nil, fmt.Errorf("%w at %s; start one with: geomq dev, or specify one with --admin", errNoDeployment, strings.Join(tried, ", "))
 }
 
 func open(url string, as credentials) (*deployment, error) {
@@ -105,19 +104,18 @@ func open(url string, as credentials) (*deployment, error) {
 	return &deployment{node: node, credentials: as}, nil
 }
 
-// answers tells whether a node of that region answers there; any will do where
-// region is empty. A folder may hold the addresses of a deployment that is gone,
-// at which another one may have started.
+// probe reports whether a node of the given region responds. An empty region matches any. The region is checked because
+// dev.json may be stale, and another deployment may be using its addresses.
 func (d *deployment) answers(ctx context.Context, region geo.Region) (bool, error) {
 	st, err := ask(ctx, d, admin.ScopeLocal, probeTimeout)
 	return err == nil && (region == "" || st.Region == region), err
 }
 
-// endpoints lists where to look, in the order in which the root's help names them.
+// endpoints returns the addresses to try, in the order documented in the root command's help.
 func (a *app) endpoints(w where) ([]endpoint, error) {
 	switch {
 	case w.admin != "" && w.dev != "":
-		return nil, usagef("--admin and --dev name two deployments; leave one of them out")
+		return nil, usagef("--admin and --dev are mutually exclusive")
 	case w.admin != "":
 		return named(w.admin), nil
 	case w.dev != "":
@@ -128,12 +126,12 @@ func (a *app) endpoints(w where) ([]endpoint, error) {
 	}
 	var endpoints []endpoint
 	if dir, err := a.devData(); err == nil {
-		endpoints, _ = readDevFile(dir) // that none is running is no mistake here
+		endpoints, _ = readDevFile(dir) // geomq dev need not be running
 	}
 	return append(endpoints, endpoint{url: defaultAdmin}), nil
 }
 
-// named reads a list of URLs.
+// parseEndpoints parses a comma-separated list of URLs.
 func named(list string) []endpoint {
 	var endpoints []endpoint
 	for url := range strings.SplitSeq(list, ",") {
@@ -152,18 +150,18 @@ func readDevFile(dir string) ([]endpoint, error) {
 	path := dev.AddressesFile(dir)
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return nil, fmt.Errorf("no running geomq dev is known in %s: %w; start it with: geomq dev --data %s", dir, err, dir)
+		return nil, fmt.Errorf("no running geomq dev found in %s: %w; start it with: geomq dev --data %s", dir, err, dir)
 	}
 	var file dev.Addresses
 	if err := json.Unmarshal(text, &file); err != nil {
-		return nil, fmt.Errorf("%s can't be read: %w; start geomq dev again", path, err)
+		return nil, fmt.Errorf("%s can't be read: %w; restart geomq dev", path, err)
 	}
 	var endpoints []endpoint
 	for _, r := range file.Regions {
 		endpoints = append(endpoints, endpoint{url: r.Admin, region: r.Name})
 	}
 	if len(endpoints) == 0 {
-		return nil, fmt.Errorf("%s names no region; start geomq dev again", path)
+		return nil, fmt.Errorf("%s lists no regions; restart geomq dev", path)
 	}
 	return endpoints, nil
 }

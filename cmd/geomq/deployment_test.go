@@ -15,7 +15,7 @@ import (
 	"geomq/node/dev"
 )
 
-// writeDevFile leaves what a `geomq dev` would have left in a folder.
+// writeDevFile writes a dev.json as `geomq dev` does, and returns its directory.
 func writeDevFile(t *testing.T, regions ...dev.RegionAddresses) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -68,8 +68,7 @@ func TestOfSeveralNodesTheFirstThatAnswersIsAsked(t *testing.T) {
 	}
 }
 
-// The deployment of a dev.json is gone, and another one has taken its port: its
-// answers must not pass for the old one's.
+// Another deployment has taken the ports of a stale dev.json.
 func TestAForeignNodeOnAnOldPortIsPassedOver(t *testing.T) {
 	d := newDeployment(t, 1)
 	stale := writeDevFile(t,
@@ -79,7 +78,7 @@ func TestAForeignNodeOnAnOldPortIsPassedOver(t *testing.T) {
 	if r.code != exitFailed {
 		t.Errorf("exit code %d", r.code)
 	}
-	contains(t, r.err, "no geomq node answers at", "geomq dev")
+	contains(t, r.err, "no geomq node is reachable at", "geomq dev")
 }
 
 func TestErrorsSayWhatToDo(t *testing.T) {
@@ -88,10 +87,10 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 		args  []string
 		parts []string
 	}{
-		{[]string{"status", "--admin", "http://127.0.0.1:1"}, []string{"nothing answers at http://127.0.0.1:1", "geomq dev"}},
-		{[]string{"status", "--dev", t.TempDir()}, []string{"no running geomq dev is known in", "start it with"}},
+		{[]string{"status", "--admin", "http://127.0.0.1:1"}, []string{"connection refused at http://127.0.0.1:1", "geomq dev"}},
+		{[]string{"status", "--dev", t.TempDir()}, []string{"no running geomq dev found in", "start it with"}},
 		{[]string{"pub", "orders.a", "x", "--region", "mars", "--admin", d.url("us-east")}, []string{`"mars"`, "ap-south, eu-west, us-east"}},
-		{[]string{"pub", "orders.a", "x", "--nats", "nats://127.0.0.1:1"}, []string{"no broker answers at nats://127.0.0.1:1", "geomq region ls"}},
+		{[]string{"pub", "orders.a", "x", "--nats", "nats://127.0.0.1:1"}, []string{"no broker is reachable at nats://127.0.0.1:1", "geomq region ls"}},
 		{[]string{"import", "/does/not/exist", "--topic", "orders.a"}, []string{"/does/not/exist", "check the path"}},
 		{[]string{"verify", "BILLS", "--admin", d.url("us-east")}, []string{`"BILLS"`, "ORDERS, ORDERS@us-east"}},
 	} {
@@ -102,7 +101,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 		contains(t, r.err, c.parts...)
 		for _, bad := range []string{"dial tcp", "goroutine", "Usage:"} {
 			if strings.Contains(r.err, bad) {
-				t.Errorf("%v: a person is shown %q:\n%s", c.args, bad, r.err)
+				t.Errorf("%v: the output contains %q:\n%s", c.args, bad, r.err)
 			}
 		}
 	}
@@ -150,8 +149,7 @@ func TestCompletionKeepsSilentWithoutADeployment(t *testing.T) {
 	}
 }
 
-// A node dies right after its first answer: what only reads goes on at the next address, an
-// order isn't given there, since it may have been carried out.
+// The node dies after its first response. An operation is not retried elsewhere, because it may have been applied.
 func TestANodeDiesAfterItsFirstAnswer(t *testing.T) {
 	d := newDeployment(t, 1)
 	first, err := url.Parse(d.url("us-east"))
@@ -177,10 +175,10 @@ func TestANodeDiesAfterItsFirstAnswer(t *testing.T) {
 		r := newCLI(nil).run(t.Context(), append(c.args, "--admin", dying.URL+","+d.url("eu-west"))...)
 		dying.Close()
 		if r.code != c.code || asked.Load() < 2 {
-			t.Errorf("%v: exit code %d after %d questions\n%s", c.args, r.code, asked.Load(), r.err)
+			t.Errorf("%v: exit code %d after %d requests\n%s", c.args, r.code, asked.Load(), r.err)
 		}
 	}
 	if given := len(d.regions["eu-west"].took); given > 0 {
-		t.Errorf("%d orders were given twice", given)
+		t.Errorf("%d operations were sent twice", given)
 	}
 }

@@ -18,28 +18,29 @@ func newDesk(a *app) *cobra.Command {
 	var f where
 	var listen string
 	cmd := &cobra.Command{
-		Use:   "desk",
-		Short: "Show the page of a deployment in a browser, with this command's login",
-		Long: `desk serves on this machine the page that nodes have at their admin addresses,
-until Ctrl-C. It asks the nodes with the certificate that GEOMQ_CERT, GEOMQ_KEY
-and GEOMQ_CA name, and as the user of GEOMQ_USER and GEOMQ_PASSWORD, so that the
-browser needs neither, and goes on with another of the nodes that --admin lists
-when one is gone.
+		Use:     "dashboard",
+		Aliases: []string{"desk"},
+		Short:   "Serve the dashboard locally, using this command's credentials",
+		Long: `dashboard runs a local proxy for the dashboard that nodes serve at their admin
+addresses, until Ctrl-C. It connects to the nodes with the certificate in
+GEOMQ_CERT, GEOMQ_KEY and GEOMQ_CA and the login in GEOMQ_USER and
+GEOMQ_PASSWORD, so the browser needs neither. It fails over between the nodes
+listed in --admin.
 
-Whoever opens the address that it prints has the same rights.`,
-		Example: `  geomq desk
-  geomq desk --admin https://us-east-1.example.com:8300,https://eu-west-1.example.com:8300`,
+Anyone who opens the printed address has the same rights as you.`,
+		Example: `  geomq dashboard
+  geomq dashboard --admin https://us-east-1.example.com:8300,https://eu-west-1.example.com:8300`,
 		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.desk(cmd.Context(), f, listen) },
 	}
 	f.flags(cmd)
-	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:8330", "`ADDRESS` on loopback for the browser; port 0 takes a free one")
+	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:8330", "loopback `ADDRESS` to listen on; port 0 picks a free port")
 	return cmd
 }
 
 func (a *app) desk(ctx context.Context, w where, listen string) error {
 	if host, _, err := net.SplitHostPort(listen); err != nil || !net.ParseIP(host).IsLoopback() {
-		return usagef("--listen is an address of loopback, such as 127.0.0.1:8330, not %q: who reaches it has your rights", listen)
+		return usagef("--listen must be a loopback address such as 127.0.0.1:8330, not %q: anyone who can reach it has your rights", listen)
 	}
 	d, err := a.find(ctx, w)
 	if err != nil {
@@ -63,7 +64,7 @@ func (a *app) desk(ctx context.Context, w where, listen string) error {
 	}
 	key := rand.Text()
 	server := &http.Server{Handler: d.login.Forward(key, d.secure, node, gone), ReadHeaderTimeout: askTimeout}
-	fmt.Fprintf(a.out, "the page of %s: http://%s/%s/\nCtrl-C ends it.\n", node(), listener.Addr(), key)
+	fmt.Fprintf(a.out, "dashboard of %s: http://%s/%s/\nPress Ctrl-C to stop.\n", node(), listener.Addr(), key)
 	defer context.AfterFunc(ctx, func() { server.Close() })()
 	if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 		return err

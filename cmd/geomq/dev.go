@@ -14,8 +14,7 @@ import (
 	"geomq/geo"
 )
 
-// devRequest is what `geomq dev` was asked for; empty fields take the defaults
-// of package node/dev.
+// devRequest holds the options of `geomq dev`. Empty fields take the defaults of package node/dev.
 type devRequest struct {
 	data        string
 	regions     []geo.Region
@@ -36,19 +35,20 @@ func newDev(a *app) *cobra.Command {
 	r := devRequest{}
 	cmd := &cobra.Command{
 		Use:   "dev",
-		Short: "Run three whole regions in this process, for trying things out",
-		Long: `dev runs a deployment of three regions in one process on loopback: brokers,
-gossip, a log ORDERS over orders.>, and every link. Each node is a real one.
-Data stays in a folder, so a second start carries on; delete the folder to begin
-anew. Once everything answers, the folder holds dev.json with the addresses, by
-which the other commands find the deployment.
+		Short: "Run three regions in this process, for development",
+		Long: `dev runs a three-region deployment in one process on loopback, with real nodes:
+brokers, gossip, a log ORDERS for orders.>, and all replication links.
 
-A default port that is taken moves to the next free one. Ctrl-C ends it.
+Data is kept in a directory and survives restarts; delete the directory to start
+over. Once all nodes are ready, their addresses are written to dev.json there,
+which other commands use to find the deployment.
 
-With --scene region-loss it shows what happens when a region is lost: regions as
-processes with applications at gateways, a SIGKILL, others who stand in, and the
-return. It takes about two minutes, removes everything, and ends with exit code
-1 if something took too long or was lost.`,
+If a default port is in use, the next free one is taken. Press Ctrl-C to stop.
+
+--scene region-loss demonstrates a region failure. It runs regions as processes
+with applications connected to gateways, kills one with SIGKILL, and shows the
+failover and the failback. It takes about two minutes and cleans up afterwards.
+The exit code is 1 if a step took too long or a message was lost.`,
 		Example: `  geomq dev
   geomq dev --regions tokyo,paris --ports random --data /tmp/two-regions
   geomq dev --brokers 3
@@ -65,7 +65,7 @@ return. It takes about two minutes, removes everything, and ends with exit code
 				return err
 			}
 			if r.brokers < 1 || r.brokers == 2 || r.brokers > 5 {
-				return usagef("--brokers %d: a region of geomq dev has one broker, or 3 to 5, since a majority of 3 keeps its records", r.brokers)
+				return usagef("--brokers %d: a region of geomq dev has one broker, or 3 to 5, because a cluster needs at least 3 for a quorum", r.brokers)
 			}
 			if r.queues < 1 || r.queues > geo.MaxQueues {
 				return usagef("--queues %d: a log has 1 to %d queues", r.queues, geo.MaxQueues)
@@ -79,26 +79,26 @@ return. It takes about two minutes, removes everything, and ends with exit code
 			case scene == regionLoss:
 				return a.playScene(ctx, r, asJSON)
 			case scene != "":
-				return usagef("--scene %q is none; there is %s", scene, regionLoss)
+				return usagef("--scene %q is unknown; the only scene is %s", scene, regionLoss)
 			case asJSON:
-				return usagef("--json goes with --scene; the addresses of a deployment are in dev.json")
+				return usagef("--json requires --scene; the addresses of a deployment are in dev.json")
 			}
 			return a.runDevelopment(ctx, r)
 		},
 	}
 	cmd.Flags().StringVar(&r.data, "data", "", "`DIR` for all data (default: geomq/dev in the user's cache)")
-	cmd.Flags().StringVar(&regions, "regions", "", "`NAMES` parted by commas (default: us-east,eu-west,ap-south)")
+	cmd.Flags().StringVar(&regions, "regions", "", "comma-separated region `NAMES` (default: us-east,eu-west,ap-south)")
 	cmd.Flags().IntVar(&r.brokers, "brokers", 1, "`N` brokers in each region: 1, or 3 to 5")
 	cmd.Flags().IntVar(&r.queues, "queues", 1, "`N` queues of the log; the key is the subject's third token")
-	cmd.Flags().Func("later", "let messages wait for up to `TIME` before they come, such as 1d", func(text string) error {
+	cmd.Flags().Func("later", "enable delayed messages with a maximum delay of `TIME`, such as 1d", func(text string) error {
 		most, err := configs.ParseDuration(text)
 		r.later = time.Duration(most)
 		return err
 	})
 	cmd.Flags().StringVar(&ports, "ports", "default", "`PORTS` to listen on: default or random")
-	cmd.Flags().BoolVar(&r.leafs, "leafs", false, "let other NATS servers attach as leaf nodes, from port 7422 on")
-	cmd.Flags().StringVar(&scene, "scene", "", "play `SCENE` and end: "+regionLoss)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print what the scene showed as one JSON object")
+	cmd.Flags().BoolVar(&r.leafs, "leafs", false, "accept leaf node connections, on ports starting at 7422")
+	cmd.Flags().StringVar(&scene, "scene", "", "run the demonstration `SCENE` and exit: "+regionLoss)
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print the result of the scene as one JSON object")
 	cmd.Flags().BoolVar(&verbose, "verbose", false, "write the nodes' logs to stderr")
 	return cmd
 }
@@ -106,12 +106,12 @@ return. It takes about two minutes, removes everything, and ends with exit code
 func (a *app) runDevelopment(ctx context.Context, r devRequest) error {
 	r.out, r.terminal, r.version = a.out, a.out.Terminal, a.version
 	if r.log != nil && a.err.Terminal {
-		r.terminal = false // logs in between would garble what is redrawn in place
+		r.terminal = false // log lines would garble output that is redrawn in place
 	}
 	return a.runDev(ctx, r)
 }
 
-// parseRegions reads names parted by commas; nil means the default ones.
+// parseRegions parses a comma-separated list. It returns nil for the default regions.
 func parseRegions(list string) ([]geo.Region, error) {
 	if list == "" {
 		return nil, nil

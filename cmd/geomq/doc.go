@@ -1,32 +1,29 @@
-// Command geomq is the one binary: it runs nodes, and asks and feeds them from
-// the command line. It holds flags, wiring and presentation; everything that it
-// does is done by the other packages.
+// Command geomq runs nodes, and administers them from the command line. This package contains only flags, wiring and
+// output formatting.
 //
 // # Exit codes
 //
-//	0    all is well
-//	1    something failed, or was stopped before it was done
-//	2    wrong usage: an unknown command or flag, a missing argument
+//	0    success
+//	1    the command failed or was interrupted
+//	2    usage error: an unknown command or flag, or a missing argument
 //	3    `geomq status`: not every region is known to be safe to lose
-//	4    `geomq status`: all are, but a log, replica or disk needs somebody
-//	5    an order was refused as things are, or declined: nothing was changed
-//	130  a second Ctrl-C ended it at once
+//	4    `geomq status`: all regions are, but a log, replica or disk needs attention
+//	5    an operation was refused or not confirmed; nothing was changed
+//	130  terminated by a second Ctrl-C
 //
-// # How it is made
+// # Structure
 //
-// One file per noun builds that noun's commands over an app, which holds what a
-// process has (streams, environment, clock) so that a test can build the whole
-// tree and run it in memory. Errors are returned up to main and turned into text
-// there, once (explain.go). Tables and terminals are in internal/table and
-// internal/term.
+// Each command group has its own file. Commands access streams, the environment and the clock through an app, so tests
+// can run the whole command tree in memory. Errors are returned to main and formatted there (explain.go). Tables and
+// terminal handling are in internal/table and internal/term.
 //
-// # Concurrency and failure
+// # Signals
 //
-// A first Ctrl-C or SIGTERM ends the context of the running command, which then
-// cleans up and says what it did; a second one ends the process at once.
+// The first Ctrl-C or SIGTERM cancels the running command's context; the command cleans up and reports what it did. A
+// second one terminates the process immediately.
 //
-// # Testing against it
+// # Testing
 //
-// run takes arguments and an app and returns the exit code; the tests call it
-// with an admin server over a fixed status.
+// run takes arguments and an app and returns the exit code. Tests call it with an admin server that returns a fixed
+// status.
 package main

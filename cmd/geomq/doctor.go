@@ -17,7 +17,6 @@ import (
 	"geomq/node/settings"
 )
 
-// patient is whose machine is examined.
 type patient struct {
 	file, data, user string
 	ask              string
@@ -28,21 +27,21 @@ func newDoctor(a *app) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "doctor [FILE]",
-		Short: "Examine a node's machine, and the ways to the others",
-		Long: `doctor looks for what keeps a node from coming up, or will hurt it later, and
-says what to do. Run it on the node's machine with the node's configuration:
-before the node runs, while it runs, and when it doesn't come up.
+		Short: "Check a node's machine and its connectivity to other nodes",
+		Long: `doctor finds problems that prevent a node from starting or that will affect it
+later, and suggests fixes. Run it on the node's machine with the node's
+configuration, whether or not the node is running.
 
-It checks the configuration, certificate and users file; who can read files and
-keys; the data folder, its room and how fast it flushes; open files, memory and
-clock; whether ports are free; whether this node and each other one reach each
-other, both ways; and whether their versions, clocks and files agree.
+It checks the configuration, certificate and users file; the permissions of
+files and keys; the data directory, its free space and its fsync latency; the
+open file limit, memory and clock; whether the ports are free; connectivity to
+and from every other node; and whether their versions, clocks and files agree.
 
-Nothing is changed. While the node doesn't run, doctor answers at its ports for
-up to three seconds, so that others can try them.
+It changes nothing. If the node is not running, doctor listens on its ports for
+up to three seconds so that other nodes can test them.
 
-Exit code 0 means that nothing keeps the node from working: notices can wait,
-and what couldn't be tried is said so. 1 means that there is a problem.`,
+Exit code 0 means that no problem was found; notices are not urgent, and skipped
+checks are listed. Exit code 1 means that there is a problem.`,
 		Example: `  geomq doctor -c /etc/geomq/geomq.yaml
   sudo geomq doctor -c /etc/geomq/geomq.yaml --user geomq
   geomq doctor geomq.yaml --json | jq '.checks[] | select(.state == "problem")'`,
@@ -50,7 +49,7 @@ and what couldn't be tried is said so. 1 means that there is a problem.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				if p.file != "" {
-					return usagef("name the configuration once: %s or -c %s", args[0], p.file)
+					return usagef("specify the configuration only once: %s or -c %s", args[0], p.file)
 				}
 				p.file = args[0]
 			}
@@ -65,14 +64,14 @@ and what couldn't be tried is said so. 1 means that there is a problem.`,
 		},
 	}
 	cmd.Flags().StringVarP(&p.file, "config", "c", "", "configuration `FILE`")
-	cmd.Flags().StringVar(&p.data, "data", "", "`FOLDER` for what the node keeps, in place of the file's")
-	cmd.Flags().StringVar(&p.user, "user", "", "`NAME` of who runs the node (default: who has the data folder, else you)")
-	cmd.Flags().StringVar(&p.ask, "admin", "", "admin `URL` of another node, where gossip.join doesn't lead to one; several are parted by commas")
+	cmd.Flags().StringVar(&p.data, "data", "", "data directory (`DIR`); overrides the configuration")
+	cmd.Flags().StringVar(&p.user, "user", "", "`NAME` of the user that runs the node (default: the owner of the data directory, or the current user)")
+	cmd.Flags().StringVar(&p.ask, "admin", "", "comma-separated admin `URL`s of other nodes, if gossip.join reaches none")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print {\"ok\":…,\"checks\":[…]}")
 	return cmd
 }
 
-// examine begins with the configuration; without a valid one there is nothing else to go by.
+// examine checks the configuration first, because all other checks depend on it.
 func (a *app) examine(ctx context.Context, p patient) ([]doctor.Finding, error) {
 	info, err := os.Stat(p.file)
 	if err != nil {
@@ -91,7 +90,7 @@ func (a *app) examine(ctx context.Context, p patient) ([]doctor.Finding, error) 
 		return nil, err
 	}
 	if cfg.TLS.On() && !read {
-		found = append(found, doctor.Finding{Check: "configuration", State: doctor.Problem, Text: fmt.Sprintf("the files of tls are not on this machine: put them where the configuration names them, such as %s", cfg.TLS.Cert)})
+		found = append(found, doctor.Finding{Check: "configuration", State: doctor.Problem, Text: fmt.Sprintf("the tls files are not on this machine: copy them to the configured paths, such as %s", cfg.TLS.Cert)})
 	}
 	if len(found) == 0 {
 		found = append(found, doctor.Finding{Check: "configuration", State: doctor.OK, Text: fmt.Sprintf("node %s of region %s, 1 of %s", cfg.Node, cfg.Region, plural(len(cfg.Regions), "region"))})
@@ -114,7 +113,7 @@ func (a *app) examine(ctx context.Context, p patient) ([]doctor.Finding, error) 
 	})...), ctx.Err()
 }
 
-// configFindings has one for each problem; a file that can't be read at all is an ordinary error.
+// configFindings returns one finding for each problem. An unreadable file is returned as an ordinary error.
 func configFindings(err error) (found []doctor.Finding, _ error) {
 	var problems configs.Problems
 	if err != nil && !errors.As(err, &problems) {
@@ -126,7 +125,7 @@ func configFindings(err error) (found []doctor.Finding, _ error) {
 	return found, nil
 }
 
-// tellFindings prints them, problems last, where a terminal still shows them.
+// printFindings prints the findings with problems last, so that they remain visible on a terminal.
 func (a *app) tellFindings(found []doctor.Finding, asJSON bool) error {
 	count := map[doctor.State]int{}
 	for _, f := range found {
@@ -151,7 +150,7 @@ func (a *app) tellFindings(found []doctor.Finding, asJSON bool) error {
 	return exitIf(a.printLines(lines), bad)
 }
 
-// exitIf is err, or the exit code that says that something is wrong.
+// exitIf returns err, or a failure exit code if bad is true.
 func exitIf(err error, bad bool) error {
 	if err == nil && bad {
 		return &quietExit{exitFailed}

@@ -16,8 +16,8 @@ import (
 	"geomq/node/doctor"
 )
 
-// TestDoctor: a region joins another one that runs. Its files come from `geomq init`; then they are spoilt
-// one after the other, and the node starts in the end.
+// TestDoctor checks a node that is about to join a running region. Its files come from `geomq init`. The test
+// introduces one fault after another, and finally starts the node.
 func TestDoctor(t *testing.T) {
 	sidebyside.SkipInShort(t)
 	t.Parallel()
@@ -47,29 +47,29 @@ func TestDoctor(t *testing.T) {
 		}
 		see(code, says...)
 	}
-	see(exitOK, "nobody gossips at 127.0.0.22", "run this again when one has started")
+	see(exitOK, "no gossip response from 127.0.0.22", "run this again when one has started")
 
 	geotest.Start(t, "server", "-c", filepath.Join(folder, "eu-west-1", "geomq.yaml"), "--data", filepath.Join(t.TempDir(), "eu-west-1"))
-	both := "eu-west/eu-west-1 and this node reach each other at all ports"
+	both := "eu-west/eu-west-1 and this node reach each other on all ports"
 	geotest.Await(t, time.Minute, func(ctx context.Context) error {
 		if r := c.run(ctx, "doctor", file, "--data", data); !strings.Contains(r.out, both) {
 			return fmt.Errorf("%+v", r)
 		}
 		return nil
 	})
-	see(exitOK, "the node doesn't run, and 127.0.0.21", "the files of all nodes that answer agree")
-	spoilt(file, "orders.>", "orders.created.>", exitOK, "the files of nodes differ in logs[ORDERS].topics")
+	see(exitOK, "the node is not running, and 127.0.0.21", "the configurations of all reachable nodes agree")
+	spoilt(file, "orders.>", "orders.created.>", exitOK, "node configurations differ in logs[ORDERS].topics")
 	spoilt(file, "region: us-east", "region: us-west", exitFailed, "problem  configuration  region")
 
 	taken, err := net.Listen("tcp", fmt.Sprintf("127.0.0.21:%d", port))
 	if err != nil {
 		t.Fatal(err)
 	}
-	see(exitFailed, "(listen.nats) is taken by another process: find it with ss", "untried  others         whether eu-west/eu-west-1 reaches this node: listen for NATS")
+	see(exitFailed, "(listen.nats) is in use by another process: find it with ss", "untried  others         could not check whether eu-west/eu-west-1 reaches this node: listen for NATS")
 	taken.Close()
 
 	geotest.Start(t, "server", "-c", file, "--data", data)
-	geotest.Await(t, time.Minute, func(ctx context.Context) error { // doctor itself would take its ports
+	geotest.Await(t, time.Minute, func(ctx context.Context) error { // wait first, or doctor would bind the node's ports
 		conn, err := net.Dial("tcp", fmt.Sprintf("127.0.0.21:%d", port+4078))
 		if err == nil {
 			conn.Close()
@@ -83,7 +83,7 @@ func TestDoctor(t *testing.T) {
 			Checks []doctor.Finding
 		}
 		if err := json.Unmarshal([]byte(r.out), &told); err != nil || !told.OK || r.code != exitOK ||
-			!strings.Contains(r.out, "the node runs, and listens at 127.0.0.21") || !strings.Contains(r.out, both) {
+			!strings.Contains(r.out, "the node is running, and listens at 127.0.0.21") || !strings.Contains(r.out, both) {
 			return fmt.Errorf("%w: %+v", err, r)
 		}
 		return nil

@@ -18,8 +18,7 @@ import (
 )
 
 const (
-	// eventPage is how many events are asked for at once, eventWait for how long a
-	// node may wait for the next one.
+	// eventPage is the number of events per request, and eventWait the long-poll timeout.
 	eventPage = 500
 	eventWait = 10 * time.Second
 )
@@ -39,15 +38,15 @@ func newEvents(a *app) *cobra.Command {
 	var f eventFlags
 	cmd := &cobra.Command{
 		Use:   "events",
-		Short: "Show what the regions have decided and recorded, or follow it",
-		Long: `events shows the records of all regions' control logs as the region of the node
-that answers knows them: nodes that start and stop, new epochs, deletions,
-halted links, full disks. Of records with the same key only the last is kept for
-good.
+		Short: "Show or follow the events recorded by all regions",
+		Long: `events shows the control logs of all regions, as replicated to the node that is
+contacted: node starts and stops, new epochs, deletions, halted links and full
+disks. Control logs are compacted: only the latest event with each key is kept
+permanently.
 
-With --follow it goes on until Ctrl-C, and asks another node where one falls
-silent. With --json it prints one object a line; a cursor is the place behind an
-event, from which --after goes on.`,
+With --follow it runs until Ctrl-C, and fails over to another node if necessary.
+With --json it prints one object per line. Pass an event's cursor to --after to
+resume after that event.`,
 		Example: `  geomq events --tail 20
   geomq events --follow --log ORDERS@us-east
   geomq events --kind log.epoch,disk --json
@@ -62,12 +61,12 @@ event, from which --after goes on.`,
 		},
 	}
 	f.where.flags(cmd)
-	cmd.Flags().StringSliceVar(&f.kinds, "kind", nil, "only events of this `KIND`, e.g. log.epoch or all of log; may be repeated")
+	cmd.Flags().StringSliceVar(&f.kinds, "kind", nil, "only events of this `KIND`, such as log.epoch, or log for all log events; may be repeated")
 	cmd.Flags().StringVar(&f.log, "log", "", "only events about this `LOG`: ORDERS or ORDERS@us-east")
-	cmd.Flags().StringVar(&f.region, "region", "", "only what this `REGION` recorded")
-	cmd.Flags().StringVar(&f.after, "after", "", "go on behind this `CURSOR`")
-	cmd.Flags().IntVar(&f.tail, "tail", -1, "show only the last `N` of what is there already (default: all)")
-	cmd.Flags().BoolVar(&f.follow, "follow", false, "go on with what comes, until Ctrl-C")
+	cmd.Flags().StringVar(&f.region, "region", "", "only events recorded by this `REGION`")
+	cmd.Flags().StringVar(&f.after, "after", "", "resume after this `CURSOR`")
+	cmd.Flags().IntVar(&f.tail, "tail", -1, "show only the last `N` existing events (default: all)")
+	cmd.Flags().BoolVar(&f.follow, "follow", false, "keep printing new events until Ctrl-C")
 	cmd.Flags().BoolVar(&f.json, "json", false, "print one JSON object for each event")
 	a.completeFlag(cmd, "region", &f.where, regionNames)
 	a.completeFlag(cmd, "log", &f.where, logNames)
@@ -84,7 +83,7 @@ func (f *eventFlags) query() (admin.EventQuery, error) {
 	}
 	for _, kind := range f.kinds {
 		if !isKind(kind) {
-			return q, usagef("--kind %s: no event is of that kind; the kinds are %s, or the first word for all of it, e.g. log", kind, strings.Join(kindNames(), ", "))
+			return q, usagef("--kind %s: unknown event kind; use one of %s, or a prefix such as log", kind, strings.Join(kindNames(), ", "))
 		}
 	}
 	var err error
@@ -97,7 +96,7 @@ func (f *eventFlags) query() (admin.EventQuery, error) {
 	return q, nil
 }
 
-// isKind tells whether kind is one, or the first word of some.
+// isKind reports whether kind is an event kind or the first token of one.
 func isKind(kind string) bool {
 	return slices.ContainsFunc(kindNames(), func(name string) bool { return name == kind || strings.HasPrefix(name, kind+".") })
 }
@@ -117,7 +116,7 @@ func (a *app) showEvents(ctx context.Context, f *eventFlags, q admin.EventQuery)
 	if q.After, err = a.pastEvents(ctx, d, f, q); err != nil {
 		return err
 	}
-	if _, heard := q.After[q.Region]; q.Region != "" && !heard { // one that was taken out may have left events
+	if _, heard := q.After[q.Region]; q.Region != "" && !heard { // a removed region may still have events
 		st, err := ask(ctx, d, admin.ScopeLocal, askTimeout)
 		if err != nil {
 			return err
@@ -133,7 +132,7 @@ func (a *app) showEvents(ctx context.Context, f *eventFlags, q admin.EventQuery)
 	return a.followEvents(ctx, d, f, q)
 }
 
-// pastEvents shows what is there already and returns the place behind it.
+// pastEvents prints the existing events and returns the cursor after them.
 func (a *app) pastEvents(ctx context.Context, d *deployment, f *eventFlags, q admin.EventQuery) (admin.EventCursor, error) {
 	var last []shownEvent
 	for {
@@ -157,14 +156,14 @@ func (a *app) pastEvents(ctx context.Context, d *deployment, f *eventFlags, q ad
 	}
 }
 
-// followEvents shows what comes until ctx ends. Offsets mean the same everywhere,
-// so another node can go on where one fell silent.
+// followEvents prints new events until ctx is cancelled. Offsets are the same everywhere, so it can resume on another
+// node.
 func (a *app) followEvents(ctx context.Context, d *deployment, f *eventFlags, q admin.EventQuery) error {
 	for silent := false; ; {
 		page, err := d.node.Events(ctx, q)
 		switch {
 		case ctx.Err() != nil:
-			return nil // this is how following is meant to end
+			return nil // the normal way to stop following
 		case errors.Is(err, admin.ErrNoAnswer) || errors.Is(err, admin.ErrNotReady):
 			if !silent {
 				a.notice("geomq: %s", explain(err))
@@ -184,13 +183,13 @@ func (a *app) followEvents(ctx context.Context, d *deployment, f *eventFlags, q 
 	}
 }
 
-// shownEvent is an event with the place behind it.
+// shownEvent is an event and the cursor after it.
 type shownEvent struct {
 	admin.Event
 	Cursor string `json:"cursor"`
 }
 
-// withCursors counts the place on from one event to the next.
+// withCursors computes the cursor after each event of a page.
 func withCursors(after admin.EventCursor, page admin.EventPage) []shownEvent {
 	at := admin.EventCursor{}
 	for region, offset := range after {

@@ -9,7 +9,7 @@ import (
 	"geomq/admin"
 )
 
-// The exit codes; doc.go says what they mean.
+// Exit codes, documented in doc.go.
 const (
 	exitOK      = 0
 	exitFailed  = 1
@@ -20,7 +20,7 @@ const (
 	exitKilled  = 130
 )
 
-// usageError says that the command line itself is wrong.
+// usageError reports an invalid command line.
 type usageError struct{ err error }
 
 func (e *usageError) Error() string { return e.err.Error() }
@@ -28,13 +28,13 @@ func (e *usageError) Unwrap() error { return e.err }
 
 func usagef(format string, args ...any) error { return &usageError{fmt.Errorf(format, args...)} }
 
-// allowed says what values flags of a type take.
+// allowed describes the valid values of each flag type.
 var allowed = map[string]string{
-	"bool": "true or false", "int": "a whole number", "uint64": "a whole number from 0 on", "float64": "a number",
-	"duration": "a time such as 500ms, 30s or 2h", "durationSlice": "times such as 1s,30s,5m",
+	"bool": "true or false", "int": "a whole number", "uint64": "a non-negative whole number", "float64": "a number",
+	"duration": "a duration such as 500ms, 30s or 2h", "durationSlice": "durations such as 1s,30s,5m",
 }
 
-// explainUsage says what a flag takes in place of what its parser didn't understand.
+// explainUsage replaces a flag parser's error with a description of the valid values.
 func explainUsage(err error) string {
 	var invalid *pflag.InvalidValueError
 	if errors.As(err, &invalid) {
@@ -45,12 +45,11 @@ func explainUsage(err error) string {
 	return err.Error()
 }
 
-// quietExit ends a command with a code; all that is to be said has been said.
+// quietExit ends a command with an exit code and no further output.
 type quietExit struct{ code int }
 
 func (e *quietExit) Error() string { return fmt.Sprintf("exit code %d", e.code) }
 
-// exitCode is the process's exit code for what a command returned.
 func exitCode(err error) int {
 	var usage *usageError
 	var quiet *quietExit
@@ -67,16 +66,15 @@ func exitCode(err error) int {
 	return exitFailed
 }
 
-// errDeclined says that the person who was asked did not say yes.
+// errDeclined means that the user did not confirm an operation.
 var errDeclined = errors.New("nothing was changed")
 
-// nothingChanged tells whether err is that an order was refused before anything
-// was done.
+// nothingChanged reports whether err means that an operation was refused before it made any change.
 func nothingChanged(err error) bool {
 	var told *admin.Error
 	refused := errors.As(err, &told) && (errors.Is(err, admin.ErrRefused) || errors.Is(err, admin.ErrForbidden))
 	return refused || errors.Is(err, errDeclined) || errors.Is(err, errNothingDone)
 }
 
-// errNothingDone says that a region found nothing to carry an order out on.
+// errNothingDone means that a region found nothing to apply an operation to.
 var errNothingDone = errors.New("nothing was changed")

@@ -16,8 +16,8 @@ import (
 	"geomq/geo/certs"
 )
 
-// explain writes err for a person: what happened, and what to do now. Most
-// errors of our packages say so themselves; those of the network don't.
+// explain formats err for the user, with a hint about what to do next. Most geomq errors include one already; network
+// errors do not.
 func explain(err error) string {
 	text := strings.TrimSpace(plain(err))
 	hint := hintFor(err)
@@ -27,8 +27,7 @@ func explain(err error) string {
 	return text + "\n  " + hint
 }
 
-// plain is err's text, each line of it clean. The errors of package net begin
-// with words for programmers; they are cut off.
+// plain returns the sanitized text of err, without the technical prefixes of package net.
 func plain(err error) string {
 	if err == context.Canceled || errors.Is(err, context.Canceled) && errors.Is(err, admin.ErrNoAnswer) {
 		return "interrupted"
@@ -45,22 +44,22 @@ func plain(err error) string {
 }
 
 const (
-	hintStart   = "is it running? Start a deployment with: geomq dev; or name one of its nodes with --admin URL"
-	hintGateway = "is it running? Start one with: geomq gateway; or name its address for metrics with --admin URL"
+	hintStart   = "is it running? Start a deployment with: geomq dev; or specify one of its nodes with --admin URL"
+	hintGateway = "is it running? Start one with: geomq gateway; or specify its metrics address with --admin URL"
 	hintVersion = "check that the URL is that of a geomq node's admin API, and compare versions with: geomq version"
-	hintTimeout = "the node is slow or cut off; try again, or ask another node with --admin URL"
-	hintBroker  = "look at the regions with: geomq region ls; pick another one with --region"
-	hintPort    = "another process listens there; stop it or change the port"
-	hintAccess  = "the user running geomq may not do that; check owner and mode of the path"
+	hintTimeout = "the node is slow or unreachable; try again, or use another node with --admin URL"
+	hintBroker  = "list the regions with: geomq region ls; pick another one with --region"
+	hintPort    = "another process is listening on that port; stop it or change the port"
+	hintAccess  = "the user running geomq lacks permission; check the owner and mode of the path"
 	hintLookup  = "the host name can't be resolved; check it, or use an address"
 	hintPath    = "check the path"
-	hintTrust   = "name a certificate that the authority of the nodes has signed by GEOMQ_CERT and GEOMQ_KEY, and that authority by GEOMQ_CA; see geomq cert --help"
-	hintClear   = "GEOMQ_CERT, GEOMQ_KEY and GEOMQ_CA are for nodes that speak TLS; unset them for this one"
+	hintTrust   = "set GEOMQ_CERT and GEOMQ_KEY to a certificate signed by the nodes' CA, and GEOMQ_CA to that CA; see geomq cert --help"
+	hintClear   = "GEOMQ_CERT, GEOMQ_KEY and GEOMQ_CA are for nodes that use TLS; unset them for this one"
 	hintLogin   = "log in as a user of the nodes' users file, with GEOMQ_USER and GEOMQ_PASSWORD, or in the URL: nats://USER:PASSWORD@HOST:PORT"
-	hintDisk    = "the disk is full; make room and try again"
+	hintDisk    = "the disk is full; free some space and try again"
 )
 
-// hintFor is what to do about err, where its text does not say so.
+// hintFor returns advice for err, unless its text already has some.
 func hintFor(err error) string {
 	var lookup *net.DNSError
 	switch {
@@ -69,13 +68,13 @@ func hintFor(err error) string {
 	case errors.Is(err, gatewayhttp.ErrNoAnswer):
 		return hintGateway
 	case errors.Is(err, certs.ErrFiles), errors.As(err, new(configs.Problems)):
-		return "" // which are named, with what is wrong
+		return "" // the error names the files and their problems
 	case certs.Refused(err):
 		return hintTrust
 	case errors.Is(err, admin.ErrForeign):
 		return hintVersion
 	case errors.Is(err, admin.ErrNoAnswer) && strings.Contains(err.Error(), "?"):
-		return "" // it asks the right question itself
+		return "" // the error has its own hint
 	case client.Refused(err):
 		return hintLogin
 	case client.SpeaksNoTLS(err):

@@ -26,8 +26,8 @@ var noon = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
 func ptr[T any](v T) *T { return &v }
 
-// fakeRegion is the Backend of a region that holds ORDERS@us-east. The tests
-// change its entries and then run commands against the real admin server.
+// fakeRegion is an admin backend for a region that holds ORDERS@us-east. Tests modify it and run commands against a
+// real admin server.
 type fakeRegion struct {
 	name    geo.Region
 	entries map[geo.Offset]entry.Entry
@@ -35,14 +35,14 @@ type fakeRegion struct {
 	server  *admin.Server
 	all     *fakeDeployment
 	stop    func()
-	// slave tells whether this is its region's second node.
+	// slave is true for the second node of a region.
 	slave bool
-	// change is done to the region's status, if it is set.
+	// change, if set, modifies the region's status.
 	change func(*admin.Status)
 	orders
 }
 
-// fakeDeployment is three of them.
+// fakeDeployment is three fake regions.
 type fakeDeployment struct {
 	regions map[geo.Region]*fakeRegion
 	// slave is the second node of us-east, if there is one.
@@ -71,8 +71,7 @@ func newDeployment(t *testing.T, n geo.Offset) *fakeDeployment {
 	return d
 }
 
-// pair gives us-east a slave, and each of its two nodes a ledger of its own. The slave answers
-// until the test ends or is stopped.
+// addSlave adds a slave to us-east, and gives each of its two nodes its own ledger.
 func (d *fakeDeployment) pair(t *testing.T) (slave *fakeRegion) {
 	t.Helper()
 	master := d.regions["us-east"]
@@ -105,7 +104,7 @@ func order(o geo.Offset) entry.Entry {
 	}
 }
 
-// serve answers until the test ends or stop is called.
+// serve runs the admin server until the test ends or stop is called.
 func (r *fakeRegion) serve(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
@@ -192,7 +191,7 @@ func (r *fakeRegion) Entry(_ context.Context, stream string, offset geo.Offset) 
 	return admin.ViewEntry(stream, &e), nil
 }
 
-// result is what a command left behind.
+// result is the exit code and output of a command.
 type result struct {
 	code     int
 	out, err string

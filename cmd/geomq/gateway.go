@@ -27,7 +27,7 @@ type gatewayFlags struct {
 	admin    string
 	region   string
 	prefer   []string
-	tell     []string // --advertise
+	tell     []string
 	insecure bool
 	check    bool
 	logs     logFlags
@@ -37,23 +37,23 @@ func newGateway(a *app) *cobra.Command {
 	var f gatewayFlags
 	cmd := &cobra.Command{
 		Use:   "gateway",
-		Short: "Take NATS clients to brokers that serve, and away from those that stop",
-		Long: `gateway runs a TCP gateway beside applications, until Ctrl-C or SIGTERM ends it
-cleanly. NATS clients connect to it as to any NATS server. It takes them to a
-broker that serves, in its own region first, and closes their connections when
-that broker dies, even without telling anybody, so that they reconnect at
-another one.
+		Short: "Run a TCP proxy that routes NATS clients to healthy brokers",
+		Long: `gateway runs a TCP proxy next to applications, until Ctrl-C or SIGTERM. NATS
+clients connect to it as to any NATS server. It routes them to a healthy broker,
+preferring its own region. If that broker fails or hangs, it closes their
+connections so that they reconnect to another one.
 
-Brokers are learnt from nodes of the deployment (--join), of which one that
-answers is enough, or named one by one (--backend); both may stand in -c FILE
-instead, as in configs/examples/gateway.yaml. A user and password in a backend's
-URL are for the gateway's own probe. TLS is passed on unless the file gives the
-gateway a certificate. What it shows nodes and brokers itself is in the file, or
-in GEOMQ_CERT, GEOMQ_KEY and GEOMQ_CA. Nodes with a users file are asked as
-GEOMQ_USER, who needs the role view. Metrics and status are at --admin.
+Brokers are discovered from the deployment's nodes (--join), of which one must
+be reachable, or listed explicitly (--backend). Both can also be set in -c FILE;
+see configs/examples/gateway.yaml. A user and password in a backend's URL are
+used for health checks. TLS is passed through unless the file gives the gateway
+a certificate. Its client certificate for nodes and brokers comes from the file,
+or from GEOMQ_CERT, GEOMQ_KEY and GEOMQ_CA. If the nodes have a users file, it
+logs in as GEOMQ_USER, who needs the role view. Metrics and status are at
+--admin.
 
-SIGHUP has it read the file again: it takes over which brokers there are and how
-they are preferred, and names what needs a restart. No connection is closed.`,
+SIGHUP reloads the file without closing any connection. Changes to the brokers
+and routing preferences take effect; changes that need a restart are reported.`,
 		Example: `  geomq gateway -c gateway.yaml
   geomq gateway --join http://10.0.0.1:8300 --join http://10.1.0.1:8300 --region us-east
   geomq gateway --backend us-east=nats://10.0.0.1:4222,admin=http://10.0.0.1:8300 --backend us-east=nats://10.0.0.2:4222
@@ -76,7 +76,7 @@ they are preferred, and names what needs a restart. No connection is closed.`,
 			}
 			again := func() (*configs.Gateway, error) {
 				if f.file == "" {
-					return nil, errors.New("it runs by flags and has no file")
+					return nil, errors.New("it was started with flags and has no configuration file")
 				}
 				cfg, err := configs.LoadGateway(f.file)
 				if err == nil {
@@ -91,23 +91,23 @@ they are preferred, and names what needs a restart. No connection is closed.`,
 			return runGateway(cmd.Context(), cfg, gatewaySite{filepath.Dir(f.file), login}, again, log)
 		},
 	}
-	cmd.Flags().StringVarP(&f.file, "config", "c", "", "configuration `FILE`; excludes the flags below, but for --check and those of the log")
-	cmd.Flags().StringArrayVar(&f.join, "join", nil, "admin `URL` of a node that tells which brokers there are; repeat it for more")
-	cmd.Flags().StringArrayVar(&f.backends, "backend", nil, "`BACKEND`: REGION=nats://[USER:PASSWORD@]HOST:PORT[,admin=URL][,name=NAME]; repeat it for more")
+	cmd.Flags().StringVarP(&f.file, "config", "c", "", "configuration `FILE`; excludes all other flags except --check and the logging flags")
+	cmd.Flags().StringArrayVar(&f.join, "join", nil, "admin `URL` of a node to discover brokers from; may be repeated")
+	cmd.Flags().StringArrayVar(&f.backends, "backend", nil, "`BACKEND`: REGION=nats://[USER:PASSWORD@]HOST:PORT[,admin=URL][,name=NAME]; may be repeated")
 	cmd.Flags().StringVar(&f.listen, "listen", configs.GatewayDefaults().Listen, "`HOST:PORT` for clients")
 	cmd.Flags().StringVar(&f.admin, "admin", configs.GatewayDefaults().Admin, "`HOST:PORT` of metrics and status")
-	cmd.Flags().StringVar(&f.region, "region", "", "the gateway's own `REGION`, whose backends come first")
-	cmd.Flags().StringSliceVar(&f.prefer, "prefer", nil, "`REGIONS` in the order to be used after that (default: by round trip)")
-	cmd.Flags().StringSliceVar(&f.tell, "advertise", nil, "`HOST:PORT` of this and other gateways, told to clients: with two they reconnect without waiting")
-	cmd.Flags().BoolVar(&f.insecure, "insecure", false, "allow listeners beyond loopback although clients may speak in clear")
+	cmd.Flags().StringVar(&f.region, "region", "", "the gateway's own `REGION`, whose backends are preferred")
+	cmd.Flags().StringSliceVar(&f.prefer, "prefer", nil, "other `REGIONS` in order of preference (default: by round-trip time)")
+	cmd.Flags().StringSliceVar(&f.tell, "advertise", nil, "`HOST:PORT` of this and other gateways, advertised to clients; with two or more, clients reconnect without delay")
+	cmd.Flags().BoolVar(&f.insecure, "insecure", false, "allow non-loopback listeners even though clients may connect in plaintext")
 	cmd.Flags().BoolVar(&f.check, "check", false, "only check the configuration")
 	f.logs.flags(cmd)
-	cmd.SetUsageTemplate(new(cobra.Command).UsageTemplate()) // unlike other groups it can be run itself
+	cmd.SetUsageTemplate(new(cobra.Command).UsageTemplate()) // unlike other command groups, this one is runnable
 	cmd.AddCommand(newGatewayStatus(a))
 	return cmd
 }
 
-// brokersFrom says where the gateway's brokers come from.
+// brokersFrom describes how the gateway finds its brokers.
 func brokersFrom(cfg *configs.Gateway) string {
 	if len(cfg.Join) > 0 {
 		return "brokers from " + strings.Join(cfg.Join, ", ")
@@ -115,14 +115,14 @@ func brokersFrom(cfg *configs.Gateway) string {
 	return plural(len(cfg.Backends), "backend")
 }
 
-// config is what the file or the flags say.
+// config returns the configuration from the file or the flags.
 func (f *gatewayFlags) config(changed func(string) bool) (*configs.Gateway, error) {
 	if f.file == "" {
 		return f.fromFlags()
 	}
 	for _, name := range []string{"join", "backend", "listen", "admin", "region", "prefer", "advertise", "insecure"} {
 		if changed(name) {
-			return nil, usagef("-c FILE and --%s exclude each other; put it into the file", name)
+			return nil, usagef("-c FILE and --%s are mutually exclusive; put the setting in the file", name)
 		}
 	}
 	cfg, err := configs.LoadGateway(f.file)
@@ -155,14 +155,13 @@ func (f *gatewayFlags) fromFlags() (*configs.Gateway, error) {
 	return &cfg, nil
 }
 
-// gatewaySite is from which folder files in a gateway's configuration count, and as whom it asks nodes.
+// gatewayEnv holds the base directory for relative paths in a gateway's configuration, and the login for nodes.
 type gatewaySite struct {
 	folder string
 	login  admin.Login
 }
 
-// runGateway serves until ctx ends. At SIGHUP it goes by what
-// again gives.
+// runGateway serves until ctx is cancelled. On SIGHUP it applies the configuration that reload returns.
 func runGateway(ctx context.Context, cfg *configs.Gateway, site gatewaySite, again func() (*configs.Gateway, error), log *slog.Logger) error {
 	own, err := gatewayConfig(cfg, site, log)
 	if err != nil {
@@ -181,7 +180,7 @@ func runGateway(ctx context.Context, cfg *configs.Gateway, site gatewaySite, aga
 		g.Close()
 		return err
 	}
-	log.Info("metrics and status are served", "admin", "http://"+status.Addr())
+	log.Info("serving metrics and status", "admin", "http://"+status.Addr())
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var failed error
@@ -213,7 +212,7 @@ func gatewayConfig(cfg *configs.Gateway, site gatewaySite, log *slog.Logger) (ga
 	}, err
 }
 
-// gatewayDirectory is where the gateway learns of brokers.
+// gatewayDirectory returns the gateway's source of brokers.
 func gatewayDirectory(cfg *configs.Gateway, tls gateway.TLS, login admin.Login, log *slog.Logger) (gateway.Directory, error) {
 	if len(cfg.Join) > 0 {
 		return &admin.Directory{Join: cfg.Join, Region: cfg.Region, TLS: tls.Backend, Login: login, Log: log}, nil
@@ -248,8 +247,7 @@ func gatewayTLS(t configs.GatewayTLS, folder string) (gateway.TLS, error) {
 	return made, nil
 }
 
-// trustBackends takes from the variables how to speak with nodes and their brokers, where the
-// configuration says nothing about it.
+// trustBackends takes the backend TLS settings from the environment if the configuration has none.
 func (a *app) trustBackends(t *configs.GatewayTLS) error {
 	if t.BackendCA != "" || t.BackendCert != "" {
 		return nil
@@ -257,7 +255,7 @@ func (a *app) trustBackends(t *configs.GatewayTLS) error {
 	files, err := a.trust()
 	for _, file := range []*string{&files.Cert, &files.Key, &files.CA} {
 		if *file != "" && err == nil {
-			*file, err = filepath.Abs(*file) // it doesn't count from the folder of the configuration
+			*file, err = filepath.Abs(*file) // relative to the working directory, not the configuration file
 		}
 	}
 	t.BackendCert, t.BackendKey, t.BackendCA = files.Cert, files.Key, files.CA

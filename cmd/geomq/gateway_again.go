@@ -8,9 +8,8 @@ import (
 	"geomq/geo/gateway"
 )
 
-// reloadGateway has g go by its file as it is now: next, or err where it can't be used. It
-// returns what g runs by then. What can't change while it runs is named in the log and in its
-// status.
+// reloadGateway applies next to g, unless loading it failed with err, and returns the configuration now in effect.
+// Changes that need a restart are logged and shown in the gateway's status.
 func reloadGateway(g *gateway.Gateway, cfg, next *configs.Gateway, err error, site gatewaySite, log *slog.Logger) *configs.Gateway {
 	var taken configs.Gateway
 	var own gateway.Config
@@ -21,8 +20,8 @@ func reloadGateway(g *gateway.Gateway, cfg, next *configs.Gateway, err error, si
 		own, err = gatewayConfig(&taken, site, log)
 	}
 	if err != nil {
-		log.Error("the configuration can't be read again; the gateway goes on with the one of before", "error", err)
-		g.Remark("it was told to read its configuration again, and goes on with the one of before: " + strings.NewReplacer(":\n", ": ", "\n", "; ").Replace(err.Error()))
+		log.Error("could not reload the configuration; keeping the previous one", "error", err)
+		g.Remark("the configuration could not be reloaded, and the previous one is still in use: " + strings.NewReplacer(":\n", ": ", "\n", "; ").Replace(err.Error()))
 		return cfg
 	}
 	changed := strings.Join(cfg.Changes(&taken), ", ")
@@ -30,10 +29,10 @@ func reloadGateway(g *gateway.Gateway, cfg, next *configs.Gateway, err error, si
 		g.Follow(own.Directory, own.Terms)
 	}
 	if pending := strings.Join(taken.Changes(next), ", "); pending != "" {
-		log.Warn("the configuration was read again; restart the gateway for what it can't take over while it runs", "taken", changed, "restart_for", pending)
-		g.Remark("it has to be restarted for what its file says now of " + pending)
+		log.Warn("configuration reloaded; some changes need a restart", "taken", changed, "restart_for", pending)
+		g.Remark("a restart is needed to apply the changes to " + pending)
 	} else {
-		log.Info("the configuration was read again", "taken", changed)
+		log.Info("configuration reloaded", "taken", changed)
 		g.Remark("")
 	}
 	return &taken

@@ -18,10 +18,10 @@ func newGatewayStatus(a *app) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show the backends of a gateway that runs alone, and where its clients are",
-		Long: `status asks a gateway that runs alone which backends it has, how it judges each
-of them and why, and how many clients are there. Exit code 1 says that no
-backend takes clients, or that no gateway answers.`,
+		Short: "Show the backends and connections of a standalone gateway",
+		Long: `status shows the backends of a standalone gateway, with the state of each, the
+reason for that state, and the number of clients. The exit code is 1 if no
+backend accepts clients or the gateway is unreachable.`,
 		Example: `  geomq gateway status
   geomq gateway status --json | jq '.backends[] | {name, state, connections}'`,
 		Args: arguments(),
@@ -42,15 +42,15 @@ backend takes clients, or that no gateway answers.`,
 		},
 	}
 	cmd.Flags().StringVar(&base, "admin", "http://"+configs.GatewayDefaults().Admin, "`URL` of the gateway's metrics and status")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print what the gateway answers")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print the gateway's response as JSON")
 	return cmd
 }
 
-// gatewayLines is a table of backends under a line about them all.
+// gatewayLines returns a summary line and a table of backends.
 func (a *app) gatewayLines(st *gateway.Status) []string {
 	first := fmt.Sprintf("gateway at %s: %s", st.Listen, plural(st.Connections, "connection"))
 	if !st.Serves {
-		first += "; NO BACKEND TAKES CLIENTS"
+		first += "; NO BACKEND ACCEPTS CLIENTS"
 	}
 	lines := []string{first}
 	if st.Remark != "" {
@@ -59,7 +59,7 @@ func (a *app) gatewayLines(st *gateway.Status) []string {
 	t := table.New(
 		table.Column{Title: "BACKEND"}, table.Column{Title: "REGION"}, table.Column{Title: "STATE"},
 		table.Column{Title: "CLIENTS", Right: true}, table.Column{Title: "RTT", Right: true, Spare: 1},
-		table.Column{Title: "FOR", Right: true, Spare: 2}, table.Column{Title: "WHY", Spare: 3},
+		table.Column{Title: "SINCE", Right: true, Spare: 2}, table.Column{Title: "REASON", Spare: 3},
 	)
 	for _, b := range st.Backends {
 		t.Row(table.Text(b.Name), table.Text(string(b.Region)), table.Text(string(b.State)), table.Text(fmt.Sprint(b.Connections)),

@@ -19,8 +19,7 @@ import (
 	"geomq/geotest"
 )
 
-// natsLike greets as a NATS server and answers PING; what it says is enough for a
-// gateway and for a client that only pings.
+// fakeNATSServer sends INFO and replies to PING, which is enough for a gateway's health check.
 func natsLike(t *testing.T) (address string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -122,10 +121,10 @@ func TestAGatewayRunsShowsItsStatusAndStops(t *testing.T) {
 	}
 	defer conn.Close()
 	if line, err := bufio.NewReader(conn).ReadString('\n'); err != nil || !strings.HasPrefix(line, "INFO ") {
-		t.Errorf("a client hears %q, %v", line, err)
+		t.Errorf("the client received %q, %v", line, err)
 	}
 	r := newCLI(nil).run(t.Context(), "gateway", "status", "--admin", "http://"+admin)
-	contains(t, r.out, "gateway at "+listen+": 1 connection", "one", "refusing", "nobody listens")
+	contains(t, r.out, "gateway at "+listen+": 1 connection", "one", "refusing", "connection refused")
 	if r := stop(); r.code != exitOK {
 		t.Errorf("exit code %d: %s", r.code, r.err)
 	}
@@ -133,7 +132,7 @@ func TestAGatewayRunsShowsItsStatusAndStops(t *testing.T) {
 	if r.code != exitFailed {
 		t.Errorf("without a gateway: exit code %d: %s", r.code, r.out)
 	}
-	contains(t, r.err, "no gateway answers at http://"+admin, "Start one with: geomq gateway")
+	contains(t, r.err, "no gateway responds at http://"+admin, "Start one with: geomq gateway")
 }
 
 func TestAGatewayIsToldWhatItNeeds(t *testing.T) {
@@ -150,7 +149,7 @@ func TestAGatewayIsToldWhatItNeeds(t *testing.T) {
 		{[]string{"--backend", "nats://h:1"}, exitUsage, "REGION"},
 		{[]string{"--backend", "a=nats://h:1", "--backend", "a=nats://h:1"}, exitUsage, "already the name"},
 		{[]string{"--backend", "a=nats://h:1", "--listen", "0.0.0.0:1"}, exitUsage, "reached from other machines"},
-		{[]string{"-c", file, "--listen", "127.0.0.1:1"}, exitUsage, "exclude each other"},
+		{[]string{"-c", file, "--listen", "127.0.0.1:1"}, exitUsage, "mutually exclusive"},
 		{[]string{"-c", file}, exitFailed, "2 problems"},
 		{[]string{"-c", file + ".missing"}, exitFailed, "no such file"},
 	} {

@@ -18,12 +18,12 @@ import (
 func newGroup(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "group",
-		Short: "Make, watch and remove consumer groups that span regions",
-		Long: `group holds the commands about consumer groups. A group is a durable pull
-consumer of the same name on every log of its topic, in every region. Any NATS
-client works for it: it fetches from the consumer NAME of the stream
-ORDERS@us-east, and of those of the other origins, and acknowledges what it has
-done.`,
+		Short: "Manage consumer groups that span regions",
+		Long: `group manages consumer groups. A group is a durable pull consumer with the same
+name on every log of its topic, in every region. Any NATS client can be a
+member: it fetches from the consumer NAME on the stream ORDERS@us-east and on
+the streams of the other origins, and acknowledges the messages that it has
+processed.`,
 		Example: "  geomq group ls",
 	}
 	asGroup(cmd)
@@ -37,23 +37,23 @@ func newGroupCreate(a *app) *cobra.Command {
 	order := admin.CreateGroupOrder{}
 	cmd := &cobra.Command{
 		Use:   "create NAME --topic TOPIC",
-		Short: "Make a group, or change the settings of one",
-		Long: `create makes the group NAME for what is published to TOPIC, a subject with
-wildcards, in every region.
+		Short: "Create a group, or change its settings",
+		Long: `create creates the group NAME in every region. The group consumes TOPIC, a
+subject that may contain wildcards.
 
-With --scope once, an entry is worked on in one region: that of its origin, or
-where that is lost or has no members, in another one, which goes on where the
-first one was. With --scope everywhere, each region works on every entry.
+With --scope once, each message is processed in one region, normally its origin.
+If that region is down or has no members, another region takes over at the same
+position. With --scope everywhere, every region processes every message.
 
-An entry that is not acknowledged in time is delivered again. With --max-deliver
-it is given up in the end, and goes into a log for dead letters, which create
-makes in every region: ORDERS-DLQ for ORDERS. See geomq group dead-letters.
+A message that is not acknowledged in time is redelivered. After --max-deliver
+attempts it moves to a dead-letter log, which is created in every region:
+ORDERS-DLQ for ORDERS. See geomq group dead-letters.
 
-With --ordered, what has one key is worked on in the order in which it was
-published, one entry of a queue after the other, also while a region is lost.
-The log needs one queue, or a key.
+With --ordered, messages with the same key are processed in publishing order,
+one at a time per queue, even during a failover. The log needs one queue, or a
+key.
 
-Said again with other settings, create changes them; topic and scope stay.` + orderHelp,
+Run create again to change a group's settings. Topic and scope cannot change.` + orderHelp,
 		Example: `  geomq group create BILLING --topic 'orders.created.*' --yes
   geomq group create CACHES --topic 'orders.>' --scope everywhere --from now
   geomq group create LEDGER --topic 'orders.>' --ordered
@@ -64,7 +64,7 @@ Said again with other settings, create changes them; topic and scope stay.` + or
 				return usagef("geomq group create needs --topic TOPIC, such as 'orders.created.*'")
 			}
 			if from != "beginning" && from != "now" {
-				return usagef("--from is beginning or now, not %q", from)
+				return usagef("--from must be beginning or now, not %q", from)
 			}
 			if order.Ordered && !cmd.Flags().Changed("max-ack-pending") {
 				order.MaxAckPending = 1
@@ -75,14 +75,14 @@ Said again with other settings, create changes them; topic and scope stay.` + or
 	}
 	f.flags(cmd)
 	flags := cmd.Flags()
-	flags.StringVar(&topic, "topic", "", "work on what is published to `TOPIC` (required)")
-	flags.StringVar(&scope, "scope", string(group.Once), "`once`: one region works on an entry; everywhere: each does")
-	flags.StringVar(&from, "from", "beginning", "`beginning`: with all that is there; now: with what is published from now on")
-	flags.DurationVar(&order.AckWait, "ack-wait", group.DefaultAckWait, "deliver an entry again that nobody acknowledged for `TIME`")
-	flags.DurationSliceVar(&order.Backoff, "backoff", nil, "wait these `TIMES` before the first, second, … repetition instead")
-	flags.IntVar(&order.MaxDeliver, "max-deliver", 0, "give an entry up after `N` deliveries; 0 is never")
-	flags.BoolVar(&order.Ordered, "ordered", false, "work on what has one key in its order")
-	flags.IntVar(&order.MaxAckPending, "max-ack-pending", group.DefaultAckPending, "have at most `N` entries under way in a region")
+	flags.StringVar(&topic, "topic", "", "consume the messages published to `TOPIC` (required)")
+	flags.StringVar(&scope, "scope", string(group.Once), "`once`: one region processes each message; everywhere: every region does")
+	flags.StringVar(&from, "from", "beginning", "`beginning`: start at the oldest message; now: only new messages")
+	flags.DurationVar(&order.AckWait, "ack-wait", group.DefaultAckWait, "redeliver a message that is unacknowledged after `TIME`")
+	flags.DurationSliceVar(&order.Backoff, "backoff", nil, "wait these `TIMES` before successive redeliveries, instead of --ack-wait")
+	flags.IntVar(&order.MaxDeliver, "max-deliver", 0, "dead-letter a message after `N` deliveries; 0 means never")
+	flags.BoolVar(&order.Ordered, "ordered", false, "process messages with the same key in order")
+	flags.IntVar(&order.MaxAckPending, "max-ack-pending", group.DefaultAckPending, "allow at most `N` messages in flight per region")
 	return cmd
 }
 
@@ -90,10 +90,10 @@ func newGroupDelete(a *app) *cobra.Command {
 	var f orderFlags
 	cmd := &cobra.Command{
 		Use:   "delete NAME",
-		Short: "Remove a group and its positions in every region",
-		Long: `delete removes the consumers of the group NAME in every region, and forgets how
-far it was. Members get an error from their client. A region that is down
-follows when it is back.` + orderHelp,
+		Short: "Delete a group and its offsets in every region",
+		Long: `delete deletes the consumers and committed offsets of the group NAME in every
+region. Members get an error from their client. A region that is down deletes
+them when it returns.` + orderHelp,
 		Example: "  geomq group delete BILLING --yes",
 		Args:    arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -126,14 +126,13 @@ reported again.` + orderHelp,
 	return cmd
 }
 
-// completeGroup lets the shell complete the name of a group.
 func (a *app) completeGroup(cmd *cobra.Command, w *where) {
 	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
 		var names []string
 		ctx, cancel := context.WithTimeout(context.Background(), completeTimeout)
 		defer cancel()
 		if d, err := a.find(ctx, *w); err == nil && len(args) == 0 {
-			groups, _ := d.node.Groups(ctx) // an error completes nothing
+			groups, _ := d.node.Groups(ctx) // on error there are no completions
 			for _, g := range groups {
 				if strings.HasPrefix(g.Name, typed) {
 					names = append(names, g.Name)
@@ -158,10 +157,10 @@ func newGroupList(a *app) *cobra.Command {
 	var f groupFlags
 	cmd := &cobra.Command{
 		Use:   "ls",
-		Short: "List groups with what is left for them to do",
-		Long: `ls lists all groups. LEFT is how many entries of all logs are not done yet, as
-the regions that work on them count; MEMBERS are the regions with anybody at
-work, or waiting for some.`,
+		Short: "List groups and their lag",
+		Long: `ls lists all groups. LAG is the number of unprocessed messages in all logs, as
+reported by the regions assigned to them. MEMBERS lists the regions that have
+connected members.`,
 		Example: `  geomq group ls
   geomq group ls --json | jq '.groups[] | {name, left: ([.parts[].left] | add)}'`,
 		Args: arguments(),
@@ -174,7 +173,7 @@ work, or waiting for some.`,
 				return a.printJSON(map[string]any{"groups": orEmpty(groups)})
 			}
 			if len(groups) == 0 {
-				return a.printLines([]string{"there are no groups; make one with: geomq group create NAME --topic TOPIC"})
+				return a.printLines([]string{"there are no groups; create one with: geomq group create NAME --topic TOPIC"})
 			}
 			return a.printLines(groupTable(groups).Lines(a.out))
 		},
@@ -193,7 +192,7 @@ func (a *app) groups(ctx context.Context, f *groupFlags) ([]admin.Group, error) 
 
 func groupTable(groups []admin.Group) *table.Table {
 	t := table.New(table.Column{Title: "GROUP"}, table.Column{Title: "TOPIC"}, table.Column{Title: "SCOPE"},
-		table.Column{Title: "LOGS", Right: true, Spare: 2}, table.Column{Title: "LEFT", Right: true}, table.Column{Title: "MEMBERS"})
+		table.Column{Title: "LOGS", Right: true, Spare: 2}, table.Column{Title: "LAG", Right: true}, table.Column{Title: "MEMBERS"})
 	for i := range groups {
 		g := &groups[i]
 		var logs []string
@@ -207,7 +206,7 @@ func groupTable(groups []admin.Group) *table.Table {
 	return t
 }
 
-// leftCell shows the backlog of parts, with a question mark if it may be larger.
+// lagCell shows the backlog of parts, with a question mark if it may be larger.
 func leftCell(parts ...admin.GroupPart) table.Cell {
 	left, known := uint64(0), len(parts) > 0
 	for _, p := range parts {
@@ -237,18 +236,20 @@ func newGroupShow(a *app) *cobra.Command {
 	var f groupFlags
 	cmd := &cobra.Command{
 		Use:   "show NAME",
-		Short: "Show how far a group is with each log, and who works on it",
-		Long: `show tells for each log which region works on it, up to which offset everything
-is done (DONE), how much is done beyond that (ABOVE), and how much is left.
-TURN counts how often the work went from one region to another. All of it is
-what the region that answers knows: where regions reach each other, positions
-are a second old at most, and what is left a few seconds.
+		Short: "Show a group's offsets, lag and assigned region for each log",
+		Long: `show lists for each log the assigned region, the offset up to which all messages
+are acknowledged (COMMITTED), the number acknowledged beyond it (AHEAD), and the
+number of unprocessed messages (LAG). FAILOVERS counts how often the assignment
+has moved between regions. The figures come from the region that is contacted.
+While regions are connected, offsets are at most a second old, and lag a few
+seconds.
 
-What a producer sent again in another region stands in two logs. show counts
-the entries that were left out since the group had worked on the other copy.
+A message that a producer resent in another region is stored in two logs. show
+counts the duplicates that were skipped because the other copy was processed.
 
-A region that was given up may have gone on working, and others worked on the
-same. show counts what was worked on twice when that region's work is home.`,
+A region that was declared down may have kept processing the same messages as
+its failover region. After the failback, show counts the messages processed
+twice.`,
 		Example: `  geomq group show BILLING
   geomq group show BILLING --json | jq '.parts[] | {log, region, left}'`,
 		Args: arguments("NAME"),
@@ -274,12 +275,12 @@ same. show counts what was worked on twice when that region's work is home.`,
 
 func groupLines(out term.Output, g *admin.Group) []string {
 	lines := []string{
-		out.Paint(term.Strong, term.Clean(fmt.Sprintf("%s works on %s, scope %s", g.Name, g.Topic, g.Scope))),
+		out.Paint(term.Strong, term.Clean(fmt.Sprintf("%s consumes %s, scope %s", g.Name, g.Topic, g.Scope))),
 		term.Clean("  " + groupSettings(g)),
 	}
-	t := table.New(table.Column{Title: "  LOG"}, table.Column{Title: "WORKS"}, table.Column{Title: "DONE", Right: true},
-		table.Column{Title: "ABOVE", Right: true, Spare: 2}, table.Column{Title: "LEFT", Right: true},
-		table.Column{Title: "TURN", Right: true, Spare: 3}, table.Column{Title: "MEMBERS", Spare: 1})
+	t := table.New(table.Column{Title: "  LOG"}, table.Column{Title: "REGION"}, table.Column{Title: "COMMITTED", Right: true},
+		table.Column{Title: "AHEAD", Right: true, Spare: 2}, table.Column{Title: "LAG", Right: true},
+		table.Column{Title: "FAILOVERS", Right: true, Spare: 3}, table.Column{Title: "MEMBERS", Spare: 1})
 	for _, p := range g.Parts {
 		t.Row(table.Text("  "+p.Log), table.Text(string(p.Region)), table.Text(table.Count(p.Floor)), table.Text(table.Count(p.Above)),
 			leftCell(p), table.Text(table.Count(p.Turn)), membersCell(p.Members))
@@ -287,13 +288,13 @@ func groupLines(out term.Output, g *admin.Group) []string {
 	lines = append(lines, t.Lines(out)...)
 	for _, p := range g.Parts {
 		if p.Repeats > 0 {
-			lines = append(lines, term.Clean(fmt.Sprintf("  %s entries of %s were left out: the same was done in another region's log", table.Count(p.Repeats), p.Log)))
+			lines = append(lines, term.Clean(fmt.Sprintf("  %s messages of %s were skipped as duplicates of messages in another region's log", table.Count(p.Repeats), p.Log)))
 		}
 		if p.Twice > 0 {
-			lines = append(lines, term.Clean(fmt.Sprintf("  %s entries of %s were worked on in two regions: one was given up, and had done them, too", table.Count(p.Twice), p.Log)))
+			lines = append(lines, term.Clean(fmt.Sprintf("  %s messages of %s were processed twice: a region that was declared down had also processed them", table.Count(p.Twice), p.Log)))
 		}
 		if p.WaitsFor != "" {
-			lines = append(lines, term.Clean(fmt.Sprintf("  %s waits until %s is finished, for the sake of order", p.Log, p.WaitsFor)))
+			lines = append(lines, term.Clean(fmt.Sprintf("  %s waits until %s is finished, to preserve order", p.Log, p.WaitsFor)))
 		}
 		if p.LeftUnknown != "" {
 			lines = append(lines, term.Clean(fmt.Sprintf("  the backlog of %s is unknown: %s", p.Log, p.LeftUnknown)))
@@ -312,19 +313,19 @@ func groupLines(out term.Output, g *admin.Group) []string {
 }
 
 func groupSettings(g *admin.Group) string {
-	text := fmt.Sprintf("delivered again after %gs", g.AckWaitSeconds)
+	text := fmt.Sprintf("redelivered after %gs", g.AckWaitSeconds)
 	if len(g.BackoffSeconds) > 0 {
 		var waits []string
 		for _, s := range g.BackoffSeconds {
 			waits = append(waits, fmt.Sprintf("%gs", s))
 		}
-		text = "delivered again after " + strings.Join(waits, ", ")
+		text = "redelivered after " + strings.Join(waits, ", ")
 	}
 	if g.MaxDeliver > 0 {
-		text += fmt.Sprintf(", %d times at most", g.MaxDeliver)
+		text += fmt.Sprintf(", at most %d deliveries", g.MaxDeliver)
 	}
 	if g.Ordered {
 		return text + "; in strict order"
 	}
-	return text + fmt.Sprintf("; up to %d under way in a region", g.MaxAckPending)
+	return text + fmt.Sprintf("; up to %d in flight per region", g.MaxAckPending)
 }

@@ -37,7 +37,7 @@ limit cannot be converted.` + orderHelp,
 		Args: arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if from != "beginning" && from != "now" {
-				return usagef("--from is beginning or now, not %q", from)
+				return usagef("--from must be beginning or now, not %q", from)
 			}
 			order := admin.AdoptGroupOrder{Name: args[0], Log: geo.LogName(log), Team: team, New: from == "now"}
 			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })

@@ -12,16 +12,17 @@ import (
 	"geomq/geo"
 )
 
-// deadPage is how many dead letters are looked at.
+// deadPage is the maximum number of dead letters fetched.
 const deadPage = 1000
 
 func newDeadLetters(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "dead-letters",
-		Short: "Look at what a group gave up, and publish it again",
-		Long: `dead-letters holds the commands about entries that a group with --max-deliver
-has given up. For the log ORDERS they stand in the log ORDERS-DLQ, which every
-region has, with headers that tell where an entry comes from and who gave it up.`,
+		Short: "List, retry and republish a group's dead letters",
+		Long: `dead-letters manages the messages that a group has dead-lettered after
+--max-deliver attempts. Those of the log ORDERS are stored in the log
+ORDERS-DLQ, which is replicated to every region. Headers record each message's
+source and the group that dead-lettered it.`,
 		Example: "  geomq group dead-letters ls BILLING",
 	}
 	asGroup(cmd)
@@ -33,9 +34,9 @@ func newDeadList(a *app) *cobra.Command {
 	var f groupFlags
 	cmd := &cobra.Command{
 		Use:   "ls NAME",
-		Short: "List the newest entries that a group gave up",
-		Long: fmt.Sprintf(`ls lists the newest dead letters of the group NAME, %d at most: where each
-stands, from where it comes, and in which region members gave it up.`, deadPage),
+		Short: "List a group's newest dead letters",
+		Long: fmt.Sprintf(`ls lists up to %d of the newest dead letters of the group NAME, with the
+position of each, its source, and the region in which it failed.`, deadPage),
 		Example: `  geomq group dead-letters ls BILLING
   geomq group dead-letters ls BILLING --json | jq '.dead_letters[].from'`,
 		Args: arguments("NAME"),
@@ -51,7 +52,7 @@ stands, from where it comes, and in which region members gave it up.`, deadPage)
 			case f.json:
 				return a.printJSON(map[string]any{"dead_letters": orEmpty(letters)})
 			case len(letters) == 0:
-				return a.printLines([]string{"the group has given nothing up"})
+				return a.printLines([]string{"the group has no dead letters"})
 			}
 			return a.printLines(deadTable(letters).Lines(a.out))
 		},
@@ -63,7 +64,7 @@ stands, from where it comes, and in which region members gave it up.`, deadPage)
 
 func deadTable(letters []admin.DeadLetter) *table.Table {
 	t := table.New(table.Column{Title: "DEAD LETTER"}, table.Column{Title: "FROM"}, table.Column{Title: "SUBJECT", Spare: 1},
-		table.Column{Title: "GIVEN UP IN"}, table.Column{Title: "AT", Spare: 3}, table.Column{Title: "DELIVERED", Right: true, Spare: 2},
+		table.Column{Title: "FAILED IN"}, table.Column{Title: "TIME", Spare: 3}, table.Column{Title: "DELIVERIES", Right: true, Spare: 2},
 		table.Column{Title: "REASON", Spare: 1})
 	for _, l := range letters {
 		t.Row(table.Text(fmt.Sprintf("%s/%d", l.Log, l.Offset)), table.Text(l.From), table.Text(l.Subject), table.Text(string(l.Region)),
@@ -93,11 +94,11 @@ other members must fetch from them too.` + orderHelp,
 func newDeadRepublish(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "republish NAME",
-		Short: "Publish again what a group gave up",
-		Long: `republish publishes the dead letters of the group NAME again, under the subjects
-that they had, each in the region in which it was given up, and takes them out
-of the log of dead letters. They are new entries: every group of that topic
-works on them. To reach one group only, use geomq group dead-letters retry.` + orderHelp,
+		Short: "Republish a group's dead letters to their original subjects",
+		Long: `republish publishes the dead letters of the group NAME to their original
+subjects, each in the region where it failed, and removes them from the
+dead-letter log. They become new messages, so every group on that topic receives
+them. To reach one group only, use geomq group dead-letters retry.` + orderHelp,
 		Example: "  geomq group dead-letters republish BILLING --dry-run",
 	}
 	return resendCommand(a, cmd, func(name string, region geo.Region, dry bool) admin.Order {
@@ -129,7 +130,7 @@ func resendCommand(a *app, cmd *cobra.Command, order func(name string, region ge
 			orders = append(orders, func(dry bool) admin.Order { return order(args[0], log.Origin, dry) })
 		}
 		if len(orders) == 0 {
-			return a.printLines([]string{"the group has given nothing up"})
+			return a.printLines([]string{"the group has no dead letters"})
 		}
 		if len(letters) == deadPage {
 			a.notice("Only regions with one of the newest %d dead letters are asked. Run this again for the others.", deadPage)

@@ -16,19 +16,19 @@ func newGroupReset(a *app) *cobra.Command {
 	var to, region string
 	order := admin.ResetGroupOrder{}
 	cmd := &cobra.Command{
-		Use:   "reset NAME --to PLACE",
-		Short: "Have a group go on at another place",
-		Long: `reset has the group NAME go on elsewhere, on all its logs or on the one that
---log names. PLACE is one of
+		Use:   "reset NAME --to POSITION",
+		Short: "Move a group to another position",
+		Long: `reset moves the group NAME to another position, on all its logs or on the one
+given by --log. POSITION is one of:
 
-  beginning              the oldest entry that is there
-  now                    what is published from now on
-  OFFSET                 this entry of the log that --log names
-  2026-03-01T09:30:00Z   the first entry that its origin took then or later
-  90m                    the same, so long ago
-  REGION                 where the group is in that region (--scope everywhere)
+  beginning             the oldest retained message
+  now                   the next message to be published
+  OFFSET                this offset of the log given by --log
+  2026-03-01T09:30:00Z  the first message stored by its origin since then
+  90m                   the same, as a duration before now
+  REGION                the group's position in that region (--scope everywhere)
 
-What members are working on meanwhile comes again if it lies behind PLACE.` + orderHelp,
+Messages that are being processed are redelivered if they come after POSITION.` + orderHelp,
 		Example: `  geomq group reset BILLING --to 2h --dry-run
   geomq group reset BILLING --to 120000 --log ORDERS@us-east --yes
   geomq group reset CACHES --to eu-west --region ap-south`,
@@ -42,7 +42,7 @@ What members are working on meanwhile comes again if it lies behind PLACE.` + or
 		},
 	}
 	f.flags(cmd)
-	cmd.Flags().StringVar(&to, "to", "", "go on at `PLACE` (required)")
+	cmd.Flags().StringVar(&to, "to", "", "continue at `POSITION` (required)")
 	cmd.Flags().StringVar(&order.Log, "log", "", "only on `LOG`, one CommitLog (ORDERS@us-east)")
 	cmd.Flags().StringVar(&region, "region", "", "only in `REGION` (--scope everywhere)")
 	a.completeGroup(cmd, &f.where)
@@ -51,7 +51,7 @@ What members are working on meanwhile comes again if it lies behind PLACE.` + or
 	return cmd
 }
 
-// goOn reads a PLACE into an order.
+// parseResetTarget parses the value of --to into order.
 func goOn(order *admin.ResetGroupOrder, place string, now time.Time) error {
 	switch place {
 	case "beginning":
@@ -69,13 +69,13 @@ func goOn(order *admin.ResetGroupOrder, place string, now time.Time) error {
 	}
 	region, err := geo.ParseRegion(place)
 	if err != nil || region == "0" {
-		return usagef("--to is beginning, now, an offset, a time such as 2026-03-01T09:30:00Z or 90m, or a region; not %q", place)
+		return usagef("--to must be beginning, now, an offset, a time such as 2026-03-01T09:30:00Z or 90m, or a region; not %q", place)
 	}
 	order.Like = region
 	return nil
 }
 
-// placeIn reads a place in a log: an offset, a moment, or how far back that is.
+// parsePosition parses an offset, a timestamp, or a duration before now.
 func placeIn(text string, now time.Time) (offset geo.Offset, at time.Time, is bool) {
 	if offset, err := strconv.ParseUint(strings.ReplaceAll(text, ",", ""), 10, 64); err == nil && offset > 0 {
 		return geo.Offset(offset), at, true

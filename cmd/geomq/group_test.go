@@ -83,7 +83,7 @@ func TestWhereAGroupGoesOn(t *testing.T) {
 	}
 	for _, to := range []string{"", "0", "Yesterday", "-5m"} {
 		if err := goOn(&admin.ResetGroupOrder{}, to, noon); err == nil {
-			t.Errorf("%q is a place", to)
+			t.Errorf("%q was accepted as a position", to)
 		}
 	}
 	d := newDeployment(t, 5)
@@ -99,7 +99,7 @@ func TestGroupsAreListedAndShown(t *testing.T) {
 	r := runAgainst(t, d, "group", "ls")
 	contains(t, r.out, "GROUP", "BILLING", "orders.created.*", "once", "4,003", "eu-west us-east")
 	r = runAgainst(t, d, "group", "show", "BILLING")
-	contains(t, r.out, "delivered again after 1s, 60s, 5 times at most", "ORDERS@us-east", "40,000", "4,000", "! ORDERS@us-east: out of order")
+	contains(t, r.out, "redelivered after 1s, 60s, at most 5 deliveries", "ORDERS@us-east", "40,000", "4,000", "! ORDERS@us-east: out of order")
 	var g admin.Group
 	if err := json.Unmarshal([]byte(runAgainst(t, d, "group", "show", "BILLING", "--json").out), &g); err != nil || len(g.Parts) != 2 {
 		t.Errorf("%v %+v", err, g)
@@ -151,7 +151,7 @@ func TestUnknownGroupBacklogIsNotShownAsZero(t *testing.T) {
 	unknown := admin.GroupPart{LeftUnknown: "us-east is unavailable"}
 	for want, parts := range map[string][]admin.GroupPart{"0": {{}}, "?": {{}, unknown}, "7+?": {{Left: 7}, unknown}} {
 		if got := leftCell(parts...).Text; got != want {
-			t.Errorf("LEFT is %q, want %q", got, want)
+			t.Errorf("LAG is %q, want %q", got, want)
 		}
 	}
 }

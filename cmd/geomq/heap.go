@@ -8,29 +8,24 @@ import (
 	"time"
 )
 
-// The garbage collector doubles the heap between collections unless told
-// otherwise. For a node that rests this keeps memory that nobody uses; for one
-// that copies a log at full speed it means many collections, which then take a
-// tenth of its processors. So the heap may grow by more while collections follow
-// each other quickly, within bounds, and by less while they don't. What a busy time
-// has left goes back to the system once there is a rest.
+// By default the heap doubles between collections. That wastes memory on an idle node, and costs a tenth of the CPU on
+// a node that replicates at full speed. The pacer therefore raises the GC percentage, within bounds, while collections
+// are frequent, and lowers it while they are rare. When the node becomes idle, it returns memory to the system.
 const (
-	// On a machine that others use too, a busy node's collections are a second
-	// apart; at rest they are half a minute apart or more.
+	// On a shared machine, a busy node collects about once a second, and an idle node every 30 s or less often.
 	quickCollections = time.Second
 	slowCollections  = 10 * time.Second
-	// leastGrowth and mostGrowth bound what the heap grows by, in percent.
+	// minGrowth and maxGrowth bound the GC percentage.
 	leastGrowth, usualGrowth, mostGrowth = 50, 100, 400
-	// mostHeadroom bounds it in bytes, beyond usualGrowth.
+	// maxHeadroom bounds the growth in bytes when it exceeds defaultGrowth.
 	mostHeadroom = 256 << 20
-	// restAfter is how long no collection was needed when a rest begins: longer than the
-	// store keeps blocks in memory that nobody reads.
+	// idleAfter is the time without a collection after which the node counts as idle. It is longer than the store's
+	// block cache expiry.
 	restAfter = 20 * time.Second
 )
 
-// growth is by how many percent the heap may grow, given by how many it could
-// until now, the time between the last two collections, and the bytes that are in
-// use.
+// growth returns the next GC percentage, given the current one, the time between the last two collections, and the live
+// bytes.
 func growth(before int, apart time.Duration, live uint64) int {
 	switch {
 	case apart < quickCollections:
@@ -45,19 +40,19 @@ func growth(before int, apart time.Duration, live uint64) int {
 	return max(min(before, max(most, usualGrowth)), leastGrowth)
 }
 
-// paceHeap lets growth decide from now on, unless the environment does (GOGC).
+// paceHeap starts the pacer, unless GOGC is set.
 func paceHeap() {
 	if os.Getenv("GOGC") == "" {
 		newHeapPace(restAfter)
 	}
 }
 
-// heapPace is told of collections by the runtime, one after the other.
+// heapPacer adjusts the GC percentage after each collection. The runtime calls it sequentially.
 type heapPace struct {
 	percent   int
 	last      time.Time
-	samples   []metrics.Sample // bytes in use, collections that the runtime began
-	seen      uint64           // of those collections
+	samples   []metrics.Sample // live bytes, and the number of automatic collections
+	seen      uint64           // automatic collections seen so far
 	restAfter time.Duration
 	rest      *time.Timer
 }
@@ -71,14 +66,14 @@ func newHeapPace(restAfter time.Duration) *heapPace {
 	return p
 }
 
-// giveBack collects twice, since what lies in a sync.Pool outlives one collection, and
-// returns free pages to the system.
+// releaseMemory returns free pages to the system. It collects twice, because objects in a sync.Pool survive one
+// collection.
 func giveBack() {
 	runtime.GC()
 	debug.FreeOSMemory()
 }
 
-// await leaves an object behind that the next collection finds.
+// await allocates an object whose finalizer runs after the next collection.
 func (p *heapPace) await() {
 	runtime.SetFinalizer(&struct{ p *heapPace }{p}, func(*struct{ p *heapPace }) { p.collected() })
 }
@@ -88,7 +83,7 @@ func (p *heapPace) collected() {
 	metrics.Read(p.samples)
 	live, collections := p.samples[0].Value.Uint64(), p.samples[1].Value.Uint64()
 	if collections == p.seen {
-		return // giveBack's own say nothing about how busy we are
+		return // collections forced by releaseMemory do not indicate load
 	}
 	p.seen = collections
 	p.rest.Reset(p.restAfter)

@@ -16,15 +16,15 @@ func TestTheHeapGrowsMoreWhileMuchIsDone(t *testing.T) {
 		want   int
 	}{
 		{"a busy small node", 100, quick, 20 << 20, 200},
-		{"and on", 400, quick, 20 << 20, 400},
-		{"a busy node that needs much", 100, quick, 180 << 20, 142},
-		{"one that needs more than that", 100, quick, 2 << 30, 100},
-		{"neither busy nor at rest", 200, usual, 20 << 20, 200},
-		{"its needs have grown", 400, usual, 128 << 20, 200},
-		{"at rest", 100, slow, 180 << 20, 50},
-		{"for long", 50, slow, 180 << 20, 50},
+		{"still busy", 400, quick, 20 << 20, 400},
+		{"a busy node with a large heap", 100, quick, 180 << 20, 142},
+		{"a busy node with a very large heap", 100, quick, 2 << 30, 100},
+		{"neither busy nor idle", 200, usual, 20 << 20, 200},
+		{"the heap has grown", 400, usual, 128 << 20, 200},
+		{"idle", 100, slow, 180 << 20, 50},
+		{"still idle", 50, slow, 180 << 20, 50},
 		{"busy again", 50, quick, 180 << 20, 100},
-		{"nothing is known", 100, quick, 0, 200},
+		{"unknown heap size", 100, quick, 0, 200},
 	} {
 		if got := growth(c.before, c.apart, c.live); got != c.want {
 			t.Errorf("%s: %d %%, want %d", c.name, got, c.want)
@@ -32,8 +32,7 @@ func TestTheHeapGrowsMoreWhileMuchIsDone(t *testing.T) {
 	}
 }
 
-// TestMemoryGoesBackAtRest leaves much garbage behind, some of it after the last
-// collection that it takes, and then does nothing.
+// The test creates garbage, some of it after the last automatic collection, and then idles.
 func TestMemoryGoesBackAtRest(t *testing.T) {
 	if testing.Short() {
 		t.Skip("-short: measures memory")
@@ -44,10 +43,10 @@ func TestMemoryGoesBackAtRest(t *testing.T) {
 		runtime.ReadMemStats(&m)
 		return m.HeapSys - m.HeapReleased
 	}
-	giveBack() // what other tests have left
+	giveBack() // garbage from other tests
 	before := held()
-	newHeapPace(200 * time.Millisecond) // for as long as the process lives
-	for range 4 {                       // a busy machine may take a rest while it is filled, and none afterwards
+	newHeapPace(200 * time.Millisecond) // runs until the process exits
+	for range 4 {                       // on a loaded machine the idle timer may fire during fill, and not again
 		if busy := fill(much, held); busy < before+much {
 			t.Fatalf("%d MiB are held after %d MiB came to %d MiB", busy>>20, much>>20, before>>20)
 		}
@@ -60,7 +59,7 @@ func TestMemoryGoesBackAtRest(t *testing.T) {
 	t.Errorf("%d MiB are still held, %d MiB before", held()>>20, before>>20)
 }
 
-// fill takes so many bytes, looks what is held then, and leaves them behind.
+// fill allocates size bytes, measures the heap, and drops them.
 func fill(size int, held func() uint64) uint64 {
 	all := make([][]byte, size>>10)
 	for i := range all {

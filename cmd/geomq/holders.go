@@ -10,16 +10,16 @@ import (
 	"geomq/mirror/verify"
 )
 
-// heldLog is a CommitLog with all regions that hold it, or should.
+// heldLog is a CommitLog and all regions that hold it or should hold it.
 type heldLog struct {
 	log     geo.CommitLog
 	holders []verify.Holder
-	// nodes are the admin APIs of the regions that answer.
+	// nodes are the admin clients of the reachable regions.
 	nodes map[geo.Region]*admin.Client
 }
 
-// heldLogs sorts what the regions report by CommitLog. Control logs are left out:
-// each region forgets their replaced records in its own time.
+// heldLogs groups the regions' logs by CommitLog. Control logs are excluded, because each region compacts them
+// independently.
 func heldLogs(st *admin.Status, as credentials) ([]heldLog, error) {
 	var order []geo.CommitLog
 	regions := map[geo.CommitLog][]geo.Region{}
@@ -49,8 +49,7 @@ func heldLogs(st *admin.Status, as credentials) ([]heldLog, error) {
 	return held, nil
 }
 
-// commitLogOf is the identity of l. An adopted stream has a name of its own,
-// which tells nothing.
+// commitLogOf returns the identity of l. It cannot be derived from the name of an adopted stream.
 func commitLogOf(l admin.Log) geo.CommitLog {
 	if c, err := geo.ParseCommitLog(l.Stream); err == nil && c.Log == l.Log && c.Origin == l.Origin {
 		return c
@@ -58,7 +57,7 @@ func commitLogOf(l admin.Log) geo.CommitLog {
 	return geo.CommitLog{Log: l.Log, Queue: geo.SoleQueue, Origin: l.Origin}
 }
 
-// adminNodes connects to one node of each region, one that answers.
+// adminNodes returns a client for one reachable node of each region.
 func adminNodes(st *admin.Status, as credentials) (map[geo.Region]*admin.Client, error) {
 	nodes := map[geo.Region]*admin.Client{}
 	for _, r := range st.Regions {
@@ -76,7 +75,7 @@ func adminNodes(st *admin.Status, as credentials) (map[geo.Region]*admin.Client,
 	return nodes, nil
 }
 
-// sortedRegions lists regions once each, the origin first.
+// sortedRegions sorts and deduplicates regions, with the origin first.
 func sortedRegions(regions []geo.Region, origin geo.Region) []geo.Region {
 	regions = slices.Clone(regions)
 	slices.Sort(regions)
@@ -97,24 +96,24 @@ func (h *heldLog) holder(st *admin.Status, region geo.Region) verify.Holder {
 			state = regionState(&r).Text
 		}
 	}
-	return silent{region, fmt.Errorf("%w: no node of %s can be asked (the region is %s)", admin.ErrNoAnswer, region, state)}
+	return silent{region, fmt.Errorf("%w: no node of %s is reachable (the region is %s)", admin.ErrNoAnswer, region, state)}
 }
 
-// silent is a region that should hold a log and can't be asked.
+// unreachableHolder is a verify.Holder for an unreachable region. All its requests fail.
 type silent struct {
 	region geo.Region
 	reason error
 }
 
-// Region is the region's name.
+// Region implements verify.Holder.
 func (s silent) Region() geo.Region { return s.region }
 
-// Extent fails.
+// Extent implements verify.Holder.
 func (s silent) Extent(context.Context, geo.CommitLog) (geo.Extent, error) {
 	return geo.Extent{}, s.reason
 }
 
-// Digests fails.
+// Digests implements verify.Holder.
 func (s silent) Digests(context.Context, geo.CommitLog, geo.Range, uint64, func(verify.Stretch) error) error {
 	return s.reason
 }

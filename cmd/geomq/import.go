@@ -34,29 +34,32 @@ func newImport(a *app) *cobra.Command {
 	var f importFlags
 	cmd := &cobra.Command{
 		Use:   "import FILE",
-		Short: "Publish the objects of a JSON or CSV file, each once",
-		Long: `import publishes every object of FILE ("-" for stdin) to a topic, and waits for
-the log to acknowledge each. A broker that goes away is waited for, and what is
-then sent again is in the log once.
+		Short: "Publish the objects of a JSON or CSV file exactly once",
+		Long: `import publishes every object in FILE ("-" for stdin) to a topic, and waits for
+each to be acknowledged. If the broker fails, import waits for it and resends
+without creating duplicates.
 
-FILE holds JSON objects: one per line, indented, or in arrays. With --format csv
-it holds rows under a header; each becomes an object with string values. A first
-column without a name, as pandas writes its index, is named column_1. FILE is in
-UTF-8 or UTF-16, and may be compressed with gzip, zstd or bzip2. An object's
-line is the one where it begins, or the next one if an earlier object has that.
+FILE contains JSON objects: one per line, indented, or in arrays. With --format
+csv it contains a header and rows; each row becomes an object with string
+values. An unnamed first column, such as the index that pandas writes, is named
+column_1. FILE may be UTF-8 or UTF-16, and compressed with gzip, zstd or bzip2.
+An object's line number is the line on which it starts, or the next unused
+number if an earlier object already has that one.
 
---key names the field that is the ordering key: its value becomes the subject's
-last token, escaped where a subject can't hold it. Where the log's queues go by
-a header, the value is put into that, too. With --dedupe a second run of the
-same file adds nothing, however it is compressed and whether it is in UTF-8 or
-UTF-16; with other line ends or another indentation it is another file. Where
-the log has the lines under another topic or key, the exit code is 1.
+--key names the field that holds the ordering key. Its value, escaped if
+necessary, becomes the last token of the subject. If the log is partitioned by a
+header, that header is set too.
 
-Malformed lines are reported on stderr with their numbers. With --on-error skip
-(the default) they are counted and the exit code stays 0, unless there was
-nothing else in the file; with stop the import ends at the first one with exit
-code 1, as it does when anything else stops it: a file that breaks off, or text
-in another encoding.`,
+With --dedupe, importing the same file again adds nothing. Compression and
+encoding do not matter, but different line endings or indentation make it a
+different file. If the log has the lines under another topic or key, the exit
+code is 1.
+
+Malformed lines are reported on stderr with their line numbers. With --on-error
+skip (the default) they are counted, and the exit code is 0 unless the file has
+no valid line. With --on-error stop the import ends at the first one with exit
+code 1, as it does for a truncated file, an unsupported encoding or any other
+failure.`,
 		Example: `  geomq import events.ndjson.gz --topic orders.created --key page --region us-east
   geomq import sheet.csv --format csv --separator ';' --topic orders.created
   geomq import events.ndjson --topic orders.created --dedupe --on-error stop`,
@@ -72,15 +75,15 @@ in another encoding.`,
 func (f *importFlags) flags(a *app, cmd *cobra.Command) {
 	f.place.flags(a, cmd)
 	cmd.Flags().StringVar(&f.topic, "topic", "", "`TOPIC` to publish to (required)")
-	cmd.Flags().StringVar(&f.key, "key", "", "`FIELD` with the ordering key; a path is written user.id")
-	cmd.Flags().StringVar(&f.stream, "stream", "", "stream to import into (default: the one that captures the topic)")
-	cmd.Flags().StringVar(&f.onError, "on-error", "skip", "`POLICY` about malformed lines: skip or stop")
-	cmd.Flags().StringVar(&f.ackLog, "ack-log", "", "append \"<line> <offset>\" to `FILE` for every line acknowledged")
+	cmd.Flags().StringVar(&f.key, "key", "", "`FIELD` that holds the ordering key; nested fields are written as user.id")
+	cmd.Flags().StringVar(&f.stream, "stream", "", "stream to import into (default: the one that stores the topic)")
+	cmd.Flags().StringVar(&f.onError, "on-error", "skip", "`POLICY` for malformed lines: skip or stop")
+	cmd.Flags().StringVar(&f.ackLog, "ack-log", "", "append \"<line> <offset>\" to `FILE` for every acknowledged line")
 	cmd.Flags().StringVar(&f.format, "format", string(importer.JSON), "`FORMAT` of the file: json or csv")
-	cmd.Flags().StringVar(&f.columns, "separator", ",", "`CHARACTER` between the columns of CSV; \\t is a tab")
-	cmd.Flags().BoolVar(&f.dedupe, "dedupe", false, "skip lines that an earlier import of the same file has put into the log")
-	cmd.Flags().IntVar(&f.fromLine, "from-line", 1, "begin with this line")
-	cmd.Flags().BoolVar(&f.quiet, "quiet", false, "show no progress and no counts")
+	cmd.Flags().StringVar(&f.columns, "separator", ",", "CSV column separator `CHARACTER`; \\t is a tab")
+	cmd.Flags().BoolVar(&f.dedupe, "dedupe", false, "skip lines that an earlier import of the same file has published")
+	cmd.Flags().IntVar(&f.fromLine, "from-line", 1, "start at this line")
+	cmd.Flags().BoolVar(&f.quiet, "quiet", false, "do not print progress or a summary")
 	cmd.Flags().BoolVar(&f.json, "json", false, "print the counts as one JSON object")
 	a.completeFlag(cmd, "topic", &f.where, topicNames)
 }
@@ -128,7 +131,7 @@ func (a *app) runImport(ctx context.Context, f *importFlags, file string) (err e
 	return a.transfer(ctx, f, cfg)
 }
 
-// openInput opens a file, or hands out stdin for "-".
+// openInput opens a file, or returns stdin for "-".
 func (a *app) openInput(file string) (io.ReadCloser, error) {
 	if file == "-" {
 		return io.NopCloser(a.in), nil
@@ -136,8 +139,7 @@ func (a *app) openInput(file string) (io.ReadCloser, error) {
 	return os.Open(file)
 }
 
-// openAckLog opens the log of acknowledged lines for appending; no name means
-// that none is kept.
+// openAckLog opens the log of acknowledged lines for appending. An empty name disables it.
 func openAckLog(file string) (io.WriteCloser, error) {
 	if file == "" {
 		return discard{}, nil
@@ -150,7 +152,7 @@ type discard struct{}
 func (discard) Write(p []byte) (int, error) { return len(p), nil }
 func (discard) Close() error                { return nil }
 
-// transfer runs the import with its progress shown, and prints what came of it.
+// transfer runs the import, shows its progress and prints the result.
 func (a *app) transfer(ctx context.Context, f *importFlags, cfg importer.Config) error {
 	bar := newImportBar(a)
 	if !f.quiet {
@@ -174,16 +176,16 @@ func (a *app) transfer(ctx context.Context, f *importFlags, cfg importer.Config)
 	return err
 }
 
-// shortfall says what is missing after an import that nothing stopped.
+// incompleteError returns an error if an import that ran to its end did not import what the user wanted.
 func shortfall(r *importer.Result) error {
 	switch skipped := r.SkippedLines(); {
 	case r.BrokeOff():
-		return fmt.Errorf("the file breaks off at line %d: what comes behind it was not imported", r.NextLine-1)
+		return fmt.Errorf("the file is truncated at line %d: nothing after it was imported", r.NextLine-1)
 	case r.Moved != nil:
 		return fmt.Errorf(`%s has lines of this file under another topic or key, from an earlier import: line %d as %s, not %s.
-With --dedupe they are not published again. To have them under both, import without --dedupe. To have them
-under the new one only, remove them first (geomq log purge, geomq log delete), and import again once the
-log's dedupe_window is over`, r.Stream, r.Moved.Line, r.Moved.Is, r.Moved.Wanted)
+--dedupe does not publish them again. To have them under both subjects, import without --dedupe. To have them
+under the new one only, delete them first (geomq log purge, geomq log delete), and import again after the
+log's dedupe_window has passed`, r.Stream, r.Moved.Line, r.Moved.Is, r.Moved.Wanted)
 	case skipped == 0 || r.Acknowledged() > 0:
 		return nil
 	case r.Skipped[importer.NotAnObject] == skipped:
@@ -220,10 +222,10 @@ func importSummary(r *importer.Result) []string {
 	}
 	lines := []string{fmt.Sprintf("%s in %s: %s", plural(r.Lines, "line"), seconds(r.Elapsed), strings.Join(parts, ", "))}
 	if r.Resent > 0 {
-		lines = append(lines, fmt.Sprintf("%s sent again after trouble, %s of them recognised by the log", plural(r.Resent, "line"), thousands(r.Recognised)))
+		lines = append(lines, fmt.Sprintf("%s resent after an error, %s of them deduplicated by the log", plural(r.Resent, "line"), thousands(r.Recognised)))
 	}
 	if r.Reordered > 0 {
-		lines = append(lines, fmt.Sprintf("%s overtaken by a later one of the same subject", plural(r.Reordered, "line")))
+		lines = append(lines, fmt.Sprintf("%s stored after a later line with the same subject", plural(r.Reordered, "line")))
 	}
 	return lines
 }

@@ -11,11 +11,10 @@ import (
 )
 
 const (
-	// plainEvery is how often progress is told where no line can be redrawn.
+	// plainProgressInterval is how often progress is printed if stderr is not a terminal.
 	plainEvery = 5 * time.Second
 	barLength  = 24
-	// rateAfter is how long a phase must have run before its speed says when it
-	// will end.
+	// etaDelay is how long a phase must run before an ETA is shown.
 	rateAfter = time.Second
 )
 
@@ -25,7 +24,7 @@ type importBar struct {
 	a    *app
 	live *term.Live
 	told time.Time
-	// phase and since say what the estimate is based on.
+	// phase is the current phase, and since its start time.
 	phase importer.Phase
 	since time.Time
 }
@@ -53,7 +52,6 @@ func (b *importBar) show(p importer.Progress) {
 	}
 }
 
-// clear removes the bar.
 func (b *importBar) clear() {
 	if b.live != nil {
 		b.live.Clear()
@@ -96,7 +94,7 @@ func bar(done, total int64) string {
 	return "[" + strings.Repeat("#", full) + strings.Repeat("·", barLength-full) + "]"
 }
 
-// amount is how much is done, in the unit of the phase.
+// amount formats the progress in the unit of the phase.
 func amount(p importer.Progress) string {
 	unit := func(n int64) string { return table.Bytes(uint64(max(n, 0))) }
 	if p.Phase == importer.Searching {
@@ -108,7 +106,7 @@ func amount(p importer.Progress) string {
 	return unit(p.Done) + " of " + unit(p.Total)
 }
 
-// remaining is how long the phase will take at the speed it had so far.
+// remaining estimates the time left in the phase from its average rate.
 func remaining(p importer.Progress, elapsed time.Duration) (time.Duration, bool) {
 	if p.Total <= 0 || p.Done <= 0 || p.Done >= p.Total || elapsed < rateAfter {
 		return 0, false

@@ -40,7 +40,7 @@ func TestSummaryOfAnImport(t *testing.T) {
 	}
 	want := []string{
 		"39,250 lines in 2.0 s: 39,240 published into ORDERS@us-east (offsets 5 to 39,244), 4 already there, 1 blank, 5 skipped (4 no key, 1 not a JSON object)",
-		"7 lines sent again after trouble, 3 of them recognised by the log",
+		"7 lines resent after an error, 3 of them deduplicated by the log",
 	}
 	got := importSummary(&r)
 	for i := range want {
@@ -57,7 +57,7 @@ func TestAnImportThatAddsNothingUnderANewTopicFails(t *testing.T) {
 	}
 	r.Moved = &importer.Moved{Line: 1, Is: "orders.piad", Wanted: "orders.paid"}
 	if err := shortfall(&r); err == nil {
-		t.Error("it ends well")
+		t.Error("no error")
 	} else {
 		contains(t, err.Error(), "line 1 as orders.piad, not orders.paid", "without --dedupe", "geomq log purge")
 	}

@@ -16,7 +16,7 @@ import (
 
 const defaultFolder = "deployment"
 
-// wanted is a deployment as the command line has it.
+// initFlags describe the deployment to create.
 type wanted struct {
 	regions, witnesses, logs []string
 	folder                   string
@@ -27,22 +27,23 @@ func newInit(a *app) *cobra.Command {
 	var w wanted
 	cmd := &cobra.Command{
 		Use:   "init",
-		Short: "Write the files of a deployment: configurations, certificates, keys, ports",
-		Long: `init writes a folder for each node, which becomes /etc/geomq on its machine:
-configuration, certificate with its key, and the gossip key. It prints which
-ports firewalls have to let through. Without --region it asks, in a terminal.
+		Short: "Generate the configurations, certificates and keys of a deployment",
+		Long: `init writes a directory for each node, to be installed as /etc/geomq on its
+machine. It contains the configuration, the certificate and its key, and the
+gossip key. init also prints the ports that firewalls must allow. Without
+--region it prompts for input if run in a terminal.
 
-How many hosts a region has decides what it survives: with one its log waits for
-the machine; two are a master and a slave; three or more are one cluster. Two
-regions need a witness at a third place, which only votes.
+The number of hosts in a region determines its fault tolerance. With one, its
+log is unavailable while the machine is down. Two form a master and a slave, and
+three or more form a cluster. A deployment of two regions needs a witness, a
+node at a third site that only votes.
 
-Run it again with more regions, witnesses or hosts to add them: new nodes get
-the same authority, gossip key and users file, and the files of the others stay
-as they are.
+To add regions, witnesses or hosts, run init again with them. New nodes get the
+same CA, gossip key and users file. The files of existing nodes are not changed.
 
-The folder "authority" has the key that signs certificates. No node needs it:
-keep it where nobody else can read it. "client" has a certificate for yourself,
-and "env" has geomq's commands use it.`,
+The directory "authority" holds the CA's private key. No node needs it, so keep
+it secret. "client" holds a certificate for you, and sourcing "env" makes geomq
+commands use it.`,
 		Example: `  geomq init --region us-east=10.0.1.5
   geomq init --region us-east=a1.example.com,a2.example.com,a3.example.com --region eu-west=b1.example.com
   geomq init --region shanghai=10.1.0.5 --region hangzhou=10.2.0.5 --witness office=10.3.0.5 --log PAYMENTS='payments.>,refunds.>'
@@ -55,7 +56,7 @@ and "env" has geomq's commands use it.`,
 			}
 			if len(w.regions)+len(w.witnesses) == 0 {
 				if !term.Asks(a.in) {
-					return usagef("name each region with its hosts, e.g. geomq init --region us-east=host1,host2,host3 --region eu-west=host4 --witness office=host5 --log ORDERS='orders.>'")
+					return usagef("specify each region with its hosts, e.g. geomq init --region us-east=host1,host2,host3 --region eu-west=host4 --witness office=host5 --log ORDERS='orders.>'")
 				}
 				if err := a.askWanted(cmd.Context(), &w, there); err != nil {
 					return err
@@ -64,17 +65,17 @@ and "env" has geomq's commands use it.`,
 			return a.layOut(&w, there)
 		},
 	}
-	cmd.Flags().StringArrayVar(&w.regions, "region", nil, "`REGION=HOSTS` parted by commas: names or addresses, with a port for NATS if it isn't 4222; may be repeated")
-	cmd.Flags().StringArrayVar(&w.witnesses, "witness", nil, "`PLACE=HOST` of a node that only votes; may be repeated")
-	cmd.Flags().StringArrayVar(&w.logs, "log", nil, "`LOG=TOPICS` parted by commas; may be repeated (default ORDERS=orders.>)")
-	cmd.Flags().StringVar(&w.folder, "dir", defaultFolder, "folder to write into")
-	cmd.Flags().BoolVar(&w.ifMissing, "if-missing", false, "be content if all of these nodes are there, as scripts want that run it at each start")
-	cmd.Flags().BoolVar(&w.dryRun, "dry-run", false, "show nodes and ports, and write nothing")
+	cmd.Flags().StringArrayVar(&w.regions, "region", nil, "`REGION=HOSTS`, with comma-separated names or addresses, and the NATS port if it is not 4222; may be repeated")
+	cmd.Flags().StringArrayVar(&w.witnesses, "witness", nil, "`SITE=HOST` of a node that only votes; may be repeated")
+	cmd.Flags().StringArrayVar(&w.logs, "log", nil, "`LOG=TOPICS`, with comma-separated topics; may be repeated (default ORDERS=orders.>)")
+	cmd.Flags().StringVar(&w.folder, "dir", defaultFolder, "output directory")
+	cmd.Flags().BoolVar(&w.ifMissing, "if-missing", false, "succeed if all of these nodes exist already, for use in startup scripts")
+	cmd.Flags().BoolVar(&w.dryRun, "dry-run", false, "show the nodes and ports without writing anything")
 	cmd.Flags().BoolVar(&w.json, "json", false, "print nodes, ports and advice as JSON")
 	return cmd
 }
 
-// sheet reads what the flags say, and reports all mistakes.
+// sheet parses the flags and reports all errors.
 func (w *wanted) sheet() (s layout.Sheet, err error) {
 	var problems [3]error
 	s.Regions, problems[0] = parsed(w.regions, layout.ParseRegion)
@@ -83,7 +84,7 @@ func (w *wanted) sheet() (s layout.Sheet, err error) {
 	return s, errors.Join(problems[:]...)
 }
 
-// parsed reads all texts; the error has what is wrong with each.
+// parseAll parses all texts and joins their errors.
 func parsed[T any](texts []string, parse func(string) (T, error)) (all []T, err error) {
 	for _, text := range texts {
 		one, failed := parse(text)
@@ -92,7 +93,7 @@ func parsed[T any](texts []string, parse func(string) (T, error)) (all []T, err 
 	return all, err
 }
 
-// layOut writes what is wanted beside the nodes that are there.
+// writeLayout writes the files of the requested nodes that do not exist yet.
 func (a *app) layOut(w *wanted, there []*configs.Config) error {
 	sheet, err := w.sheet()
 	var plan *layout.Plan
@@ -112,7 +113,7 @@ func (a *app) layOut(w *wanted, there []*configs.Config) error {
 		}
 	}
 	if fresh == 0 && !w.ifMissing {
-		return fmt.Errorf("%s has all of these nodes already, and nothing was written; name more hosts or regions, or another folder with --dir", w.folder)
+		return fmt.Errorf("%s has all of these nodes already, and nothing was written; add hosts or regions, or choose another directory with --dir", w.folder)
 	}
 	if !w.dryRun {
 		if err := plan.Write(w.folder); err != nil {
@@ -130,24 +131,24 @@ func (a *app) layOut(w *wanted, there []*configs.Config) error {
 	return a.printLines(a.layoutLines(w, plan))
 }
 
-// layoutLines are what somebody goes on with.
+// layoutLines returns the nodes, the ports and the next steps.
 func (a *app) layoutLines(w *wanted, plan *layout.Plan) []string {
-	t := table.New(table.Column{Title: "NODE"}, table.Column{Title: "HOST"}, table.Column{Title: "COPY TO /etc/geomq THERE"})
+	t := table.New(table.Column{Title: "NODE"}, table.Column{Title: "HOST"}, table.Column{Title: "COPY TO ITS /etc/geomq"})
 	for _, n := range plan.Nodes() {
-		folder := "as it is"
+		folder := "unchanged"
 		if n.New {
 			folder = filepath.Join(w.folder, n.Name)
 		}
 		t.Row(table.Text(n.Name), table.Text(n.Host), table.Text(folder))
 	}
-	whole := term.Output{Writer: a.out.Writer, Colour: a.out.Colour} // nothing is cut from what is copied
+	whole := term.Output{Writer: a.out.Writer, Colour: a.out.Colour} // users copy these paths
 	lines := append(t.Lines(whole), "")
 	lines = append(lines, strings.Split(layout.Table(plan.Rules()), "\n")...)
 	if w.dryRun {
 		return append(lines, "Nothing was written.")
 	}
 	lines = append(lines,
-		fmt.Sprintf("These ports are in %s, too.", filepath.Join(w.folder, layout.PortsFile)),
-		fmt.Sprintf("For geomq's commands here:  . %s", filepath.Join(w.folder, layout.EnvFile)))
+		fmt.Sprintf("These ports are also listed in %s.", filepath.Join(w.folder, layout.PortsFile)),
+		fmt.Sprintf("To use geomq commands on this machine:  . %s", filepath.Join(w.folder, layout.EnvFile)))
 	return append(lines, plan.Advice()...)
 }

@@ -9,7 +9,7 @@ import (
 	"geomq/configs/layout"
 )
 
-// askWanted asks a person what the flags would say, beside the nodes that are there.
+// promptInit asks the user for the values of the flags.
 func (a *app) askWanted(ctx context.Context, w *wanted, there []*configs.Config) error {
 	names := ""
 	err := a.askFor(ctx, "Regions, such as us-east eu-west", "", func(text string) error {
@@ -21,7 +21,7 @@ func (a *app) askWanted(ctx context.Context, w *wanted, there []*configs.Config)
 		return err
 	}
 	for _, name := range wordsOf(names) {
-		err := a.askFor(ctx, "Hosts of "+name+": one, two or more, as others dial them", "", func(text string) error {
+		err := a.askFor(ctx, "Hosts of "+name+" (one or more, as other nodes reach them)", "", func(text string) error {
 			region := name + "=" + strings.Join(wordsOf(text), ",")
 			_, err := layout.ParseRegion(region)
 			if err == nil {
@@ -34,7 +34,7 @@ func (a *app) askWanted(ctx context.Context, w *wanted, there []*configs.Config)
 		}
 	}
 	if len(there) == 0 {
-		err = a.askFor(ctx, "Host of a witness at a third place, which two regions need", "none", func(text string) error {
+		err = a.askFor(ctx, "Host of a witness at a third site (needed with two regions)", "none", func(text string) error {
 			if text == "none" {
 				return nil
 			}
@@ -51,12 +51,13 @@ func (a *app) askWanted(ctx context.Context, w *wanted, there []*configs.Config)
 		}
 	}
 	if err == nil {
-		a.notice("The same without questions:\n  %s\n", w.command())
+		a.notice("Equivalent command:\n  %s\n", w.command())
 	}
 	return err
 }
 
-// askFor asks until take takes the answer; an empty one is usual. Where there is neither, nobody is there.
+// prompt repeats a question until accept returns nil. An empty answer selects the default, and is an error if there is
+// none.
 func (a *app) askFor(ctx context.Context, question, usual string, take func(string) error) error {
 	for {
 		if fmt.Fprint(a.err, question); usual != "" {
@@ -81,12 +82,12 @@ func (a *app) askFor(ctx context.Context, question, usual string, take func(stri
 	}
 }
 
-// wordsOf are parted by blanks or commas.
+// splitList splits text at spaces and commas.
 func wordsOf(text string) []string {
 	return strings.FieldsFunc(text, func(c rune) bool { return c == ' ' || c == ',' || c == '\t' })
 }
 
-// command is the line that says the same.
+// command returns the equivalent command line.
 func (w *wanted) command() string {
 	line := "geomq init"
 	for _, flag := range []struct {

@@ -14,7 +14,6 @@ import (
 	"geomq/geotest"
 )
 
-// The guide tells of mistakes what people see, and this is it.
 func TestTheMistakesOfTheGuide(t *testing.T) {
 	t.Parallel()
 	guide, err := os.ReadFile("../../docs/setup.md")
@@ -45,9 +44,9 @@ func TestTheMistakesOfTheGuide(t *testing.T) {
 		}
 	}
 	mistakes := map[string]func() result{
-		"The gossip key belongs to another user than the service's": func() result { return checkAsAnother(t, inFolder("us-east-1"), "gossip.key") },
-		"So does the certificate's key":                             func() result { return checkAsAnother(t, inFolder("us-east-1"), "node.key") },
-		"The certificate lacks the host that others dial": func() result {
+		"The service user does not own the gossip key": func() result { return checkAsAnother(t, inFolder("us-east-1"), "gossip.key") },
+		"The service user does not own the TLS key":    func() result { return checkAsAnother(t, inFolder("us-east-1"), "node.key") },
+		"The certificate does not cover the advertised host": func() result {
 			return check("us-east-1", func(copied string) {
 				file := filepath.Join(copied, "geomq.yaml")
 				text, err := os.ReadFile(file)
@@ -55,7 +54,7 @@ func TestTheMistakesOfTheGuide(t *testing.T) {
 				must(os.WriteFile(file, []byte(strings.ReplaceAll(string(text), "127.0.0.11", "127.0.0.99")), 0o600))
 			})
 		},
-		"Two nodes have changed folders": func() result {
+		"The node has another region's certificate": func() result {
 			return check("us-east-1", func(copied string) {
 				for _, name := range []string{"node.crt", "node.key"} {
 					text, err := os.ReadFile(inFolder("eu-west-1", name))
@@ -64,16 +63,16 @@ func TestTheMistakesOfTheGuide(t *testing.T) {
 				}
 			})
 		},
-		"There is a certificate of that name": func() result {
+		"A certificate of that name already exists": func() result {
 			c.run(t.Context(), "cert", "billing", "--dir", inFolder("authority"))
 			return c.run(t.Context(), "cert", "billing", "--dir", inFolder("authority"))
 		},
-		"All hosts have their nodes already": func() result { return initialise("--region", "us-east=127.0.0.11") },
-		"A host stands twice in a region": func() result {
+		"All hosts already have nodes": func() result { return initialise("--region", "us-east=127.0.0.11") },
+		"A host is listed twice in a region": func() result {
 			return c.run(t.Context(), "init", "--dir", t.TempDir(), "--region", "us-east=127.0.0.11,127.0.0.11")
 		},
 	}
-	_, table, _ := strings.Cut(string(guide), "| Mistake | You see |\n|---|---|\n")
+	_, table, _ := strings.Cut(string(guide), "| Cause | Message |\n|---|---|\n")
 	for row := range strings.Lines(table) {
 		cells := strings.Split(strings.Trim(row, "| \n"), " | ")
 		if len(cells) != 2 {
@@ -81,7 +80,7 @@ func TestTheMistakesOfTheGuide(t *testing.T) {
 		}
 		make := mistakes[cells[0]]
 		if make == nil {
-			t.Errorf("nobody makes the mistake %q", cells[0])
+			t.Errorf("the test does not reproduce the mistake %q", cells[0])
 			continue
 		}
 		delete(mistakes, cells[0])
@@ -94,8 +93,8 @@ func TestTheMistakesOfTheGuide(t *testing.T) {
 	}
 }
 
-// checkAsAnother has somebody check a copy of a node's folder who owns all of it but one file. Root may
-// read everything, and becomes nobody for that.
+// checkAsOtherUser runs config check on a copy of a node's directory, as a user who cannot read the given file. Root
+// can read everything, so it switches to the user nobody.
 func checkAsAnother(t *testing.T, node, file string) result {
 	t.Helper()
 	folder, err := os.MkdirTemp("", "geomq-init")
@@ -121,7 +120,7 @@ func checkAsAnother(t *testing.T, node, file string) result {
 		const nobody = 65534
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 		for _, secret := range []string{"gossip.key", "node.key"} {
-			err = errors.Join(err, os.Chmod(filepath.Join(folder, secret), 0o600)) // which copies lose
+			err = errors.Join(err, os.Chmod(filepath.Join(folder, secret), 0o600)) // CopyFS does not preserve modes
 			if secret != file {
 				err = errors.Join(err, os.Chown(filepath.Join(folder, secret), nobody, nobody))
 			}

@@ -19,13 +19,14 @@ import (
 
 func newLater(a *app) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "later",
-		Short: "See and drop messages that wait for their time, or for a commit",
-		Long: `later holds the commands about messages that come into their log later: at a
-time, or when their producer commits them. Where the log ORDERS has the option
-later, they wait in the log ORDERS-LATER, which the same regions have.
-"geomq pub --after 1h" publishes one.`,
-		Example: "  geomq later ls",
+		Use:     "delayed",
+		Aliases: []string{"later"},
+		Short:   "List and cancel delayed and transactional messages",
+		Long: `delayed manages messages that enter their log at a set time, or when their
+producer commits them. If the log ORDERS has the option "later", they are held
+in the log ORDERS-LATER, which is replicated to the same regions. "geomq pub
+--after 1h" publishes a delayed message.`,
+		Example: "  geomq delayed ls",
 	}
 	asGroup(cmd)
 	cmd.AddCommand(newLaterList(a), newLaterShow(a), newLaterDrop(a))
@@ -37,12 +38,12 @@ func newLaterList(a *app) *cobra.Command {
 	limit := 100
 	cmd := &cobra.Command{
 		Use:   "ls [LOG]",
-		Short: "List messages that wait, those that are due first standing first",
-		Long: `ls lists messages that wait for all regions. LOG is the one into which they are
-to come (ORDERS), or where they wait (ORDERS-LATER@us-east). It knows the logs
-that the region has which answers: for others name a node of theirs by --admin.`,
-		Example: `  geomq later ls
-  geomq later ls ORDERS --limit 1000 --json | jq -r '.messages[].id'`,
+		Short: "List pending messages in order of their due time",
+		Long: `ls lists the pending messages of all regions. LOG is their destination (ORDERS),
+or the log that holds them (ORDERS-LATER@us-east). It covers only logs that the
+contacted region has; for other logs, use --admin with a node that has them.`,
+		Example: `  geomq delayed ls
+  geomq delayed ls ORDERS --limit 1000 --json | jq -r '.messages[].id'`,
 		Args: arguments("[LOG]"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			d, err := a.find(cmd.Context(), f.where)
@@ -58,7 +59,7 @@ that the region has which answers: for others name a node of theirs by --admin.`
 			case f.json:
 				return a.printJSON(list)
 			case len(list.Messages) == 0:
-				return a.printLines([]string{"no message waits"})
+				return a.printLines([]string{"there are no pending messages"})
 			}
 			lines := laterTable(list.Messages).Lines(a.out)
 			if more := list.Waiting - len(list.Messages); more > 0 {
@@ -68,12 +69,12 @@ that the region has which answers: for others name a node of theirs by --admin.`
 		},
 	}
 	f.flags(cmd)
-	cmd.Flags().IntVar(&limit, "limit", limit, "list at most `N`")
+	cmd.Flags().IntVar(&limit, "limit", limit, "list at most `N` messages")
 	return cmd
 }
 
 func laterTable(messages []admin.LaterMessage) *table.Table {
-	t := table.New(table.Column{Title: "MESSAGE"}, table.Column{Title: "SUBJECT", Spare: 1}, table.Column{Title: "COMES"})
+	t := table.New(table.Column{Title: "MESSAGE"}, table.Column{Title: "SUBJECT", Spare: 1}, table.Column{Title: "DUE"})
 	for _, m := range messages {
 		comes := stampText(m.Due)
 		if m.Producer != "" {
@@ -84,23 +85,23 @@ func laterTable(messages []admin.LaterMessage) *table.Table {
 	return t
 }
 
-// laterPlace reads how ls names a message.
+// parseDelayedID parses a message ID as printed by ls.
 func laterPlace(text string) (stream string, offset geo.Offset, err error) {
 	stream, number, _ := strings.Cut(text, "/")
 	_, bad := geo.ParseCommitLog(stream)
 	n, err := strconv.ParseUint(number, 10, 64)
 	if bad != nil || err != nil || n == 0 {
-		return "", 0, usagef("%q names no message that waits; write it as geomq later ls does, such as ORDERS-LATER@us-east/17", text)
+		return "", 0, usagef("%q is not the ID of a delayed message; use one from geomq delayed ls, such as ORDERS-LATER@us-east/17", text)
 	}
 	return stream, geo.Offset(n), nil
 }
 
-// laterState is what has become of a message that was to wait.
+// delayedState is the state of a delayed or transactional message.
 type laterState struct {
-	// State is waits, sent, dropped or lapsed; ended where it is too long ago to tell which. It is empty where the node
-	// can't say.
+	// State is "waits", "sent", "dropped" or "lapsed", or "ended" if the outcome is no longer recorded. It is empty if
+	// the node could not be queried.
 	State string `json:"state,omitempty"`
-	// Due is when one that waits comes, unless it waits for its Producer's commit.
+	// Due is the delivery time of a pending message, unless it awaits a commit from Producer.
 	Due      time.Time `json:"due,omitzero"`
 	Producer string    `json:"producer,omitempty"`
 }
@@ -110,7 +111,7 @@ func askLaterState(ctx context.Context, d *deployment, stream string, offset geo
 		return n.Later(ctx, fmt.Sprintf("%s/%d", stream, offset), 1)
 	})
 	switch {
-	case err != nil: // the message is worth showing without it
+	case err != nil: // show the message without its state
 		return laterState{}
 	case len(list.Messages) == 0:
 		return laterState{State: cmp.Or(list.Outcome, "ended")}
@@ -123,16 +124,16 @@ func askLaterState(ctx context.Context, d *deployment, stream string, offset geo
 func (s laterState) text() string {
 	switch {
 	case s.Producer != "":
-		return "waits until " + s.Producer + " commits"
+		return "pending until " + s.Producer + " commits"
 	case s.Due.Unix() > 0:
-		return "waits until " + stampText(s.Due)
+		return "pending until " + stampText(s.Due)
 	}
 	return map[string]string{
 		"waits":               "is about to be sent or dropped",
 		string(later.Sent):    "was sent",
 		string(later.Dropped): "was dropped",
 		string(later.Lapsed):  "became a dead letter",
-		"ended":               "waits no more",
+		"ended":               "is no longer pending",
 	}[s.State]
 }
 
@@ -140,10 +141,10 @@ func newLaterShow(a *app) *cobra.Command {
 	var f groupFlags
 	cmd := &cobra.Command{
 		Use:   "show MESSAGE",
-		Short: "Show a message that waits, or has waited, with its header and body",
-		Long: `show prints MESSAGE, as "geomq later ls" names it, as its producer sent it, and
-until when it waits, or what has become of it.`,
-		Example: "  geomq later show ORDERS-LATER@us-east/17",
+		Short: "Show a delayed message with its state, header and body",
+		Long: `show prints MESSAGE as its producer sent it, with its due time or its outcome.
+MESSAGE is an ID from "geomq delayed ls".`,
+		Example: "  geomq delayed show ORDERS-LATER@us-east/17",
 		Args:    arguments("MESSAGE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			stream, offset, err := laterPlace(args[0])
@@ -160,7 +161,7 @@ until when it waits, or what has become of it.`,
 			}
 			subject, is := later.Subject(e.Subject)
 			if !is {
-				return fmt.Errorf("%w: %s is no message", admin.ErrNotFound, args[0])
+				return fmt.Errorf("%w: %s is not a delayed message", admin.ErrNotFound, args[0])
 			}
 			state := askLaterState(cmd.Context(), d, stream, offset)
 			if e.Subject = subject; f.json {
@@ -187,10 +188,10 @@ func newLaterDrop(a *app) *cobra.Command {
 	var f orderFlags
 	cmd := &cobra.Command{
 		Use:   "drop MESSAGE",
-		Short: "Have a message that waits never come",
-		Long: `drop recalls MESSAGE, as "geomq later ls" names it, in any region that has its
-log. If it was sent just before, drop says so.` + orderHelp,
-		Example: "  geomq later drop ORDERS-LATER@us-east/17 --yes",
+		Short: "Cancel a pending message",
+		Long: `drop cancels MESSAGE, an ID from "geomq delayed ls". It works in any region that
+has the message's log, and reports if the message has already been sent.` + orderHelp,
+		Example: "  geomq delayed drop ORDERS-LATER@us-east/17 --yes",
 		Args:    arguments("MESSAGE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			stream, offset, err := laterPlace(args[0])

@@ -9,7 +9,7 @@ import (
 	"geomq/node/dev"
 )
 
-// startLater runs a region whose messages may wait until the test ends, and returns what runs command lines there.
+// startDelayedRegion runs a region with delayed messages enabled, and returns a function that runs commands against it.
 func startLater(t *testing.T) func(line ...string) result {
 	t.Helper()
 	data, c := t.TempDir(), newCLI(nil)
@@ -41,14 +41,15 @@ func TestShowAndTraceTellWhatHasBecomeOfAMessage(t *testing.T) {
 		r = do("pub", "orders.unpaid.42", "--after", "1h", "--header", "Nats-Msg-Id:remind")
 		return r.code == exitOK
 	}, told)
-	awaitTrue(t, func() bool { r = do("later", "ls"); return strings.Contains(r.out, place) }, told)
+	awaitTrue(t, func() bool { r = do("delayed", "ls"); return strings.Contains(r.out, place) }, told)
 	tell := func(state string) {
 		t.Helper()
-		contains(t, do("later", "show", place).out, state)
-		contains(t, do("trace", "remind", "--from", "beginning").out, "subject  orders.unpaid.42", state)
+		contains(t, do("delayed", "show", place).out, state)
+		contains(t, do("trace", "remind", "--from", "beginning").out, "subject    orders.unpaid.42", state)
 	}
-	tell("waits until 20")
-	contains(t, do("later", "drop", place, "--yes").out, "was dropped")
+	tell("pending until 20")
+	contains(t, do("delayed", "drop", place, "--yes").out, "was dropped")
 	tell("was dropped")
+	// The command's former name still works.
 	contains(t, do("later", "show", place, "--json").out, `"state": "dropped"`, `"subject": "orders.unpaid.42"`)
 }

@@ -14,17 +14,17 @@ import (
 	"geomq/geo"
 )
 
-// ledgerPage is how many records are asked for at once.
+// ledgerPage is the number of records per request.
 const ledgerPage = 1000
 
 func newLedger(a *app) *cobra.Command {
 	ledger := &cobra.Command{
 		Use:   "ledger",
-		Short: "Look at entries that are in no log any more, and publish them again",
-		Long: `ledger holds the commands about the ledgers. Each region keeps one, and where it
-elects a master (mode: async) each of its nodes: entries that were acknowledged
-once and are not part of their log any more, such as a tail that an origin lost
-and that a replica had. Nothing removes them.`,
+		Short: "List and republish orphaned messages",
+		Long: `ledger manages orphaned messages: messages that were acknowledged but are no
+longer in their log, such as a tail that an origin lost and a replica had. Each
+region keeps them in a ledger; with mode: async, each node has its own. They are
+never deleted.`,
 		Example: "  geomq ledger ls",
 	}
 	asGroup(ledger)
@@ -44,10 +44,10 @@ func newLedgerList(a *app) *cobra.Command {
 	var f ledgerFlags
 	cmd := &cobra.Command{
 		Use:   "ls [LOG]",
-		Short: "List the entries in the ledgers",
-		Long: `ls lists what the ledgers of all regions hold, or those of one: where each entry
-stood, why it is not there any more, and where it was published again. The same
-entry may be in several ledgers. LOG is one CommitLog (ORDERS@us-east).`,
+		Short: "List the messages in the ledgers",
+		Long: `ls lists the ledgers of all regions, or of one. It shows each message's original
+position, why it is no longer there, and where it was republished. A message may
+be in several ledgers. LOG is one CommitLog (ORDERS@us-east).`,
 		Example: `  geomq ledger ls
   geomq ledger ls ORDERS@us-east --open
   geomq ledger ls --region eu-west --json | jq -r '.records[].id'`,
@@ -65,8 +65,8 @@ entry may be in several ledgers. LOG is one CommitLog (ORDERS@us-east).`,
 	}
 	f.where.flags(cmd)
 	cmd.Flags().StringVar(&f.region, "region", "", "only the ledgers of `REGION`")
-	cmd.Flags().BoolVar(&f.open, "open", false, "only entries that were not published again")
-	cmd.Flags().IntVar(&f.limit, "limit", 1000, "list at most `N` entries of each ledger")
+	cmd.Flags().BoolVar(&f.open, "open", false, "only messages that have not been republished")
+	cmd.Flags().IntVar(&f.limit, "limit", 1000, "list at most `N` messages of each ledger")
 	cmd.Flags().BoolVar(&f.json, "json", false, "print {\"records\":[…]}")
 	a.completeFirst(cmd, &f.where, streamNames)
 	a.completeFlag(cmd, "region", &f.where, regionNames)
@@ -81,7 +81,7 @@ func optionalLog(args []string) (string, error) {
 	return log.Stream(), err
 }
 
-// ledgers is what was read of the ledgers of several regions.
+// ledgers holds the records read from several ledgers.
 type ledgers struct {
 	Records  []admin.LedgerRecord `json:"records"`
 	Problems []string             `json:"problems,omitempty"`
@@ -105,15 +105,15 @@ func (a *app) listLedgers(ctx context.Context, f *ledgerFlags, stream string) er
 	case len(all.Records) > 0:
 		lines = ledgerTable(all.Records).Lines(a.out)
 	case len(all.Problems) > 0:
-		lines = []string{"nothing is in the ledgers that could be read"}
+		lines = []string{"the ledgers that could be read are empty"}
 	default:
-		lines = []string{"the ledger is empty: no acknowledged entry is known to be in no log"}
+		lines = []string{"the ledger is empty: there are no orphaned messages"}
 	}
 	return a.printLines(append(lines, problemLines(a.out, &admin.Status{Problems: all.Problems})...))
 }
 
-// readLedgers reads the ledgers of region, or of all. A region of which none can be read is
-// a problem where all are asked for, else an error.
+// readLedgers reads the ledgers of region, or of all regions if it is empty. An unreadable region is an error in the
+// first case, and is listed in Problems in the second.
 func readLedgers(ctx context.Context, d *deployment, region string, q admin.LedgerQuery, limit int) (ledgers, error) {
 	var all ledgers
 	places, err := stacks(ctx, d, region)
@@ -141,8 +141,8 @@ func readLedgers(ctx context.Context, d *deployment, region string, q admin.Ledg
 	return all, nil
 }
 
-// readLedger reads at most limit records of one ledger page by page, into one page whose Problem
-// says what was not read.
+// readLedger reads up to limit records of one ledger into a single page, whose Problem describes anything that was not
+// read.
 func readLedger(ctx context.Context, d *deployment, region geo.Region, q admin.LedgerQuery, limit int) (all admin.LedgerPage, err error) {
 	for q.After = ""; ; {
 		q.Limit = min(ledgerPage, limit-len(all.Records))
@@ -165,7 +165,7 @@ func ledgerTable(records []admin.LedgerRecord) *table.Table {
 	t := table.New(
 		table.Column{Title: "ID"}, table.Column{Title: "LEDGER OF"}, table.Column{Title: "WRITTEN", Spare: 2}, table.Column{Title: "FOUND", Spare: 5},
 		table.Column{Title: "SUBJECT"}, table.Column{Title: "SIZE", Right: true, Spare: 4}, table.Column{Title: "KEY", Spare: 6},
-		table.Column{Title: "PUBLISHED AGAIN"}, table.Column{Title: "REASON", Spare: 1},
+		table.Column{Title: "REPUBLISHED"}, table.Column{Title: "REASON", Spare: 1},
 	)
 	for _, r := range records {
 		t.Row(table.Text(r.ID), table.Text(shelfOf(r).String()), table.Text(stampText(r.Time)), table.Text(stampText(r.Found)),
@@ -174,7 +174,7 @@ func ledgerTable(records []admin.LedgerRecord) *table.Table {
 	return t
 }
 
-// againText is e.g. "ORDERS@eu-west/1/1204".
+// republishedCell shows where a record was republished, e.g. "ORDERS@eu-west/1/1204".
 func againText(again *admin.Republished) table.Cell {
 	if again == nil {
 		return table.Cell{Text: "no", Style: term.Warn}
@@ -182,13 +182,12 @@ func againText(again *admin.Republished) table.Cell {
 	return table.Cell{Text: again.As, Style: term.Good}
 }
 
-// ledgerIDs checks ids, which are "<stream>/<epoch>/<offset>", some with a part of
-// a digest behind.
+// ledgerIDs validates IDs of the form "<stream>/<epoch>/<offset>", optionally followed by a digest prefix.
 func ledgerIDs(ids []string) error {
 	for _, id := range ids {
 		parts := strings.Split(id, "/")
 		if len(parts) != 3 && len(parts) != 4 {
-			return usagef("%q is no id of the ledger; one looks like ORDERS@us-east/1/42, see geomq ledger ls", id)
+			return usagef("%q is not a ledger ID such as ORDERS@us-east/1/42; see geomq ledger ls", id)
 		}
 		if _, err := oneLog(parts[0]); err != nil {
 			return err

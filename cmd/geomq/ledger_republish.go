@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// idsAtOnce is how many ids one order names, maxRepublish how many entries of a
-	// ledger one command looks at.
+	// maxIDsPerOperation limits the IDs in one operation, and maxRepublish the records that one command reads from a
+	// ledger.
 	idsAtOnce    = 10_000
 	maxRepublish = 1_000_000
 )
@@ -26,16 +26,17 @@ func newRepublish(a *app) *cobra.Command {
 	var region, log string
 	cmd := &cobra.Command{
 		Use:   "republish [ID...]",
-		Short: "Publish entries of the ledgers again, each once",
-		Long: `republish publishes entries of a ledger again, under their keys, into the log of
-the same name in the ledger's own region: an entry of ORDERS@us-east that the
-ledger of eu-west holds goes into ORDERS@eu-west, and from there everywhere. An
-entry that several ledgers hold is published by one of them, its origin's region
-before others. Left out is what was published again already, and what a producer
-has sent again under the same Nats-Msg-Id, if it is of the region's own log.
+		Short: "Republish orphaned messages, each at most once",
+		Long: `republish publishes messages from a ledger, with their original keys, to the log
+of the same name in the ledger's region. For example, a message of
+ORDERS@us-east in the ledger of eu-west goes to ORDERS@eu-west, and is
+replicated from there. A message that is in several ledgers is published from
+only one, preferably its origin's. Messages that were already republished are
+skipped, and so are messages of the region's own log that a producer has resent
+with the same Nats-Msg-Id.
 
-Name entries by their IDs ("geomq ledger ls"), or all open ones of a CommitLog
-with --log.` + orderHelp,
+Select messages by ID ("geomq ledger ls"), or use --log for all messages of a
+CommitLog that have not been republished.` + orderHelp,
 		Example: `  geomq ledger republish ORDERS@us-east/1/42
   geomq ledger republish --log ORDERS@us-east --dry-run
   geomq ledger republish --log ORDERS@us-east --region eu-west --yes`,
@@ -57,7 +58,7 @@ with --log.` + orderHelp,
 	}
 	f.flags(cmd)
 	cmd.Flags().StringVar(&region, "region", "", "only from the ledgers of `REGION`")
-	cmd.Flags().StringVar(&log, "log", "", "all entries of this CommitLog `LOG` that were not published again")
+	cmd.Flags().StringVar(&log, "log", "", "all messages of the CommitLog `LOG` that have not been republished")
 	a.completeFlag(cmd, "region", &f.where, regionNames)
 	a.completeFlag(cmd, "log", &f.where, streamNames)
 	return cmd
@@ -80,7 +81,7 @@ func (a *app) republish(ctx context.Context, f *orderFlags, region, log string, 
 		return fmt.Errorf("%w: %s is in no ledger that can be read; see geomq ledger ls", admin.ErrNotFound, missing[0])
 	}
 	var orders []planned
-	var from []shelf // of each order
+	var from []shelf // the ledger of each operation
 	for _, s := range sortedShelves(c.from) {
 		for some := range slices.Chunk(c.from[s], idsAtOnce) {
 			from = append(from, s)
@@ -99,7 +100,7 @@ func (a *app) republish(ctx context.Context, f *orderFlags, region, log string, 
 	return errors.Join(err, noteElsewhere(ctx, d, c.notes))
 }
 
-// carryOutSome is carryOut where there may be nothing to do.
+// executeAny is like execute but accepts an empty list.
 func (a *app) carryOutSome(ctx context.Context, d *deployment, f *orderFlags, orders []planned) ([]admin.Outcome, error) {
 	switch {
 	case len(orders) > 0:
@@ -107,11 +108,11 @@ func (a *app) carryOutSome(ctx context.Context, d *deployment, f *orderFlags, or
 	case f.json:
 		return nil, a.printOutcomes(f, nil)
 	}
-	return nil, a.printLines([]string{"nothing to do: all that could be read was published again, or there is nothing"})
+	return nil, a.printLines([]string{"nothing to do: the ledgers that could be read have no messages left to republish"})
 }
 
-// sameEntry identifies an entry over all ledgers. Two of them may have different
-// entries of one place, and the same one under different ids.
+// entryKey identifies an entry across ledgers. Two ledgers may hold different entries for one position, or the same
+// entry under different IDs.
 type sameEntry struct{ place, digest string }
 
 func entryOf(r admin.LedgerRecord) sameEntry {
@@ -119,26 +120,25 @@ func entryOf(r admin.LedgerRecord) sameEntry {
 	return sameEntry{strings.Join(parts[:min(len(parts), 3)], "/"), r.Digest}
 }
 
-// inLedger is where a record is.
+// recordKey identifies a record in one ledger.
 type inLedger struct {
 	shelf
 	id string
 }
 
-// choice says from which ledger each entry is published, so that none is so twice.
+// republishPlan assigns each entry to one ledger, so that none is published twice.
 type choice struct {
-	// from are the ids that are published from each ledger.
+	// from lists the IDs to publish from each ledger.
 	from map[shelf][]string
-	// records are those of each entry, entries the other way round.
+	// records maps each entry to its records, and entries is the inverse.
 	records map[sameEntry][]admin.LedgerRecord
 	entries map[inLedger]sameEntry
-	// notes are what was published from another ledger than this one, which does not know
-	// of it yet.
+	// notes lists, for each ledger, its entries that were published from another ledger and are not yet marked as
+	// republished.
 	notes map[shelf][]admin.Republished
 }
 
-// choose takes each open entry from one of the ledgers that hold it. Where ids names
-// none, all are meant.
+// planRepublish picks one ledger for each entry that has not been republished. If ids is empty, it selects all entries.
 func choose(records []admin.LedgerRecord, ids []string) choice {
 	c := choice{
 		from: map[shelf][]string{}, records: map[sameEntry][]admin.LedgerRecord{},
@@ -163,7 +163,7 @@ func choose(records []admin.LedgerRecord, ids []string) choice {
 	return c
 }
 
-// decide says what becomes of one entry, given all records of it.
+// decide plans one entry, given all its records.
 func (c *choice) decide(records []admin.LedgerRecord) {
 	at := slices.IndexFunc(records, func(r admin.LedgerRecord) bool { return r.Again != nil })
 	if at < 0 {
@@ -174,7 +174,7 @@ func (c *choice) decide(records []admin.LedgerRecord) {
 	c.note(records, shelfOf(records[at]), *records[at].Again)
 }
 
-// note has all ledgers but one told of what was published from that one.
+// note queues an update for every other ledger that holds an entry published from by.
 func (c *choice) note(records []admin.LedgerRecord, by shelf, again admin.Republished) {
 	for _, r := range records {
 		if s := shelfOf(r); s != by && r.Again == nil {
@@ -184,15 +184,14 @@ func (c *choice) note(records []admin.LedgerRecord, by shelf, again admin.Republ
 	}
 }
 
-// published takes note of what an order about one ledger came to.
+// published records the outcome of the operation on one ledger.
 func (c *choice) published(from shelf, o admin.Outcome) {
 	for _, again := range o.Again {
 		c.note(c.records[c.entries[inLedger{from, again.ID}]], from, again)
 	}
 }
 
-// publisher is the record in the entry's own origin, else in the first region by
-// name.
+// publisher returns the record in the entry's origin region, or else in the first region by name.
 func publisher(records []admin.LedgerRecord) admin.LedgerRecord {
 	first := records[0]
 	for _, r := range records {
@@ -206,7 +205,7 @@ func publisher(records []admin.LedgerRecord) admin.LedgerRecord {
 	return first
 }
 
-// missing lists what of ids is in no ledger.
+// missing returns the IDs that are in no ledger.
 func (c *choice) missing(ids []string) []string {
 	held := map[string]bool{}
 	for at := range c.entries {
@@ -215,12 +214,12 @@ func (c *choice) missing(ids []string) []string {
 	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return held[id] })
 }
 
-// noteElsewhere tells ledgers what became of entries that they hold, too.
+// markRepublished marks entries as republished in the other ledgers that hold them.
 func noteElsewhere(ctx context.Context, d *deployment, notes map[shelf][]admin.Republished) error {
 	for _, s := range sortedShelves(notes) {
 		for some := range slices.Chunk(notes[s], idsAtOnce) {
 			if _, err := d.node.Do(ctx, admin.RepublishOrder{Region: s.region, Node: s.node, Elsewhere: some}, nil); err != nil {
-				return fmt.Errorf("what was published again is, but the ledger of %s has not taken note of it: %w; the same command makes up for that", s, err)
+				return fmt.Errorf("the messages were republished, but the ledger of %s could not be updated: %w; run the same command again", s, err)
 			}
 		}
 	}

@@ -16,7 +16,6 @@ import (
 	"geomq/cmd/geomq/internal/term"
 )
 
-// shownBody is how much of a body is shown to a person.
 const shownBody = 4 << 10
 
 func newLedgerShow(a *app) *cobra.Command {
@@ -25,10 +24,11 @@ func newLedgerShow(a *app) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "show ID",
-		Short: "Show one entry of the ledgers with its header and body",
-		Long: `show prints the record ID, as "geomq ledger ls" lists it, with the whole entry.
-Where several ledgers hold it the first region's by name is shown, with --region
-that region's. With --json header and body are in base64.`,
+		Short: "Show one orphaned message with its header and body",
+		Long: `show prints the ledger record ID, from "geomq ledger ls", with the whole
+message. If several ledgers hold it, the first region in alphabetical order is
+used, unless --region selects one. With --json, the header and body are
+base64-encoded.`,
 		Example: `  geomq ledger show ORDERS@us-east/1/42
   geomq ledger show ORDERS@us-east/1/42 --json | jq -r .entry.body | base64 -d`,
 		Args: arguments("ID"),
@@ -57,7 +57,7 @@ that region's. With --json header and body are in base64.`,
 	return cmd
 }
 
-// findLedgerEntry looks in the regions' ledgers one after the other.
+// findLedgerEntry searches the regions' ledgers in turn.
 func findLedgerEntry(ctx context.Context, d *deployment, region, id string) (admin.LedgerEntry, error) {
 	places, err := stacks(ctx, d, region)
 	if err != nil {
@@ -101,16 +101,16 @@ func findLedgerEntry(ctx context.Context, d *deployment, region, id string) (adm
 func ledgerSheet(out term.Output, e *admin.LedgerEntry) []string {
 	s := newSheet(out)
 	s.title(term.Strong, "%s in the ledger of %s", e.ID, shelfOf(e.LedgerRecord))
-	s.pair("stood at", "offset %s of %s, epoch %d", table.Count(e.Offset), e.Log, e.Epoch)
+	s.pair("position", "offset %s of %s, epoch %d", table.Count(e.Offset), e.Log, e.Epoch)
 	s.pair("found", "%s", stampText(e.Found))
 	s.pair("reason", "%s", e.Reason)
 	s.pair("written", "%s", stampText(e.Time))
 	s.pair("subject", "%s", e.Subject)
 	s.pair("key", "%s", e.Key)
 	if e.Again == nil {
-		s.pair("published again", "no; do it with: geomq ledger republish %s", e.ID)
+		s.pair("republished", "no; use: geomq ledger republish %s", e.ID)
 	} else {
-		s.pair("published again", "%s as %s", stampText(e.Again.At), e.Again.As)
+		s.pair("republished", "%s as %s", stampText(e.Again.At), e.Again.As)
 	}
 	s.pair("header", "%s", bytesText(e.Entry.Header))
 	s.pair("body", "%s", bytesText(e.Entry.Body))
@@ -119,7 +119,7 @@ func ledgerSheet(out term.Output, e *admin.LedgerEntry) []string {
 	return s.end()
 }
 
-// bytesText is text as it is, anything else with escapes, cut where it is long.
+// bytesText formats data for display, truncated, and quoted if it is not valid UTF-8.
 func bytesText(data []byte) string {
 	more := ""
 	if len(data) > shownBody {
@@ -131,7 +131,7 @@ func bytesText(data []byte) string {
 	return strconv.Quote(string(data)) + more
 }
 
-// stampText is a time to the second, None where it is zero.
+// formatTime formats t to the second, or returns None if it is zero.
 func stampText(t time.Time) string {
 	if t.IsZero() {
 		return table.None

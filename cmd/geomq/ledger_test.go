@@ -17,8 +17,8 @@ func withCancel(t *testing.T) (context.Context, context.CancelFunc) {
 	return ctx, cancel
 }
 
-// bereaved is a deployment in which us-east lost the offsets 6 to 8 of its log,
-// which the other two had, each as far as it had come.
+// deploymentWithOrphans returns a deployment in which us-east lost offsets 6 to 8 of its log. The other regions have
+// some or all of them in their ledgers.
 func bereaved(t *testing.T) *fakeDeployment {
 	d := newDeployment(t, 5)
 	d.regions["eu-west"].ledger = []admin.LedgerRecord{lost("eu-west", 6, "a"), lost("eu-west", 7, "b"), lost("eu-west", 8, "c")}
@@ -47,7 +47,7 @@ func TestTheLedgersAreListed(t *testing.T) {
 	d.regions["ap-south"].stop()
 	contains(t, runAgainst(t, d, "ledger", "ls").out, "ORDERS@us-east/1/8", "! the ledger of ap-south is not shown")
 	if r := runAgainst(t, d, "ledger", "ls", "--region", "ap-south"); r.code != exitFailed {
-		t.Errorf("the only region asked for is silent: exit code %d", r.code)
+		t.Errorf("the requested region is unreachable: exit code %d", r.code)
 	}
 }
 
@@ -55,7 +55,7 @@ func TestOneEntryOfTheLedger(t *testing.T) {
 	d := bereaved(t)
 	r := runAgainst(t, d, "ledger", "show", "ORDERS@us-east/1/8")
 	contains(t, r.out, "ORDERS@us-east/1/8 in the ledger of eu-west", "offset 8 of ORDERS@us-east, epoch 1", "NATS/1.0", `"total":"12.50"`,
-		"no; do it with: geomq ledger republish ORDERS@us-east/1/8")
+		"no; use: geomq ledger republish ORDERS@us-east/1/8")
 	var e admin.LedgerEntry
 	if err := json.Unmarshal([]byte(runAgainst(t, d, "ledger", "show", "ORDERS@us-east/1/6", "--json").out), &e); err != nil || e.Entry.Offset != 6 {
 		t.Errorf("%v %+v", err, e)
@@ -67,8 +67,7 @@ func TestOneEntryOfTheLedger(t *testing.T) {
 	contains(t, r.err, "ORDERS@us-east/1/9 is in no ledger")
 }
 
-// TestEachNodesLedgerIsAskedFor: the entry is in that of the former master, a slave now, and
-// nobody else has it.
+// Only the ledger of the former master, now a slave, has the entry.
 func TestEachNodesLedgerIsAskedFor(t *testing.T) {
 	d := newDeployment(t, 5)
 	slave := d.pair(t)
@@ -86,12 +85,12 @@ func TestEachNodesLedgerIsAskedFor(t *testing.T) {
 	slave.stop()
 	const silent = "the ledger of us-east/us-east-2 is not shown"
 	r = runAgainst(t, d, "ledger", "ls", "--region", "us-east")
-	contains(t, r.out, "nothing is in the ledgers that could be read", silent)
+	contains(t, r.out, "the ledgers that could be read are empty", silent)
 	contains(t, runAgainst(t, d, "ledger", "republish", "--log", "ORDERS@us-east", "--yes").err, silent)
 	contains(t, runAgainst(t, d, "ledger", "show", "ORDERS@us-east/1/6").err, "in no ledger that can be read", silent)
 }
 
-// TestAnEntryInTwoLedgersIsPublishedOnce and both ledgers know of it.
+// Both ledgers must record the republication.
 func TestAnEntryInTwoLedgersIsPublishedOnce(t *testing.T) {
 	d := bereaved(t)
 	r := runAgainst(t, d, "ledger", "republish", "--log", "ORDERS@us-east", "--yes")
@@ -120,7 +119,7 @@ func TestAnEntryInTwoLedgersIsPublishedOnce(t *testing.T) {
 func TestRepublishPlansAndChanges(t *testing.T) {
 	d := bereaved(t)
 	r := runAgainst(t, d, "ledger", "republish", "ORDERS@us-east/1/7", "--dry-run")
-	contains(t, r.out, "ledger republish in ap-south, planned; nothing is changed yet")
+	contains(t, r.out, "ledger republish in ap-south, planned; nothing has been changed yet")
 	r = runAgainst(t, d, "ledger", "republish", "ORDERS@us-east/1/7", "ORDERS@us-east/1/77", "--yes")
 	if r.code != exitFailed {
 		t.Errorf("exit code %d", r.code)
@@ -128,7 +127,7 @@ func TestRepublishPlansAndChanges(t *testing.T) {
 	contains(t, r.err, "ORDERS@us-east/1/77 is in no ledger")
 	for _, region := range threeRegions {
 		if n := len(d.regions[region].changed()); n > 0 {
-			t.Errorf("%s carried out %d orders", region, n)
+			t.Errorf("%s executed %d operations", region, n)
 		}
 	}
 }
@@ -193,12 +192,11 @@ func TestEventsAreListed(t *testing.T) {
 		if r.code != exitUsage {
 			t.Errorf("--kind %q: exit code %d", kind, r.code)
 		}
-		contains(t, r.err, "no event is of that kind", "node.started", "log.epoch", "ledger.added")
+		contains(t, r.err, "unknown event kind", "node.started", "log.epoch", "ledger.added")
 	}
 }
 
-// TestFollowingOutlivesTheNode: the one that is asked dies; another one goes on where
-// it was, and nothing is shown twice.
+// When the node dies, another one resumes at the same position without repeating events.
 func TestFollowingOutlivesTheNode(t *testing.T) {
 	t.Parallel()
 	d, c := newDeployment(t, 5), newCLI(nil)
@@ -221,7 +219,6 @@ func TestFollowingOutlivesTheNode(t *testing.T) {
 	}
 }
 
-// TestControlLogsStayInTheBackground until something is wrong with them.
 func TestControlLogsStayInTheBackground(t *testing.T) {
 	d := newDeployment(t, 5)
 	state := admin.LinkStreaming
@@ -254,10 +251,10 @@ func TestStatusFailsWhereAReplicaHasStopped(t *testing.T) {
 	if r.code != exitTrouble {
 		t.Errorf("exit code %d\n%s", r.code, r.out)
 	}
-	contains(t, r.out, "SAFE to lose us-east: yes", "! the replica of ORDERS@us-east in ap-south has stopped", "geomq link accept-gap ORDERS@us-east --region ap-south")
+	contains(t, r.out, "SAFE to lose us-east: yes", "! the replica of ORDERS@us-east in ap-south stopped", "geomq link accept-gap ORDERS@us-east --region ap-south")
 	contains(t, runAgainst(t, d, "link", "ls").out, "MISSING", "1…3")
 	contains(t, runAgainst(t, d, "link", "show", "ORDERS", "--region", "ap-south").out, "missing", "1…3 (3 offsets)")
-	if r := runAgainst(t, d, "link", "show", "ORDERS", "--region", "us-east"); r.code != exitFailed || !strings.Contains(r.err, "no link pulls") {
+	if r := runAgainst(t, d, "link", "show", "ORDERS", "--region", "us-east"); r.code != exitFailed || !strings.Contains(r.err, "no link replicates") {
 		t.Errorf("exit code %d: %s", r.code, r.err)
 	}
 	if r := runAgainst(t, d, "log", "show", "BILLS"); r.code != exitFailed || !strings.Contains(r.err, "there are ORDERS, ORDERS@us-east") {

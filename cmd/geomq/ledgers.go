@@ -11,7 +11,7 @@ import (
 	"geomq/geo"
 )
 
-// shelf is one ledger: that of a region, or of one of its nodes where each has its own.
+// ledgerRef identifies the ledger of a region, or of one node if each has its own.
 type shelf struct {
 	region geo.Region
 	// node is empty where the region's nodes share the ledger.
@@ -28,14 +28,14 @@ func (s shelf) String() string {
 	return string(s.region) + "/" + s.node
 }
 
-// stack are the nodes of a region, each of which may have a ledger.
+// regionLedgers lists the nodes of a region, each of which may have a ledger.
 type stack struct {
 	region geo.Region
-	// nodes are those that answer, silent the others.
+	// nodes are reachable, and the others are not.
 	nodes, silent []string
 }
 
-// stacks lists where the ledgers of region are, or those of all regions.
+// locateLedgers returns the nodes of region, or of all regions if it is empty.
 func stacks(ctx context.Context, d *deployment, region string) ([]stack, error) {
 	st, err := ask(ctx, d, admin.ScopeAll, askTimeout)
 	if err != nil {
@@ -57,7 +57,7 @@ func stacks(ctx context.Context, d *deployment, region string) ([]stack, error) 
 	return all, nil
 }
 
-// stackOf knows of nodes that are long gone by the copies that they should have.
+// regionLedgersOf also finds nodes that gossip no longer lists, through their offline copies.
 func stackOf(st *admin.Status, r admin.Region) stack {
 	s := stack{region: r.Name}
 	for _, n := range r.Nodes {
@@ -77,13 +77,12 @@ func stackOf(st *admin.Status, r admin.Region) stack {
 	return s
 }
 
-// read goes through the region's ledgers until each has it all. each is given a node to ask, or
-// "" for any, and tells whether that has a ledger of its own. unread says which nodes could not
-// be asked; the error wraps admin.ErrNotReady where none could.
+// read calls each for the region's ledgers. each receives a node, or "" for any, and reports whether that node has its
+// own ledger. unread describes the nodes that were unreachable. The error wraps admin.ErrNotReady if all were.
 func (s stack) read(each func(node string) (own bool, err error)) (unread []string, err error) {
 	asked := s.nodes
 	if len(asked) == 0 {
-		asked = []string{""} // the answer says why there is none
+		asked = []string{""} // the response explains why there is no node
 	}
 	var silent error
 	read := false
@@ -94,7 +93,7 @@ func (s stack) read(each func(node string) (own bool, err error)) (unread []stri
 			unread = append(unread, fmt.Sprintf("the ledger of %s is not shown: %v", shelf{s.region, node}, err))
 		case err != nil:
 			return nil, err
-		case !own: // what one node shows is what the others have, too
+		case !own: // the nodes share one ledger
 			return nil, nil
 		default:
 			read = true
@@ -104,7 +103,7 @@ func (s stack) read(each func(node string) (own bool, err error)) (unread []stri
 		return nil, silent
 	}
 	for _, node := range s.silent {
-		unread = append(unread, fmt.Sprintf("the ledger of %s is not shown: the node does not answer; what it has can be seen when it is back", shelf{s.region, node}))
+		unread = append(unread, fmt.Sprintf("the ledger of %s is not shown: the node is unreachable; try again when it is back", shelf{s.region, node}))
 	}
 	return unread, nil
 }

@@ -15,21 +15,21 @@ import (
 func newLink(a *app) *cobra.Command {
 	link := &cobra.Command{
 		Use:     "link",
-		Short:   "Look at links, tune and pause them, and accept gaps",
-		Long:    "link holds the commands about links, the directed pulls that fill replicas.",
+		Short:   "List, tune and pause replication links, and accept gaps",
+		Long:    "link manages links, which replicate a log from one region to another.",
 		Example: "  geomq link ls",
 	}
 	asGroup(link)
 	link.AddCommand(newView(a, &cobra.Command{
 		Use:   "ls",
 		Short: "List links with their lag and traffic",
-		Long: `ls lists each link: which log it pulls, from which region into which, how far
-behind the replica is, and what it has carried since its node started. FROM is
-the holder that it pulls from now, which need not be the origin. A lag is
-"unknown" where the other side has not been heard lately; that is not zero.
-MISSING are the offsets that a halted link can't get from anyone. WIRE is what
-went over the network, RATIO how much smaller that is than the entries. Links of
-control logs, GEOMQ@REGION, are left out while they stream, except with --json.`,
+		Long: `ls lists each link with its log, its source and destination regions, its lag,
+and its traffic since the node started. FROM is the current source, which need
+not be the origin. The lag is "unknown", not zero, if the source has not
+responded recently. MISSING lists the offsets that a halted link cannot get from
+any region. WIRE is the number of bytes transferred, and RATIO the compression
+ratio. Links of control logs (GEOMQ@REGION) are hidden while they are streaming,
+except with --json.`,
 		Example: `  geomq link ls
   geomq link ls --watch
   geomq link ls --json | jq '.links[] | {log, from, to, lag_entries}'`,
@@ -52,7 +52,7 @@ control logs, GEOMQ@REGION, are left out while they stream, except with --json.`
 func linkTable(st *admin.Status) *table.Table {
 	columns := []table.Column{
 		{Title: "LOG"}, {Title: "FROM"}, {Title: "TO"}, {Title: "STATE"},
-		{Title: "BEHIND", Right: true}, {Title: "AGE", Right: true, Spare: 1}, {Title: "BYTES", Right: true, Spare: 5},
+		{Title: "LAG", Right: true}, {Title: "AGE", Right: true, Spare: 1}, {Title: "BYTES", Right: true, Spare: 5},
 		{Title: "APPLIED", Right: true, Spare: 2}, {Title: "HEAD", Right: true, Spare: 6},
 		{Title: "RTT", Right: true, Spare: 4}, {Title: "ENTRIES", Right: true, Spare: 9},
 		{Title: "WIRE", Right: true, Spare: 3}, {Title: "RATIO", Right: true, Spare: 8},
@@ -83,7 +83,7 @@ func linkTable(st *admin.Status) *table.Table {
 func linkSummary(st *admin.Status) *table.Table {
 	t := table.New(
 		table.Column{Title: "LINK"}, table.Column{Title: "FROM"}, table.Column{Title: "TO"}, table.Column{Title: "STATE"},
-		table.Column{Title: "BEHIND", Right: true}, table.Column{Title: "AGE", Right: true, Spare: 2},
+		table.Column{Title: "LAG", Right: true}, table.Column{Title: "AGE", Right: true, Spare: 2},
 		table.Column{Title: "APPLIED", Right: true, Spare: 3},
 	)
 	for _, l := range sortedLinks(st.Links) {
@@ -114,7 +114,7 @@ func linkState(l admin.Link) table.Cell {
 	return table.Cell{Text: string(l.State), Style: style}
 }
 
-// lag marks what is not known.
+// lag highlights an unknown value.
 func lag(text string) table.Cell {
 	if text == table.Unknown {
 		return table.Cell{Text: text, Style: term.Warn}
@@ -122,7 +122,7 @@ func lag(text string) table.Cell {
 	return table.Text(text)
 }
 
-// missing is what a halted link can't get from anyone.
+// missing shows the offsets that a halted link cannot get from any region.
 func missing(l admin.Link) table.Cell {
 	if len(l.Missing) == 0 {
 		return table.Text(table.None)
@@ -145,10 +145,10 @@ func ratio(l admin.Link) string {
 	return fmt.Sprintf("%.1f×", float64(l.RawBytes)/float64(l.WireBytes))
 }
 
-// namedNotes is how many links that share a reason get a line each.
+// maxNotesPerReason is the number of links with the same reason above which they share one line.
 const namedNotes = 5
 
-// linkNotes says why links are not streaming, or not from the origin.
+// linkNotes explains why links are not streaming, or not streaming from the origin.
 func linkNotes(out term.Output, st *admin.Status) []string {
 	reason := func(l *admin.Link) [6]string {
 		return [...]string{string(l.Origin), string(l.From), string(l.To), string(l.State), l.NotOrigin, l.Reason}
@@ -161,7 +161,7 @@ func linkNotes(out term.Output, st *admin.Status) []string {
 	for _, l := range sortedLinks(st.Links) {
 		text, n := linkNote(st, l), sharing[reason(&l)]
 		if n > namedNotes && text != "" {
-			text = fmt.Sprintf("%s; so it is with %s more logs of %s", text, table.Count(uint64(n-1)), l.Origin)
+			text = fmt.Sprintf("%s; the same applies to %s more logs of %s", text, table.Count(uint64(n-1)), l.Origin)
 			delete(sharing, reason(&l))
 		}
 		if text != "" && n > 0 {
@@ -174,7 +174,7 @@ func linkNotes(out term.Output, st *admin.Status) []string {
 func linkNote(st *admin.Status, l admin.Link) string {
 	switch {
 	case l.State == admin.LinkStreaming && l.From != l.Origin && l.NotOrigin != "":
-		return fmt.Sprintf("%s into %s comes from %s and not from its origin: %s", st.StreamOf(l), l.To, l.From, l.NotOrigin)
+		return fmt.Sprintf("%s into %s is replicated from %s instead of its origin: %s", st.StreamOf(l), l.To, l.From, l.NotOrigin)
 	case l.State == admin.LinkStreaming || l.Reason == "":
 		return ""
 	}

@@ -13,10 +13,10 @@ func newLinkExplain(a *app) *cobra.Command {
 	var f viewFlags
 	cmd := &cobra.Command{
 		Use:   "explain FROM:TO",
-		Short: "Say what holds a copy back, and what helps",
-		Long: `explain says in one sentence what holds back what region TO has of FROM's logs,
-what shows it, and a command that helps. The log that is furthest behind counts.
-Shares of the time are those of about the last ten seconds.`,
+		Short: "Diagnose replication lag and suggest a fix",
+		Long: `explain names the bottleneck in the replication of FROM's logs to region TO,
+shows the evidence, and suggests a command. It looks at the log with the highest
+lag. Percentages cover roughly the last ten seconds.`,
 		Example: `  geomq link explain us-east:ap-south
   geomq link explain us-east:ap-south --watch`,
 		Args: arguments("FROM:TO"),
@@ -26,7 +26,7 @@ Shares of the time are those of about the last ten seconds.`,
 		return view{
 			check: func(st *admin.Status) error {
 				if st.Explain(from, to) == nil {
-					return fmt.Errorf("%w: no link brings logs of %s into %s; see geomq link ls", errNoSuchLog, from, to)
+					return fmt.Errorf("%w: no link replicates logs of %s into %s; see geomq link ls", errNoSuchLog, from, to)
 				}
 				return nil
 			},
@@ -51,7 +51,7 @@ func explanationLines(out term.Output, e *admin.Explanation) []string {
 		lines = append(lines, "  "+term.Clean(what))
 	}
 	if e.Command != "" {
-		lines = append(lines, "What helps: "+term.Clean(e.Command))
+		lines = append(lines, "Suggested fix: "+term.Clean(e.Command))
 	}
 	return lines
 }

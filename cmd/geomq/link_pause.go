@@ -14,14 +14,14 @@ func newPause(a *app) *cobra.Command {
 	period := time.Hour
 	cmd := &cobra.Command{
 		Use:   "pause FROM:TO",
-		Short: "Have a region get nothing new of another one's logs for a while",
-		Long: `pause lets the path from region FROM to region TO rest: TO keeps what it has of
-FROM's logs, falls behind, and goes on from there when the time is over, by
-itself. That survives restarts. Control logs and delayed messages are still
-replicated, and the pause is suspended while TO stands in for FROM.
+		Short: "Pause replication from one region to another",
+		Long: `pause stops replication from region FROM to region TO for a limited time. TO
+keeps its data, falls behind, and resumes automatically when the time is up. The
+pause survives restarts. Control logs and delayed messages are still replicated,
+and the pause is suspended while TO is the failover region of FROM.
 
-It is refused where no other region has what FROM took in last, since that would
-be lost with FROM; --anyway does it nevertheless.` + orderHelp,
+It is refused if no other region has FROM's newest messages, because they would
+be lost with FROM. --anyway overrides this.` + orderHelp,
 		Example: `  geomq link pause us-east:ap-south --for 2h --reason "backup window"
   geomq link pause us-east:ap-south --log AUDIT --for 30m --yes
   geomq link resume us-east:ap-south`,
@@ -34,8 +34,8 @@ be lost with FROM; --anyway does it nevertheless.` + orderHelp,
 			return a.pauseLinks(cmd, &f, order, args[0])
 		},
 	}
-	periodFlags(cmd, &period, "for how long, 30d at most")
-	cmd.Flags().BoolVar(&order.Anyway, "anyway", false, "pause it though no other region has the newest entries")
+	periodFlags(cmd, &period, "duration of the pause, at most 30d")
+	cmd.Flags().BoolVar(&order.Anyway, "anyway", false, "pause even if no other region has the newest messages")
 	a.pauseFlags(cmd, &f, &order)
 	return cmd
 }
@@ -45,9 +45,9 @@ func newResume(a *app) *cobra.Command {
 	var order admin.PauseLinksOrder
 	cmd := &cobra.Command{
 		Use:   "resume FROM:TO",
-		Short: "Let links go on that were paused",
-		Long: `resume ends what link pause has ordered for the same regions, for single logs,
-too, or with --log for that log alone.` + orderHelp,
+		Short: "Resume paused links",
+		Long: `resume ends all pauses between the two regions, including those of single logs.
+With --log it ends only the pause of that log.` + orderHelp,
 		Example: "  geomq link resume us-east:ap-south --yes",
 		Args:    arguments("FROM:TO"),
 		RunE:    func(cmd *cobra.Command, args []string) error { return a.pauseLinks(cmd, &f, order, args[0]) },
@@ -59,7 +59,7 @@ too, or with --log for that log alone.` + orderHelp,
 func (a *app) pauseFlags(cmd *cobra.Command, f *orderFlags, order *admin.PauseLinksOrder) {
 	f.flags(cmd)
 	f.reasonFlag(cmd)
-	cmd.Flags().StringVar((*string)(&order.Log), "log", "", "only `LOG` (default: all of FROM's)")
+	cmd.Flags().StringVar((*string)(&order.Log), "log", "", "only `LOG` (default: all logs of FROM)")
 	a.completeFlag(cmd, "log", &f.where, logNames)
 }
 

@@ -19,22 +19,22 @@ func newLinkSet(a *app) *cobra.Command {
 	var period time.Duration
 	cmd := &cobra.Command{
 		Use:   "set FROM:TO",
-		Short: "Cap what links carry, say which logs go first, tune them",
-		Long: `set has the links that bring FROM's logs into region TO go on with other
-settings. That survives restarts. geomq link show tells what holds, and who
-says so; an order about one log counts before one about all of them, the newest
-one first.
+		Short: "Set rate limits, priorities and other link settings",
+		Long: `set overrides settings of the links that replicate FROM's logs to region TO.
+Overrides survive restarts. An override for one log takes precedence over one
+for all logs, and a newer one over an older one. geomq link show lists the
+effective settings and their sources.
 
---max-rate is for all of the links together, headers included. It acts within a
-second, as --first does. Logs that go first have the rate until they have
-caught up; the others get a twentieth of it meanwhile. Where a log has a rate
-of its own, it does not count for that of the others.
+--max-rate limits all these links together, including headers. Logs listed in
+--first get that bandwidth until they have caught up; the others get 5 % of it
+meanwhile. A log with its own rate limit does not count towards the shared one.
+Both flags take effect within a second.
 
-A cap below what is written is refused where no other region has what FROM took
-in last, since that would be lost with FROM; --anyway orders it nevertheless.
+A limit below the write rate is refused if no other region has FROM's newest
+messages, because they would be lost with FROM. --anyway overrides this.
 
---credit, --frame and --compression have the links begin anew, which takes them
-a round trip. Control messages are never held back.` + orderHelp,
+--credit, --frame and --compression restart the links, which takes one round
+trip. Control messages are never rate-limited.` + orderHelp,
 		Example: `  geomq link set us-east:ap-south --max-rate 5MB/s --for 4h --reason "backup window"
   geomq link set us-east:ap-south --max-rate 5MB/s --first ORDERS
   geomq link set us-east:ap-south --log AUDIT --compression zstd --yes
@@ -42,7 +42,7 @@ a round trip. Control messages are never held back.` + orderHelp,
 		Args: arguments("FROM:TO"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if order.Empty() {
-				return usagef("say what to set, such as --max-rate 5MB/s; geomq link unset takes it back")
+				return usagef("specify a setting, such as --max-rate 5MB/s; geomq link unset removes settings")
 			}
 			if err := checkPeriod(cmd, period); err != nil {
 				return err
@@ -51,12 +51,12 @@ a round trip. Control messages are never held back.` + orderHelp,
 			return a.setLinks(cmd, &f, order, args[0])
 		},
 	}
-	cmd.Flags().Var((*rateFlag)(&order.MaxRate), "max-rate", "bytes per second at most, such as 5MB/s")
-	cmd.Flags().Var((*logsFlag)(&order.First), "first", "`LOG,…` that go before the others")
-	cmd.Flags().Var((*bytesFlag)(&order.Credit), "credit", "what a link may have under way, 1MiB to 1GiB")
-	cmd.Flags().Var((*bytesFlag)(&order.Frame), "frame", "what a frame holds before compression, 64KiB to 256KiB")
+	cmd.Flags().Var((*rateFlag)(&order.MaxRate), "max-rate", "maximum bytes per second, such as 5MB/s")
+	cmd.Flags().Var((*logsFlag)(&order.First), "first", "`LOG,…` to prioritize")
+	cmd.Flags().Var((*bytesFlag)(&order.Credit), "credit", "maximum bytes in flight per link, 1MiB to 1GiB")
+	cmd.Flags().Var((*bytesFlag)(&order.Frame), "frame", "frame size before compression, 64KiB to 256KiB")
 	cmd.Flags().StringVar(&order.Compression, "compression", "", "`CODEC`: zstd, s2 or none")
-	periodFlags(cmd, &period, "for how long, such as 4h or 2d (default: until it is taken back)")
+	periodFlags(cmd, &period, "duration of the override, such as 4h or 2d (default: until unset)")
 	a.setFlags(cmd, &f, &order)
 	return cmd
 }
@@ -66,16 +66,16 @@ func newLinkUnset(a *app) *cobra.Command {
 	var order admin.SetLinksOrder
 	cmd := &cobra.Command{
 		Use:   "unset FROM:TO",
-		Short: "Take back what link set has ordered",
-		Long: `unset has links go by their configuration again: it takes back what geomq link
-set has ordered for the same regions, for single logs, too, or with --log for
-that log alone.` + orderHelp,
+		Short: "Remove the overrides made with link set",
+		Long: `unset returns links to their configured settings. It removes all overrides
+between the two regions, including those of single logs. With --log it removes
+only the overrides of that log.` + orderHelp,
 		Example: `  geomq link unset us-east:ap-south
   geomq link unset us-east:ap-south --last --yes`,
 		Args: arguments("FROM:TO"),
 		RunE: func(cmd *cobra.Command, args []string) error { return a.setLinks(cmd, &f, order, args[0]) },
 	}
-	cmd.Flags().BoolVar(&order.Last, "last", false, "only the newest order, so that the one before counts again")
+	cmd.Flags().BoolVar(&order.Last, "last", false, "remove only the newest override, which restores the previous one")
 	a.setFlags(cmd, &f, &order)
 	return cmd
 }
@@ -83,9 +83,9 @@ that log alone.` + orderHelp,
 func (a *app) setFlags(cmd *cobra.Command, f *orderFlags, order *admin.SetLinksOrder) {
 	f.flags(cmd)
 	f.reasonFlag(cmd)
-	cmd.Flags().StringVar((*string)(&order.Log), "log", "", "only `LOG` (default: all of FROM's)")
+	cmd.Flags().StringVar((*string)(&order.Log), "log", "", "only `LOG` (default: all logs of FROM)")
 	a.completeFlag(cmd, "log", &f.where, logNames)
-	cmd.Flags().BoolVar(&order.Anyway, "anyway", false, "cap links though no other region has the newest entries")
+	cmd.Flags().BoolVar(&order.Anyway, "anyway", false, "apply the limit even if no other region has the newest messages")
 }
 
 func (a *app) setLinks(cmd *cobra.Command, f *orderFlags, order admin.SetLinksOrder, path string) (err error) {
@@ -104,7 +104,7 @@ func (a *app) setLinks(cmd *cobra.Command, f *orderFlags, order admin.SetLinksOr
 	return a.order(cmd, f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
 }
 
-// fromTo reads FROM:TO.
+// fromTo parses FROM:TO.
 func fromTo(path string) (from, to geo.Region, err error) {
 	before, after, ok := strings.Cut(path, ":")
 	if !ok {
@@ -113,22 +113,22 @@ func fromTo(path string) (from, to geo.Region, err error) {
 	return geo.Region(before), geo.Region(after), nil
 }
 
-// logOf takes ORDERS@us-east for ORDERS, as geomq link ls names it, where the order is about
-// us-east's logs.
+// logOf accepts a CommitLog name as geomq link ls prints it (ORDERS@us-east) in place of a log name, if its origin is
+// from.
 func logOf(name geo.LogName, from geo.Region) (geo.LogName, error) {
 	id, err := geo.ParseCommitLog(string(name))
 	switch {
-	case err != nil: // the region that is asked knows whether there is such a log
+	case err != nil: // the server checks whether the log exists
 		return name, nil
 	case id.Origin != from:
-		return "", usagef("%s is a log of %s, and the order is about those of %s: write %s", name, id.Origin, from, id.Log)
+		return "", usagef("%s is a log of %s, but the operation applies to the logs of %s: use %s", name, id.Origin, from, id.Log)
 	case id.Queue != geo.SoleQueue:
-		return "", usagef("%s is one queue, and the order is about whole logs: write %s", name, id.Log)
+		return "", usagef("%s is one queue, but the operation applies to whole logs: use %s", name, id.Log)
 	}
 	return id.Log, nil
 }
 
-// periodFlag takes durations as a configuration does, days too.
+// periodFlag is a duration in the syntax of the configuration, which includes days.
 type periodFlag time.Duration
 
 func (p *periodFlag) Type() string { return "TIME" }
@@ -146,26 +146,26 @@ func (p *periodFlag) Set(text string) error {
 	return err
 }
 
-// periodFlags say for how long an order holds.
+// periodFlags adds --for and --until.
 func periodFlags(cmd *cobra.Command, period *time.Duration, usage string) {
 	cmd.Flags().Var((*periodFlag)(period), "for", usage)
-	cmd.Flags().Var((*untilFlag)(period), "until", "`MOMENT` at which it is over, such as 2026-01-02T06:00:00Z, instead of --for")
+	cmd.Flags().Var((*untilFlag)(period), "until", "end time as a `TIMESTAMP`, such as 2026-01-02T06:00:00Z, instead of --for")
 }
 
 func checkPeriod(cmd *cobra.Command, period time.Duration) error {
 	ends, lasts := cmd.Flags().Changed("until"), cmd.Flags().Changed("for")
 	switch {
 	case ends && lasts:
-		return usagef("say for how long by either --for or --until")
+		return usagef("--for and --until are mutually exclusive")
 	case ends && period < time.Second:
-		return usagef("--until names a moment to come")
+		return usagef("--until must be in the future")
 	case lasts && period < time.Second:
-		return usagef("--for says for how long, at least 1s")
+		return usagef("--for must be at least 1s")
 	}
 	return nil
 }
 
-// untilFlag is a period from now on that ends at a moment.
+// untilFlag is a duration that is given as its end time.
 type untilFlag time.Duration
 
 func (u *untilFlag) Type() string { return "MOMENT" }
@@ -175,10 +175,10 @@ func (u *untilFlag) String() string { return "" }
 func (u *untilFlag) Set(text string) error {
 	at, err := time.Parse(time.RFC3339, text)
 	if err != nil {
-		return fmt.Errorf("write it like 2026-01-02T06:00:00Z")
+		return fmt.Errorf("use the format 2026-01-02T06:00:00Z")
 	}
-	left := min(time.Until(at), math.MaxInt64-time.Second)         // which is what it says of all that is later
-	*u = untilFlag((left + time.Second - 1).Truncate(time.Second)) // orders last whole seconds
+	left := min(time.Until(at), math.MaxInt64-time.Second)         // time.Until saturates; leave room for rounding up
+	*u = untilFlag((left + time.Second - 1).Truncate(time.Second)) // operations last whole seconds
 	return nil
 }
 
@@ -201,7 +201,7 @@ func (b *bytesFlag) Set(text string) error {
 	}
 	n, err := configs.ParseBytes(text)
 	if err == nil && n <= 0 {
-		err = fmt.Errorf("it has to be more than 0")
+		err = fmt.Errorf("must be greater than 0")
 	}
 	*b = bytesFlag(n)
 	return err
@@ -216,7 +216,7 @@ func (r *rateFlag) String() string { return (*bytesFlag)(r).String() }
 
 func (r *rateFlag) Set(text string) error { return (*bytesFlag)(r).Set(strings.TrimSuffix(text, "/s")) }
 
-// logsFlag takes names parted by commas.
+// logsFlag is a comma-separated list of log names.
 type logsFlag []geo.LogName
 
 func (l *logsFlag) Type() string { return "LOGS" }
@@ -226,7 +226,7 @@ func (l *logsFlag) String() string { return "" }
 func (l *logsFlag) Set(text string) error {
 	for name := range strings.SplitSeq(text, ",") {
 		if name = strings.TrimSpace(name); name == "" {
-			return fmt.Errorf("write names of logs, parted by commas")
+			return fmt.Errorf("expected comma-separated log names")
 		}
 		*l = append(*l, geo.LogName(name))
 	}

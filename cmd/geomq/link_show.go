@@ -20,11 +20,11 @@ func newLinkShow(a *app) *cobra.Command {
 	var region string
 	cmd := &cobra.Command{
 		Use:   "show LOG",
-		Short: "Show all that is known about the links of a log",
-		Long: `show tells of each link that pulls LOG: from which holder, and why not from the
-origin; the other holders it knows, as they last answered; what a halted link
-can't get from anyone; and what it has carried since its node started. LOG is a
-name (ORDERS: of all origins) or one CommitLog (ORDERS@us-east).`,
+		Short: "Show the details of a log's links",
+		Long: `show describes each link that replicates LOG: its source and, if that is not the
+origin, why; the last known state of the other holders; the offsets that a
+halted link cannot get; and its traffic since the node started. LOG is a log
+name (ORDERS, for all origins) or one CommitLog (ORDERS@us-east).`,
 		Example: `  geomq link show ORDERS@us-east
   geomq link show ORDERS@us-east --region ap-south --watch`,
 		Args: arguments("LOG"),
@@ -46,7 +46,7 @@ func linkView(name, region string) (view, error) {
 				if r, err := regionOf(st, geo.Region(region)); err == nil && r.State != admin.RegionUp {
 					return awayError(st, &r)
 				}
-				return fmt.Errorf("%w: no link pulls %q into %s; see geomq link ls", errNoSuchLog, name, firstOf(region, "any region"))
+				return fmt.Errorf("%w: no link replicates %q into %s; see geomq link ls", errNoSuchLog, name, firstOf(region, "any region"))
 			}
 			return nil
 		},
@@ -89,16 +89,16 @@ func linkSheet(out term.Output, st *admin.Status, links []admin.Link) []string {
 		l := &links[i]
 		s.title(linkState(*l).Style, "%s into %s: %s", st.StreamOf(*l), l.To, stateFor(st, l))
 		linkWhy(s, l)
-		s.pair("behind", "%s", behindText(l))
-		s.pair("applied", "up to %s; the newest heard of is %s", table.Count(l.Applied), table.Count(max(l.Head, l.Applied)))
-		s.pair("carried", "%s entries in %s frames, %s on the wire (%s)", table.Count(l.Entries), table.Count(l.Frames), table.Bytes(l.WireBytes), ratio(*l))
-		s.pair("again", "%s resent, %s repeated", table.Count(l.Resent), table.Count(l.Repeated))
-		s.pair("opened", "again %s, at another holder %s", times(l.Reconnects), times(l.Switches))
+		s.pair("lag", "%s", behindText(l))
+		s.pair("applied", "up to %s; the latest known offset is %s", table.Count(l.Applied), table.Count(max(l.Head, l.Applied)))
+		s.pair("transferred", "%s entries in %s frames, %s on the wire (%s)", table.Count(l.Entries), table.Count(l.Frames), table.Bytes(l.WireBytes), ratio(*l))
+		s.pair("retransmitted", "%s resent, %s duplicates", table.Count(l.Resent), table.Count(l.Repeated))
+		s.pair("reconnected", "%s; switched source %s", times(l.Reconnects), times(l.Switches))
 		s.pair("refused", "%s", refusals(l))
 		for _, set := range l.Settings {
 			text := settingText(set)
 			if set.Name == "credit" && set.Source == "default" && l.Credit > uint64(configs.Defaults().Link.Credit) {
-				text += ", " + table.Bytes(l.Credit) + " for now"
+				text += ", " + table.Bytes(l.Credit) + " currently"
 			}
 			s.pair(set.Name, "%s", text)
 		}
@@ -109,12 +109,12 @@ func linkSheet(out term.Output, st *admin.Status, links []admin.Link) []string {
 	return s.end()
 }
 
-// settingText is e.g. "5MB/s (ordered 2026-01-02 01:00, until 2026-01-02 06:00: backup window)".
+// settingText is e.g. "5MB/s (set 2026-01-02 01:00, until 2026-01-02 06:00: backup window)".
 func settingText(s admin.LinkSetting) string {
 	if s.Source != "order" {
 		return fmt.Sprintf("%s (%s)", s.Value, s.Source)
 	}
-	text := "ordered"
+	text := "set"
 	if !s.At.IsZero() {
 		text += " " + s.At.Format(time.DateTime)
 	}
@@ -127,7 +127,7 @@ func settingText(s admin.LinkSetting) string {
 	return fmt.Sprintf("%s (%s)", s.Value, text)
 }
 
-// behindText is one word where nothing is known.
+// lagText formats the lag of l, or returns Unknown.
 func behindText(l *admin.Link) string {
 	if l.LagEntries == nil && l.LagSeconds == nil {
 		return table.Unknown
@@ -135,11 +135,10 @@ func behindText(l *admin.Link) string {
 	return fmt.Sprintf("%s entries, %s, %s", table.CountOr(l.LagEntries), table.BytesOr(l.LagBytes), lagAge(l))
 }
 
-// keepsUp is more than the age that is told of a replica that lacks nothing: its origin was asked
-// a moment ago.
+// caughtUpSeconds exceeds the lag that a caught-up replica reports, which is the time since it last polled its origin.
 const keepsUp = 2
 
-// lagAge is how old the oldest entry may be that the replica lacks.
+// lagAge formats an upper bound on the age of the oldest unreplicated entry.
 func lagAge(l *admin.Link) string {
 	if l.LagEntries != nil && *l.LagEntries == 0 && l.LagSeconds != nil && *l.LagSeconds < keepsUp {
 		return table.Duration(0)
@@ -149,20 +148,20 @@ func lagAge(l *admin.Link) string {
 
 func times(n uint64) string { return plural(int(n), "time") }
 
-// linkWhy says where the link pulls from and what keeps it from doing better.
+// linkSource shows the link's source, and why it is not streaming.
 func linkWhy(s *sheet, l *admin.Link) {
 	from := string(l.From)
 	if l.From != l.Origin && l.NotOrigin != "" {
 		from += ", not the origin: " + l.NotOrigin
 	}
 	s.pair("from", "%s", from)
-	s.pair("run by", "%s", l.Node)
+	s.pair("node", "%s", l.Node)
 	if l.State != admin.LinkStreaming && l.Reason != "" {
 		s.pair("reason", "%s", l.Reason)
 		s.pair("cause", "%s", l.Cause)
 	}
 	if len(l.Missing) > 0 {
-		s.pair("missing", "%s (%s offsets), which nobody that was asked has", rangesText(l.Missing), table.Count(l.Missing.Len()))
+		s.pair("missing", "%s (%s offsets), which no reachable region has", rangesText(l.Missing), table.Count(l.Missing.Len()))
 	}
 }
 
@@ -178,7 +177,7 @@ func refusals(l *admin.Link) string {
 
 func holderTable(st *admin.Status, l *admin.Link) *table.Table {
 	t := table.New(table.Column{Title: "HOLDER"}, table.Column{Title: "END", Right: true}, table.Column{Title: "RTT", Right: true},
-		table.Column{Title: "ASKED", Right: true, Spare: 1}, table.Column{Title: "NOTE"})
+		table.Column{Title: "POLLED", Right: true, Spare: 1}, table.Column{Title: "NOTE"})
 	for _, h := range l.Holders {
 		end, style, note := table.None, term.Plain, h.Problem
 		if h.Last > 0 {

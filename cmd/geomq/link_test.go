@@ -21,5 +21,5 @@ func TestManyLinksWithOneReasonTakeOneLine(t *testing.T) {
 	if len(lines) != 3 {
 		t.Fatalf("%d lines: %q", len(lines), lines)
 	}
-	contains(t, fmt.Sprint(lines), "c does not answer; so it is with 79 more logs of c", "L80", "L81")
+	contains(t, fmt.Sprint(lines), "c does not answer; the same applies to 79 more logs of c", "L80", "L81")
 }

@@ -16,20 +16,19 @@ import (
 func newLog(a *app) *cobra.Command {
 	log := &cobra.Command{
 		Use:     "log",
-		Short:   "Look at logs, remove entries, repair what a region holds",
-		Long:    "log holds the commands about logs. To compare a log's holders see: geomq verify.",
+		Short:   "List, inspect, purge and repair logs",
+		Long:    "log manages logs. To compare the copies of a log, use geomq verify.",
 		Example: "  geomq log ls",
 	}
 	asGroup(log)
 	log.AddCommand(newView(a, &cobra.Command{
 		Use:   "ls",
-		Short: "List logs as every region holds them",
-		Long: `ls lists each log once for every region that holds it: its origin, where
-producers write it, and the replicas. LAST is the newest offset there; SEALED is
-up to where the holder has seals. What is "retired" lies in a region whose
-configuration does not give it the log, or was closed for good by order: it can
-be read, and takes nothing. The control logs, GEOMQ@REGION, are left out while
-nothing is wrong with them, except with --json.`,
+		Short: "List the logs in every region",
+		Long: `ls lists each log once for every region that holds it, as origin or as replica.
+LAST is the newest offset in that region, and SEALED the offset up to which it
+has seals. A "retired" log is read-only: either the region's configuration no
+longer includes it, or an operator has retired it. Control logs (GEOMQ@REGION)
+are hidden while they are healthy, except with --json.`,
 		Example: `  geomq log ls
   geomq log ls --json | jq '.logs[] | select(.state != "open")'`,
 	}, view{
@@ -51,7 +50,7 @@ nothing is wrong with them, except with --json.`,
 
 func logTable(st *admin.Status) *table.Table {
 	t := table.New(
-		table.Column{Title: "LOG"}, table.Column{Title: "HELD IN"}, table.Column{Title: "ROLE"},
+		table.Column{Title: "LOG"}, table.Column{Title: "REGION"}, table.Column{Title: "ROLE"},
 		table.Column{Title: "STATE"},
 		table.Column{Title: "FIRST", Right: true, Spare: 5}, table.Column{Title: "LAST", Right: true},
 		table.Column{Title: "ENTRIES", Right: true, Spare: 1}, table.Column{Title: "SIZE", Right: true, Spare: 2},
@@ -104,7 +103,7 @@ func logStyle(s admin.LogState) term.Style {
 	return term.Bad
 }
 
-// logNotes says what is wrong with logs that have a problem.
+// logNotes lists the problems of logs.
 func logNotes(out term.Output, st *admin.Status) []string {
 	var lines []string
 	for _, l := range sortedLogs(st.Logs) {

@@ -14,17 +14,18 @@ func newMapping(a *app) *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
 		Use:   "mapping LOG",
-		Short: "Print what makes a NATS cluster without geomq spread a log over its queues",
-		Long: `mapping prints a piece of configuration for the servers of an ordinary NATS
-cluster: the subject mappings by which what clients publish lands in the queue
-of its key, the same one as with geomq, and the streams that take it. LOG is a
-log with several queues in the configuration FILE; nothing is asked or changed.
-The subjects hold a token that follows from the file's gossip key.`,
+		Short: "Print subject mappings that partition a log on a plain NATS cluster",
+		Long: `mapping prints a configuration fragment for the servers of a plain NATS cluster.
+It contains subject mappings that route each message to the same queue as geomq
+would, and the streams that store them. LOG is a log with several queues in the
+configuration FILE. No server is contacted.
+
+The subjects contain a token derived from the file's gossip key.`,
 		Example: `  geomq log mapping ORDERS --config geomq.yaml`,
 		Args:    arguments("LOG"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if file == "" {
-				return usagef("geomq log mapping needs --config FILE: the configuration that has the log")
+				return usagef("geomq log mapping needs --config FILE: the configuration that defines the log")
 			}
 			cfg, err := configs.Load(file)
 			if err != nil {

@@ -17,12 +17,12 @@ func newPurge(a *app) *cobra.Command {
 	var subject string
 	cmd := &cobra.Command{
 		Use:   "purge LOG",
-		Short: "Remove the oldest entries of a log, or those of a subject, in every region",
-		Long: `purge removes entries of LOG for good, in every region: those before an offset,
-all but the newest N, or those whose subject matches a filter. LOG is one
-CommitLog (ORDERS@us-east). With --subject that stands for all queues that the
-log has or had in us-east, and ORDERS for those of all regions. The origin
-records what is removed before it is, so that nobody takes it for lost.` + orderHelp,
+		Short: "Delete the oldest messages of a log, or those of a subject, in every region",
+		Long: `purge permanently deletes messages of LOG in every region: those before an
+offset, all but the newest N, or those whose subject matches a filter. LOG is
+one CommitLog (ORDERS@us-east). With --subject, ORDERS@us-east means all current
+and former queues of the log in us-east, and ORDERS means those of all regions.
+The origin records the deletion first, so that it is not mistaken for data loss.` + orderHelp,
 		Example: `  geomq log purge ORDERS@us-east --before 120000 --dry-run
   geomq log purge ORDERS@us-east --keep 1000000 --yes
   geomq log purge ORDERS --subject 'orders.*.4711' --reason "erasure request 12"`,
@@ -45,14 +45,14 @@ records what is removed before it is, so that nobody takes it for lost.` + order
 	f.flags(cmd)
 	f.reasonFlag(cmd)
 	f.acceptLossFlag(cmd)
-	cmd.Flags().Uint64Var(&before, "before", 0, "remove what lies before `OFFSET`")
-	cmd.Flags().Uint64Var(&keep, "keep", 0, "remove all but the newest `N` entries")
-	cmd.Flags().StringVar(&subject, "subject", "", "remove entries whose subject matches `FILTER`")
+	cmd.Flags().Uint64Var(&before, "before", 0, "delete the messages before `OFFSET`")
+	cmd.Flags().Uint64Var(&keep, "keep", 0, "delete all but the newest `N` messages")
+	cmd.Flags().StringVar(&subject, "subject", "", "delete the messages whose subject matches `FILTER`")
 	a.completeFirst(cmd, &f.where, streamNames)
 	return cmd
 }
 
-// purgeEverywhere purges what producers of each region have written to log.
+// purgeEverywhere applies a purge to every origin of log.
 func (a *app) purgeEverywhere(ctx context.Context, f *orderFlags, order admin.PurgeOrder, log geo.LogName) error {
 	d, err := a.find(ctx, f.where)
 	if err != nil {
@@ -79,11 +79,11 @@ func newDelete(a *app) *cobra.Command {
 	var f orderFlags
 	cmd := &cobra.Command{
 		Use:   "delete LOG OFFSETS",
-		Short: "Remove single entries of a log in every region",
-		Long: `delete removes the entries at OFFSETS for good, in every region: 7, 5-9, or
-several of them parted by commas. LOG is one CommitLog (ORDERS@us-east). The
-origin records the digests of what is removed before it is, so that the rest of
-the log can still be proved.` + orderHelp,
+		Short: "Delete individual messages of a log in every region",
+		Long: `delete permanently deletes the messages at OFFSETS in every region. OFFSETS is
+an offset (7), a range (5-9), or a comma-separated list of them. LOG is one
+CommitLog (ORDERS@us-east). The origin records the digests of the messages
+first, so that the rest of the log can still be verified.` + orderHelp,
 		Example: `  geomq log delete ORDERS@us-east 4711 --reason "erasure request 12"
   geomq log delete ORDERS@us-east 17,20-25 --dry-run --json`,
 		Args: arguments("LOG", "OFFSETS"),
@@ -112,11 +112,11 @@ func newRepair(a *app) *cobra.Command {
 	var region, from string
 	cmd := &cobra.Command{
 		Use:   "repair LOG",
-		Short: "Make what a region holds of a log right again, from another holder",
-		Long: `repair mends what a region holds of LOG: damaged blocks and lacking entries are
-fetched again, and a replica that contradicts its origin is made anew. What only
-this region holds is kept in its ledger first; see "geomq ledger ls". LOG is one
-CommitLog (ORDERS@us-east).` + orderHelp,
+		Short: "Repair a region's copy of a log from another region",
+		Long: `repair repairs one region's copy of LOG. Corrupt blocks and missing messages are
+fetched again, and a replica that has diverged from its origin is rebuilt.
+Messages that only this region has are saved to its ledger first; see "geomq
+ledger ls". LOG is one CommitLog (ORDERS@us-east).` + orderHelp,
 		Example: `  geomq log repair ORDERS@us-east --region eu-west --dry-run
   geomq log repair ORDERS@us-east --region eu-west --from ap-south --yes`,
 		Args: arguments("LOG"),
@@ -126,15 +126,15 @@ CommitLog (ORDERS@us-east).` + orderHelp,
 				return err
 			}
 			if region == "" {
-				return usagef("geomq log repair needs --region REGION: the one whose copy is to be repaired")
+				return usagef("geomq log repair needs --region REGION: the region whose copy to repair")
 			}
 			order := admin.RepairOrder{Log: log.Stream(), Region: geo.Region(region), From: geo.Region(from)}
 			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
 		},
 	}
 	f.flags(cmd)
-	cmd.Flags().StringVar(&region, "region", "", "`REGION` whose copy is repaired (required)")
-	cmd.Flags().StringVar(&from, "from", "", "`REGION` to go by (default: the origin, or while it is down one that has everything)")
+	cmd.Flags().StringVar(&region, "region", "", "`REGION` whose copy to repair (required)")
+	cmd.Flags().StringVar(&from, "from", "", "`REGION` to copy from (default: the origin or, if it is down, a complete replica)")
 	a.completeFirst(cmd, &f.where, streamNames)
 	a.completeFlag(cmd, "region", &f.where, regionNames)
 	a.completeFlag(cmd, "from", &f.where, regionNames)
@@ -146,12 +146,12 @@ func newAdmit(a *app) *cobra.Command {
 	var period time.Duration
 	cmd := &cobra.Command{
 		Use:   "admit LOG",
-		Short: "Let producers write a log for a while although other regions are behind",
-		Long: `admit lets producers write LOG again that were refused or slowed because more of
-its entries than max_unreplicated allows are in too few other regions. Whatever
-comes in is lost with the region until links have caught up. It ends after
---for, or when the node is started again. LOG is one CommitLog (ORDERS@us-east).` + orderHelp,
-		Example: `  geomq log admit ORDERS@us-east --for 1h --reason "the cable is being mended"`,
+		Short: "Temporarily lift backpressure on a log whose replicas are lagging",
+		Long: `admit lets producers write to LOG although it has more unreplicated messages
+than max_unreplicated allows, which normally slows or rejects them. Until the
+links catch up, these messages would be lost with the region. The exemption ends
+after --for, or when the node restarts. LOG is one CommitLog (ORDERS@us-east).` + orderHelp,
+		Example: `  geomq log admit ORDERS@us-east --for 1h --reason "the cable is being repaired"`,
 		Args:    arguments("LOG"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			log, err := oneLog(args[0])
@@ -164,7 +164,7 @@ comes in is lost with the region until links have caught up. It ends after
 	}
 	f.flags(cmd)
 	f.reasonFlag(cmd)
-	cmd.Flags().DurationVar(&period, "for", time.Hour, "for how long, 24h at most")
+	cmd.Flags().DurationVar(&period, "for", time.Hour, "duration, at most 24h")
 	a.completeFirst(cmd, &f.where, streamNames)
 	return cmd
 }
@@ -174,25 +174,25 @@ func newEven(a *app) *cobra.Command {
 	var region string
 	cmd := &cobra.Command{
 		Use:   "even LOG",
-		Short: "Spread the queues of a log evenly over the brokers of a region",
-		Long: `even moves queues of LOG between the brokers of a region until each keeps as
-many as the others, after a broker was added. With mode: sync three or five
-brokers keep each queue, and one copy moves at a time; with multi-master one
-does. What a broker that is away keeps can't be moved. Producers and readers go
-on meanwhile. LOG is a name (ORDERS).` + orderHelp,
+		Short: "Rebalance the queues of a log across the brokers of a region",
+		Long: `even moves queues of LOG between the brokers of a region until all have the same
+number. Use it after adding a broker. With mode: sync, each queue has three or
+five copies, which move one at a time; with multi-master it has one. Queues on
+an unreachable broker cannot be moved. Producers and consumers keep running. LOG
+is a log name (ORDERS).` + orderHelp,
 		Example: `  geomq log even ORDERS --region us-east --dry-run
   geomq log even ORDERS --region us-east --yes`,
 		Args: arguments("LOG"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if region == "" {
-				return usagef("geomq log even needs --region REGION: the one whose brokers share the queues")
+				return usagef("geomq log even needs --region REGION: the region to rebalance")
 			}
 			order := admin.EvenOrder{Log: geo.LogName(args[0]), Region: geo.Region(region)}
 			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
 		},
 	}
 	f.flags(cmd)
-	cmd.Flags().StringVar(&region, "region", "", "`REGION` whose brokers share the queues (required)")
+	cmd.Flags().StringVar(&region, "region", "", "`REGION` to rebalance (required)")
 	a.completeFirst(cmd, &f.where, logNames)
 	a.completeFlag(cmd, "region", &f.where, regionNames)
 	return cmd
@@ -204,13 +204,14 @@ func newQueues(a *app) *cobra.Command {
 	var token int
 	cmd := &cobra.Command{
 		Use:   "queues LOG NUMBER",
-		Short: "Give a log another number of queues while it is written",
-		Long: `queues spreads what producers of a region write to LOG over NUMBER queues, or
-by another key. Producers wait for a moment and nothing acknowledged is lost;
-"geomq sub" shows the entries of before first, in every region. Queues that are
-left over are closed and stay readable. Plain consumers read one queue each:
-give the new ones consumers, too. Write the number into the configuration of
-all nodes as well: a region that has lost its disks begins with that.` + orderHelp,
+		Short: "Change the number of queues of a log without downtime",
+		Long: `queues repartitions a region's writes to LOG over NUMBER queues, or by another
+key. Producers pause briefly, and no acknowledged message is lost. In every
+region, "geomq sub" delivers the messages from before the change first. Surplus
+queues are closed and remain readable. A plain JetStream consumer reads one
+queue, so create consumers for the new ones. Also update the number in the
+configuration of all nodes: a region that has lost its disks starts with the
+configured number.` + orderHelp,
 		Example: `  geomq log queues ORDERS 6 --region us-east --dry-run
   geomq log queues ORDERS 6 --region us-east --key-token 3 --yes`,
 		Args: arguments("LOG", "NUMBER"),
@@ -220,7 +221,7 @@ all nodes as well: a region that has lost its disks begins with that.` + orderHe
 				return usagef("%q is not a number of queues", args[1])
 			}
 			if region == "" {
-				return usagef("geomq log queues needs --region REGION: the one whose producers write the queues")
+				return usagef("geomq log queues needs --region REGION: the region whose queues to change")
 			}
 			order := admin.QueuesOrder{Log: geo.LogName(args[0]), Region: geo.Region(region), Queues: number}
 			if cmd.Flags().Changed("key-token") {
@@ -233,9 +234,9 @@ all nodes as well: a region that has lost its disks begins with that.` + orderHe
 		},
 	}
 	f.flags(cmd)
-	cmd.Flags().StringVar(&region, "region", "", "`REGION` whose producers write the queues (required)")
-	cmd.Flags().IntVar(&token, "key-token", 0, "which token of the subject is the key; 0: all of it (default: as it is)")
-	cmd.Flags().StringVar(&header, "key-header", "", "`NAME` of the header that is the key, instead")
+	cmd.Flags().StringVar(&region, "region", "", "`REGION` whose queues to change (required)")
+	cmd.Flags().IntVar(&token, "key-token", 0, "position of the subject token to use as the key; 0 is the whole subject (default: unchanged)")
+	cmd.Flags().StringVar(&header, "key-header", "", "use the header `NAME` as the key instead")
 	a.completeFirst(cmd, &f.where, logNames)
 	a.completeFlag(cmd, "region", &f.where, regionNames)
 	return cmd
@@ -247,11 +248,12 @@ func newAcceptGap(a *app) *cobra.Command {
 	var offsets []string
 	cmd := &cobra.Command{
 		Use:   "accept-gap LOG",
-		Short: "Let a halted replica go on without entries that nobody has",
-		Long: `accept-gap gives up offsets of LOG for the replica of one region, so that its
-link goes on behind them. They stay missing there; the replica says so, and does
-not serve the stretch to others. Without --offsets it gives up what the link
-says is missing ("geomq link ls"). LOG is one CommitLog (ORDERS@us-east).` + orderHelp,
+		Short: "Let a halted replica skip messages that no region has",
+		Long: `accept-gap makes one region's replica of LOG skip offsets, so that its link can
+resume after them. They remain missing there: the replica reports the gap and
+does not serve that range to other regions. Without --offsets it skips the
+offsets that "geomq link ls" lists as missing. LOG is one CommitLog
+(ORDERS@us-east).` + orderHelp,
 		Example: `  geomq link accept-gap ORDERS@us-east --region eu-west --dry-run
   geomq link accept-gap ORDERS@us-east --region eu-west --offsets 5-9 --reason "expired"`,
 		Args: arguments("LOG"),
@@ -261,7 +263,7 @@ says is missing ("geomq link ls"). LOG is one CommitLog (ORDERS@us-east).` + ord
 				return err
 			}
 			if region == "" {
-				return usagef("geomq link accept-gap needs --region REGION: the one whose replica is to go on")
+				return usagef("geomq link accept-gap needs --region REGION: the region of the halted replica")
 			}
 			ranges, err := parseRanges(offsets)
 			if err != nil {
@@ -273,14 +275,14 @@ says is missing ("geomq link ls"). LOG is one CommitLog (ORDERS@us-east).` + ord
 	}
 	f.flags(cmd)
 	f.reasonFlag(cmd)
-	cmd.Flags().StringVar(&region, "region", "", "`REGION` whose replica goes on (required)")
-	cmd.Flags().StringSliceVar(&offsets, "offsets", nil, "`OFFSETS` to give up, e.g. 5-9 (default: what the link misses)")
+	cmd.Flags().StringVar(&region, "region", "", "`REGION` of the halted replica (required)")
+	cmd.Flags().StringSliceVar(&offsets, "offsets", nil, "`OFFSETS` to skip, e.g. 5-9 (default: the link's missing offsets)")
 	a.completeFirst(cmd, &f.where, streamNames)
 	a.completeFlag(cmd, "region", &f.where, regionNames)
 	return cmd
 }
 
-// order carries out a single order, which is checked before anything is asked.
+// order validates a single operation and then executes it.
 func (a *app) order(cmd *cobra.Command, f *orderFlags, order admin.Order, make planned) error {
 	if _, err := order.In(); err != nil {
 		return &usageError{err}

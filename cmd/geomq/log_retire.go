@@ -16,13 +16,13 @@ func newRetire(a *app) *cobra.Command {
 	var undo bool
 	cmd := &cobra.Command{
 		Use:   "retire LOG",
-		Short: "Close a log to producers for good; its entries can be read on",
-		Long: `retire closes LOG to producers in every region that writes it, or in --region
-alone, and waits until the other regions have all entries. They stay readable
-until somebody deletes them, queue by queue: "geomq log purge ORDERS@us-east
---keep 0". Take the log out of the configuration files when you next change
-them. One that is written into them again later goes on behind its last offset.
---undo opens the log again before that. LOG is a name (ORDERS).` + orderHelp,
+		Short: "Make a log read-only",
+		Long: `retire closes LOG to producers in every region, or only in --region, and waits
+until all its messages are replicated. They remain readable until you delete
+them, queue by queue: "geomq log purge ORDERS@us-east --keep 0". Remove the log
+from the configuration files at their next change. If it is added again later,
+it continues after its last offset. Until it is removed, --undo reopens it. LOG
+is a log name (ORDERS).` + orderHelp,
 		Example: `  geomq log retire ORDERS --dry-run
   geomq log retire ORDERS --reason "replaced by SALES" --yes
   geomq log retire ORDERS --undo`,
@@ -58,14 +58,14 @@ them. One that is written into them again later goes on behind its last offset.
 	}
 	f.flags(cmd)
 	f.reasonFlag(cmd)
-	cmd.Flags().StringVar(&region, "region", "", "only what is written in `REGION` (default: in every region)")
-	cmd.Flags().BoolVar(&undo, "undo", false, "open the log to producers again")
+	cmd.Flags().StringVar(&region, "region", "", "retire the log only in `REGION` (default: in every region)")
+	cmd.Flags().BoolVar(&undo, "undo", false, "reopen the log to producers")
 	a.completeFirst(cmd, &f.where, logNames)
 	a.completeFlag(cmd, "region", &f.where, regionNames)
 	return cmd
 }
 
-// writersOf are the regions that answer and write a log, or have written it.
+// writersOf returns the reachable regions that write a log or used to.
 func writersOf(st *admin.Status, log geo.LogName) (regions []geo.Region) {
 	for _, l := range slices.Concat(st.Logs, st.Retired) {
 		if l.Log == log && l.Region == l.Origin {
@@ -76,7 +76,7 @@ func writersOf(st *admin.Status, log geo.LogName) (regions []geo.Region) {
 	return slices.Compact(regions)
 }
 
-// originsOf are the regions whose entries there are in a log, also those that don't answer.
+// originsOf returns all origins of a log, including unreachable ones.
 func originsOf(st *admin.Status, log geo.LogName) (regions []geo.Region) {
 	for _, l := range slices.Concat(st.Logs, st.Retired) {
 		if l.Log == log && !l.View() {
@@ -88,7 +88,7 @@ func originsOf(st *admin.Status, log geo.LogName) (regions []geo.Region) {
 }
 
 func noSuchLog(st *admin.Status, log geo.LogName) error {
-	return usagef("no region that answers has a log %s; there are %s", log, strings.Join(logNames(st), ", "))
+	return usagef("no reachable region has a log %s; there are %s", log, strings.Join(logNames(st), ", "))
 }
 
 func newRemoveLog(a *app) *cobra.Command {
@@ -97,19 +97,19 @@ func newRemoveLog(a *app) *cobra.Command {
 	var lastCopy bool
 	cmd := &cobra.Command{
 		Use:   "remove LOG",
-		Short: "Remove what a region holds of a log that it is not to have any more",
-		Long: `remove takes what is on the disks of --region of LOG, where the configuration
-there names the log no more, or gives it to other regions only. "geomq log ls"
-shows such logs as retired. What other regions have stays; to delete entries in
-every region see "geomq log purge". Where no other region has some of the
-entries it is refused, unless --last-copy is given. LOG is a name (ORDERS), or
-one CommitLog (ORDERS@us-east).` + orderHelp,
+		Short: "Delete a region's copy of a log that it no longer needs",
+		Long: `remove deletes LOG from the disks of --region, after the log has been removed
+from that region's configuration or restricted to other regions. "geomq log ls"
+shows such logs as retired. Other regions keep their copies; to delete messages
+everywhere, use "geomq log purge". It is refused if this region has the only
+copy of some messages, unless you give --last-copy. LOG is a log name (ORDERS)
+or one CommitLog (ORDERS@us-east).` + orderHelp,
 		Example: `  geomq log remove ORDERS --region ap-south --dry-run
   geomq log remove ORDERS --region ap-south --reason "may not leave Europe" --yes`,
 		Args: arguments("LOG"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if region == "" {
-				return usagef("geomq log remove needs --region REGION: the one that is not to have the log")
+				return usagef("geomq log remove needs --region REGION: the region to remove the log from")
 			}
 			order := admin.RemoveLogOrder{Log: args[0], Region: geo.Region(region), LastCopy: lastCopy, Reason: f.reason}
 			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
@@ -117,8 +117,8 @@ one CommitLog (ORDERS@us-east).` + orderHelp,
 	}
 	f.flags(cmd)
 	f.reasonFlag(cmd)
-	cmd.Flags().StringVar(&region, "region", "", "`REGION` whose disks are meant (required)")
-	cmd.Flags().BoolVar(&lastCopy, "last-copy", false, "also entries that no other region has")
+	cmd.Flags().StringVar(&region, "region", "", "`REGION` to remove the log from (required)")
+	cmd.Flags().BoolVar(&lastCopy, "last-copy", false, "also delete messages that no other region has")
 	a.completeFirst(cmd, &f.where, logNames)
 	a.completeFlag(cmd, "region", &f.where, regionNames)
 	return cmd

@@ -18,11 +18,11 @@ func newLogShow(a *app) *cobra.Command {
 	var f viewFlags
 	cmd := &cobra.Command{
 		Use:   "show LOG",
-		Short: "Show all that the regions know about a log",
-		Long: `show tells of each holder of LOG how it stands: whether the origin is open and
-what it waits for, epochs, holes, deletions, what is lacking or damaged and what
-was given up, how far reading again in the background is, and what the ledgers
-keep. LOG is a name (ORDERS: of all origins) or one CommitLog (ORDERS@us-east).`,
+		Short: "Show the details of a log in every region",
+		Long: `show describes each copy of LOG: its state and recovery progress, its epochs,
+holes and deletions, missing, corrupt and skipped offsets, the progress of
+background scrubbing, and its orphaned messages. LOG is a log name (ORDERS, for
+all origins) or one CommitLog (ORDERS@us-east).`,
 		Example: `  geomq log show ORDERS@us-east
   geomq log show ORDERS --json | jq '.logs[] | {region, epochs, lacking}'`,
 		Args: arguments("LOG"),
@@ -31,7 +31,6 @@ keep. LOG is a name (ORDERS: of all origins) or one CommitLog (ORDERS@us-east).`
 	return newViewOf(a, cmd, &f, func(args []string) (view, error) { return logView(args[0]) })
 }
 
-// logView shows the logs that name names.
 func logView(name string) (view, error) {
 	if err := checkLogName(name); err != nil {
 		return view{}, err
@@ -55,7 +54,7 @@ func logView(name string) (view, error) {
 	}, nil
 }
 
-// checkLogName refuses what names neither a log nor a CommitLog.
+// checkLogName returns a usage error unless name is a valid log or CommitLog name.
 func checkLogName(name string) error {
 	if _, err := geo.ParseCommitLog(name); err == nil {
 		return nil
@@ -88,20 +87,20 @@ func logSheet(out term.Output, st *admin.Status, logs []admin.Log) []string {
 	return s.end()
 }
 
-// logState says whether the log is open, and why not.
+// logState shows why a log is not open.
 func logState(s *sheet, st *admin.Status, l *admin.Log) {
 	s.pair("problem", "%s", l.Problem)
 	s.pair("note", "%s", l.Note)
 	s.pair("fenced", "%s", l.Fenced)
 	if taking := l.Taking; taking != nil {
-		s.pair("takes over", "%s; %s behind", taking.From, table.Count(taking.Behind))
-		s.pair("stands still", "%s", taking.Problem)
+		s.pair("migrating from", "%s; lag %s", taking.From, table.Count(taking.Behind))
+		s.pair("stalled", "%s", taking.Problem)
 	}
 	if o := l.Opening; o != nil {
-		s.pair("opening", "%s, for %s: %s", o.State, table.Since(o.Since, st.At), o.Text)
-		s.pair("not heard of", "%s", joined(o.Silent))
+		s.pair("recovery", "%s, for %s: %s", o.State, table.Since(o.Since, st.At), o.Text)
+		s.pair("unreachable", "%s", joined(o.Silent))
 		if o.Through > 0 {
-			s.pair("pulled back", "%s of %s from %s", table.Count(o.Pulled), table.Count(o.Through), o.From)
+			s.pair("recovered", "%s of %s from %s", table.Count(o.Pulled), table.Count(o.Through), o.From)
 		}
 		if !o.Until.IsZero() {
 			s.pair("opens", "in %s at the latest", table.Duration(max(o.Until.Sub(st.At), 0)))
@@ -109,17 +108,17 @@ func logState(s *sheet, st *admin.Status, l *admin.Log) {
 	}
 }
 
-// logContents says what the holder has.
+// logContents shows the contents of one copy.
 func logContents(s *sheet, st *admin.Status, l *admin.Log) {
 	if w := l.Waiting; w != nil {
-		s.pair("waits", "%s, see: geomq later ls %s", plural(w.Messages, "message"), l.Stream)
+		s.pair("pending", "%s, see: geomq delayed ls %s", plural(w.Messages, "message"), l.Stream)
 		if w.LateSeconds >= 1 {
-			s.pair("late", "%s %s", table.Duration(time.Duration(w.LateSeconds*float64(time.Second))), w.Problem)
+			s.pair("overdue", "%s %s", table.Duration(time.Duration(w.LateSeconds*float64(time.Second))), w.Problem)
 		}
 	}
 	s.pair("topics", "%s", joined(l.Topics))
 	s.pair("regions", "%s", joined(l.Regions))
-	if l.Mode != "" { // by which a log is kept that the configuration names
+	if l.Mode != "" { // only configured logs have a mode
 		s.pair("mode", "%s, flush %s, %s", l.Mode, l.Flush, plural(max(l.Replicas, 1), "broker"))
 	}
 	if l.Term > 0 {
@@ -142,13 +141,13 @@ func logContents(s *sheet, st *admin.Status, l *admin.Log) {
 	}
 }
 
-// copyText says how the copy of one broker stands, in the words of the JSON.
+// copyText describes one broker's copy, using the JSON field names.
 func copyText(c *admin.Copy) string {
 	switch {
 	case c.Master:
 		return c.Node + ", the master"
 	case c.Offline:
-		return c.Node + ": out of reach"
+		return c.Node + ": unreachable"
 	}
 	state := "inSync"
 	if !c.InSync {
@@ -158,7 +157,7 @@ func copyText(c *admin.Copy) string {
 		table.Count(c.Diff), table.Count(c.SlaveAckOffset), table.Count(c.TransferredByteInSecond))
 }
 
-// epochsText is the newest epoch and where each began.
+// epochsText lists the epochs and their first offsets.
 func epochsText(l *admin.Log) string {
 	var parts []string
 	for _, e := range l.Epochs {
@@ -174,25 +173,25 @@ func epochsText(l *admin.Log) string {
 	return strings.Join(parts, ", ")
 }
 
-// logCare says what was found and what was given up.
+// logIntegrity shows corrupt, missing and skipped offsets, scrubbing and the ledger.
 func logCare(s *sheet, st *admin.Status, l *admin.Log) {
 	for _, c := range []struct {
 		name   string
 		ranges geo.Ranges
-	}{{"damaged", l.Damaged}, {"lacking", l.Lacking}, {"given up", l.Gaps}} {
+	}{{"corrupt", l.Damaged}, {"missing", l.Lacking}, {"accepted gaps", l.Gaps}} {
 		if len(c.ranges) > 0 {
 			s.pair(c.name, "%s (%s offsets)", rangesText(c.ranges), table.Count(c.ranges.Len()))
 		}
 	}
 	if c := l.Scrub; c != nil {
-		round := "no whole round yet"
+		round := "no complete pass yet"
 		if !c.Round.IsZero() {
-			round = "last whole round " + table.Since(c.Round, st.At) + " ago"
+			round = "last complete pass " + table.Since(c.Round, st.At) + " ago"
 		}
-		s.pair("read again", "%s blocks, %s not what they should be, %s of them mended; %s",
+		s.pair("scrubbed", "%s blocks, %s corrupt, %s of them repaired; %s",
 			table.Count(c.Blocks), table.Count(c.Failures), table.Count(c.Repaired), round)
 	}
 	if c := l.Ledger; c != nil && c.Entries > 0 {
-		s.pair("ledger", "%s entries, %s not published again", table.Count(c.Entries), table.Count(c.Open))
+		s.pair("ledger", "%s entries, %s not republished", table.Count(c.Entries), table.Count(c.Open))
 	}
 }

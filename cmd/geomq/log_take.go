@@ -12,7 +12,7 @@ import (
 	"geomq/geo"
 )
 
-// passwordVariable holds the password for the server that a stream is taken from.
+// passwordVariable holds the password for the source server of a migration.
 const passwordVariable = "GEOMQ_FROM_PASSWORD"
 
 func newTake(a *app) *cobra.Command {
@@ -22,21 +22,23 @@ func newTake(a *app) *cobra.Command {
 	var access accessFlags
 	cmd := &cobra.Command{
 		Use:   "take LOG",
-		Short: "Take over a stream of another NATS server, with its offsets and consumers",
-		Long: `take has LOG get what a stream of a running NATS server has, at the same
-offsets, and follow it. LOG is closed to producers meanwhile, and has to be new.
-The stream and its clients go on as before. The stream's configuration is
-checked first: --dry-run shows each setting that is refused or warned about.
+		Short: "Migrate a stream from another NATS server, with its offsets and consumers",
+		Long: `take copies a stream from a running NATS server into LOG at the same offsets,
+and keeps following it. LOG must be new, and is closed to producers during the
+migration. The stream and its clients are not affected. The stream's
+configuration is checked first; --dry-run shows every setting that causes a
+refusal or a warning.
 
---cut-over takes the subjects from the stream, so that nobody writes there any
-more, reads it to its end and opens LOG: about a second. Durable consumers go on
-where they were. Given once more, it moves those again that nobody has used
-here.
---abort gives up before that.
+--cut-over removes the stream's subjects to stop writes to it, copies the rest
+and opens LOG. This takes about a second. Durable consumers keep their
+positions. Repeating --cut-over migrates again those consumers that have not
+been used here.
 
-The node connects to the other server, and keeps how to get in there in memory
-alone. The password comes from ` + passwordVariable + ` or --from-password-file.
-LOG is a name (SALES), or with the region that is to write it (SALES@us-east).` + orderHelp,
+--abort cancels the migration before the cut-over.
+
+The node connects to the other server, and keeps the credentials in memory only.
+The password is read from ` + passwordVariable + ` or --from-password-file.
+LOG is a log name (SALES), optionally with its origin region (SALES@us-east).` + orderHelp,
 		Example: `  geomq log take SALES --from nats://old:4222 --stream SALES --dry-run
   geomq log take SALES --from nats://old:4222 --from-user ops --from-password-file pw
   geomq log take SALES --cut-over`,
@@ -52,12 +54,12 @@ LOG is a name (SALES), or with the region that is to write it (SALES@us-east).` 
 	f.flags(cmd)
 	f.reasonFlag(cmd)
 	flags := cmd.Flags()
-	flags.StringVar(&order.From, "from", "", "`URL` of the server that has the stream, or several parted by commas")
-	flags.StringVar(&order.Stream, "stream", "", "`NAME` of the stream there (default: that of LOG)")
-	flags.BoolVar(&order.CutOver, "cut-over", false, "take the stream's place")
-	flags.BoolVar(&order.Lost, "lost", false, "with --cut-over: the other server is gone for good; open LOG with what it has")
-	flags.BoolVar(&order.Abort, "abort", false, "give up before the cut-over, and leave the stream as it was")
-	flags.StringVar(&region, "region", "", "`REGION` whose producers are to write LOG (default: the only one, or the one that answers)")
+	flags.StringVar(&order.From, "from", "", "`URL` of the server that has the stream, or a comma-separated list")
+	flags.StringVar(&order.Stream, "stream", "", "`NAME` of the source stream (default: the name of LOG)")
+	flags.BoolVar(&order.CutOver, "cut-over", false, "switch producers and consumers from the stream to LOG")
+	flags.BoolVar(&order.Lost, "lost", false, "with --cut-over: the other server is permanently lost; open LOG with the messages copied so far")
+	flags.BoolVar(&order.Abort, "abort", false, "cancel the migration before the cut-over, and leave the stream unchanged")
+	flags.StringVar(&region, "region", "", "origin `REGION` of LOG (default: its only origin, or the region that is contacted)")
 	access.flags(cmd)
 	a.completeFirst(cmd, &f.where, logNames)
 	a.completeFlag(cmd, "region", &f.where, regionNames)
@@ -83,8 +85,8 @@ func (a *app) take(cmd *cobra.Command, f *orderFlags, order admin.TakeOrder, log
 	return a.order(cmd, f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
 }
 
-// takerOf is the region that takes over a stream into a log; if none does, the only one that writes it,
-// or the one that answers.
+// migrationRegion returns the region that is migrating a stream into log. If there is none, it returns the log's only
+// origin, or else the region that reported st.
 func takerOf(st *admin.Status, log geo.LogName) geo.Region {
 	for _, l := range st.Logs {
 		if l.Log == log && l.State == admin.LogTaking {
@@ -97,22 +99,22 @@ func takerOf(st *admin.Status, log geo.LogName) geo.Region {
 	return st.Region
 }
 
-// accessFlags say how to get into another server. Secrets stand in files or in the environment: what is
-// on a command line is seen by others.
+// accessFlags are the credentials for another server. Secrets come from files or the environment, because other users
+// can see a command line.
 type accessFlags struct{ user, password, credentials, ca, certificate, key string }
 
 func (f *accessFlags) flags(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVar(&f.user, "from-user", "", "`NAME` by which to get into the other server")
+	flags.StringVar(&f.user, "from-user", "", "user `NAME` for the other server")
 	flags.StringVar(&f.password, "from-password-file", "", "`FILE` with the password (default: "+passwordVariable+")")
 	flags.StringVar(&f.credentials, "from-creds", "", "`FILE` with NATS credentials (.creds)")
-	flags.StringVar(&f.ca, "from-ca", "", "`FILE` with the certificate of the authority that has signed the server's")
-	flags.StringVar(&f.certificate, "from-cert", "", "`FILE` with the certificate to show")
-	flags.StringVar(&f.key, "from-key", "", "`FILE` with its key")
+	flags.StringVar(&f.ca, "from-ca", "", "CA certificate `FILE` for verifying the other server")
+	flags.StringVar(&f.certificate, "from-cert", "", "client certificate `FILE`")
+	flags.StringVar(&f.key, "from-key", "", "client key `FILE`")
 }
 
-// read takes in the files, and what stands in a URL, which others are shown. It is nil where the server
-// lets everybody in.
+// read loads the credential files, and moves any credentials out of the URL, which is shown to other users. It returns
+// nil if there are no credentials.
 func (f *accessFlags) read(from *string) (*admin.Access, error) {
 	access := admin.Access{User: f.user, Password: os.Getenv(passwordVariable)}
 	for _, part := range []struct {
@@ -133,7 +135,7 @@ func (f *accessFlags) read(from *string) (*admin.Access, error) {
 	for i, server := range servers {
 		u, err := url.Parse(strings.TrimSpace(server))
 		if err != nil {
-			return nil, usagef("--from: a server is written like nats://old:4222")
+			return nil, usagef("--from must be a URL such as nats://old:4222")
 		}
 		if u.User != nil {
 			access.User = u.User.Username()
@@ -149,7 +151,7 @@ func (f *accessFlags) read(from *string) (*admin.Access, error) {
 		access.Password = ""
 	}
 	if (access.Certificate == "") != (access.Key == "") {
-		return nil, usagef("--from-cert and --from-key go together")
+		return nil, usagef("--from-cert and --from-key must be used together")
 	}
 	if access == (admin.Access{}) {
 		return nil, nil

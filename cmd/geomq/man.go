@@ -14,8 +14,9 @@ func newMan(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "man DIR",
 		Short: "Write the manual pages",
-		Long: `man writes a manual page for each command into DIR, which is made if need be.
-Packages of geomq bring these pages; this is for who installed the binary alone.`,
+		Long: `man writes a manual page for each command to DIR, creating it if necessary. The
+geomq packages include these pages; use this command if you installed only the
+binary.`,
 		Example: "  geomq man ~/.local/share/man/man1",
 		Hidden:  true,
 		Args:    arguments("DIR"),
@@ -28,7 +29,7 @@ Packages of geomq bring these pages; this is for who installed the binary alone.
 	}
 }
 
-// writePages writes the page of cmd and of those below it.
+// writePages writes the pages of cmd and its subcommands.
 func (a *app) writePages(dir string, cmd *cobra.Command) error {
 	if !cmd.IsAvailableCommand() && cmd.HasParent() {
 		return nil
@@ -46,8 +47,7 @@ func (a *app) writePages(dir string, cmd *cobra.Command) error {
 
 func pageName(cmd *cobra.Command) string { return strings.ReplaceAll(cmd.CommandPath(), " ", "-") }
 
-// page is the manual page of cmd in the language of man(7). The help text is laid out
-// already, and stays as it is.
+// page returns the manual page of cmd in man(7) format. The help text is included preformatted.
 func (a *app) page(cmd *cobra.Command) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, ".TH %q 1 \"\" \"geomq %s\"\n", strings.ToUpper(pageName(cmd)), a.version)
@@ -91,8 +91,7 @@ func option(f *pflag.Flag) string {
 	return fmt.Sprintf(".TP\n.B %s\n%s\n", roff(strings.TrimSpace(name+" "+value)), roff(usage))
 }
 
-// roff keeps text from being read as formatting: backslashes, hyphens that are to be copied
-// as such, and lines that begin like a request.
+// roff escapes backslashes, hyphens, and lines that would be read as requests.
 func roff(text string) string {
 	text = strings.NewReplacer(`\`, `\e`, `-`, `\-`).Replace(text)
 	lines := strings.Split(text, "\n")

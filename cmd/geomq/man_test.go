@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// TestEveryCommandHasAPage in which its help stands word for word.
+// Each page must contain the command's help verbatim.
 func TestEveryCommandHasAPage(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "man1")
 	c := newCLI(nil)

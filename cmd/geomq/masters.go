@@ -10,8 +10,8 @@ import (
 	"geomq/cmd/geomq/internal/term"
 )
 
-// masterTable says of each queue who accepts its writes, and who keeps copies, where a region
-// has several brokers. It is about the regions' own logs; geomq log show tells of replicas, too.
+// masterTable shows the master and slaves of each queue in regions with several brokers. It covers only origin logs;
+// geomq log show also covers replicas.
 func masterTable(st *admin.Status) *table.Table {
 	t := table.New(
 		table.Column{Title: "QUEUE"}, table.Column{Title: "MASTER"}, table.Column{Title: "SLAVES"},
@@ -43,10 +43,10 @@ func masterCell(l *admin.Log) table.Cell {
 			return table.Text(c.Node)
 		}
 	}
-	return table.Cell{Text: "nobody", Style: term.Bad}
+	return table.Cell{Text: "none", Style: term.Bad}
 }
 
-// slavesCell names the slaves, and says of those that are not in sync how far they are behind.
+// slavesCell lists the slaves, with the lag of those that are out of sync.
 func slavesCell(l *admin.Log) table.Cell {
 	cell := table.Text(table.None)
 	var names []string
@@ -56,7 +56,7 @@ func slavesCell(l *admin.Log) table.Cell {
 		case c.Master:
 			continue
 		case c.Offline:
-			name += " (out of reach)"
+			name += " (unreachable)"
 		case !c.InSync:
 			name += fmt.Sprintf(" (diff %s)", table.Count(c.Diff))
 		}

@@ -23,7 +23,7 @@ func TestStatusNamesTheMasterOfEachQueue(t *testing.T) {
 	want := "" +
 		"QUEUE             MASTER     SLAVES                                EPOCH  TERM  MODE  FLUSH\n" +
 		"ORDERS-0@us-east  us-east-2  us-east-1, us-east-3 (diff 1,200)         2     7  sync  async\n" +
-		"ORDERS-1@us-east  nobody     us-east-1, us-east-3 (out of reach)      2     8  sync  async"
+		"ORDERS-1@us-east  none       us-east-1, us-east-3 (unreachable)       2     8  sync  async"
 	if got := strings.Join(masterTable(st).Lines(term.Output{}), "\n"); strings.Join(strings.Fields(got), " ") != strings.Join(strings.Fields(want), " ") {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}

@@ -10,24 +10,23 @@ import (
 	"geomq/geo"
 )
 
-// orders is the part of a fakeRegion that changes things. Embedded in it, it makes
-// the region an admin.Operator and an admin.Archive.
+// fakeOperator makes a fakeRegion an admin.Operator and an admin.Archive.
 type orders struct {
 	mu     sync.Mutex
 	took   []admin.Order
 	refuse error
-	// failOnce is the error of the next order only.
+	// failOnce is the error of the next operation only.
 	failOnce error
-	// refuseLate is why it refuses after it has told of a step.
+	// refuseLate is an error returned after one step has been reported.
 	refuseLate error
 	ledger     []admin.LedgerRecord
-	// keeper is the node whose own the ledger is, if it is one's; far is the other node.
+	// ledgerOwner is the node that owns the ledger, if it is not shared. peer is the region's other node.
 	keeper string
 	far    *orders
 	events []admin.Event
 }
 
-// carryOut is what every order does: two steps, the second of which is counted.
+// execute implements every operation as two steps, the second with a count.
 func (o *orders) carryOut(order admin.Order, report admin.Report) (admin.Outcome, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -52,7 +51,7 @@ func (o *orders) carryOut(order admin.Order, report admin.Report) (admin.Outcome
 	return admin.Outcome{Entries: 3, Text: text}, nil
 }
 
-// changed lists the orders that were carried out, plans left out.
+// changed returns the executed operations, without dry runs.
 func (o *orders) changed() []admin.Order {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -123,7 +122,7 @@ func (o *orders) Queues(_ context.Context, order admin.QueuesOrder, report admin
 	return o.carryOut(order, report)
 }
 
-// Republish gives out the offsets from 100 on and marks the records.
+// Republish assigns offsets from 100 on and marks the records.
 func (o *orders) Republish(_ context.Context, order admin.RepublishOrder, report admin.Report) (admin.Outcome, error) {
 	out, err := o.carryOut(order, report)
 	if err == nil && order.Node != o.keeper {

@@ -15,7 +15,7 @@ import (
 	"geomq/geo"
 )
 
-// orderFlags are the flags of every command that changes something.
+// operationFlags are the flags of every command that makes changes.
 type orderFlags struct {
 	where
 	dryRun bool
@@ -29,14 +29,14 @@ type orderFlags struct {
 
 func (f *orderFlags) flags(cmd *cobra.Command) {
 	f.where.flags(cmd)
-	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "show what would be done, and change nothing")
-	cmd.Flags().BoolVar(&f.yes, "yes", false, "don't ask first")
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "show the plan without changing anything")
+	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not ask for confirmation")
 	cmd.Flags().BoolVar(&f.json, "json", false, "print the outcome as JSON")
 }
 
-// reasonFlag is for what leaves a record.
+// reasonFlag is for operations that are recorded.
 func (f *orderFlags) reasonFlag(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.reason, "reason", "", "`TEXT` that is kept with the record, for those who wonder later")
+	cmd.Flags().StringVar(&f.reason, "reason", "", "`TEXT` to store with the record of this operation")
 }
 
 // acceptLossFlag is for operations that are refused if a feature would lose something.
@@ -46,22 +46,21 @@ func (f *orderFlags) acceptLossFlag(cmd *cobra.Command) {
 
 func (f *orderFlags) acceptLoss() string { return strings.Join(f.losses, ",") }
 
-// orderHelp ends the help of every command that changes something.
+// operationHelp ends the help of every command that makes changes.
 const orderHelp = `
 
-It shows the steps first and asks; --yes answers yes, and where nobody answers
-nothing is done. Any node of the deployment may be asked: the order is passed on
-to the region that carries it out. One that was broken off is finished by the
-same command.
+The command shows its plan and asks for confirmation. --yes skips the prompt;
+without a confirmation nothing is changed. Any node accepts the operation and
+forwards it to the responsible region. If it is interrupted, run the same
+command again to finish it.
 
-Exit codes: 0 it is done, or with --dry-run could be; 5 it was refused or
-declined and nothing was changed; 1 it failed on the way.`
+Exit codes: 0 success, or with --dry-run the operation is possible; 5 refused or
+not confirmed, and nothing was changed; 1 failed partway.`
 
-// planned is one order in its two forms.
+// operationFunc builds an operation, either as a dry run or for execution.
 type planned func(dryRun bool) admin.Order
 
-// carryOut plans the orders, asks, and carries them out one after the other. It
-// returns what they came to.
+// execute plans the operations, asks for confirmation, runs them in order and returns their outcomes.
 func (a *app) carryOut(ctx context.Context, d *deployment, f *orderFlags, orders ...planned) ([]admin.Outcome, error) {
 	if f.dryRun || !f.yes {
 		plans, err := a.send(ctx, d, true, orders)
@@ -83,7 +82,7 @@ func (a *app) carryOut(ctx context.Context, d *deployment, f *orderFlags, orders
 	return done, err
 }
 
-// send sends orders until one fails, and returns the outcomes so far.
+// send sends operations until one fails, and returns the outcomes so far.
 func (a *app) send(ctx context.Context, d *deployment, dryRun bool, orders []planned) ([]admin.Outcome, error) {
 	var outcomes []admin.Outcome
 	for _, make := range orders {
@@ -96,8 +95,8 @@ func (a *app) send(ctx context.Context, d *deployment, dryRun bool, orders []pla
 			return outcomes, &usageError{err}
 		case ctx.Err() != nil:
 			return outcomes, brokenOff(order)
-		case !dryRun && len(outcomes) > 0 && nothingChanged(err): // but by the orders before
-			return outcomes, fmt.Errorf("%s: %v; what was done before stays", admin.CommandOf(order), err)
+		case !dryRun && len(outcomes) > 0 && nothingChanged(err): // earlier operations did make changes
+			return outcomes, fmt.Errorf("%s: %v; the earlier operations remain in effect", admin.CommandOf(order), err)
 		case errors.Is(err, admin.ErrNotFound) && len(outcomes) == 0:
 			return outcomes, fmt.Errorf("%s: %w; %w", admin.CommandOf(order), err, errNothingDone)
 		case err != nil:
@@ -108,22 +107,22 @@ func (a *app) send(ctx context.Context, d *deployment, dryRun bool, orders []pla
 	return outcomes, nil
 }
 
-// brokenOff says what becomes of an order that nobody waits for any more.
+// interruptedError describes the state of an operation that the user interrupted.
 func brokenOff(order admin.Order) error {
 	if drain, ok := order.(admin.DrainRegionOrder); ok {
-		return fmt.Errorf("%s was broken off; unless it was just done, the logs of %s are opened again: see geomq region ls", admin.CommandOf(order), drain.Region)
+		return fmt.Errorf("%s was interrupted; unless it had just finished, the logs of %s are reopened: see geomq region ls", admin.CommandOf(order), drain.Region)
 	}
-	return fmt.Errorf("%s was broken off; what was done stays, and the same command finishes it", admin.CommandOf(order))
+	return fmt.Errorf("%s was interrupted; completed steps remain in effect, and the same command finishes it", admin.CommandOf(order))
 }
 
-// confirm shows the plans and waits for a yes.
+// confirm shows the plans and asks for confirmation.
 func (a *app) confirm(ctx context.Context, plans []admin.Outcome) error {
 	for i := range plans {
 		for _, line := range outcomeLines(a.err, &plans[i]) {
 			a.notice("%s", line)
 		}
 	}
-	fmt.Fprint(a.err, "Do it? [y/N] ")
+	fmt.Fprint(a.err, "Proceed? [y/N] ")
 	answer, err := a.readLine(ctx)
 	if err != nil {
 		return err
@@ -132,13 +131,13 @@ func (a *app) confirm(ctx context.Context, plans []admin.Outcome) error {
 	case "y", "yes":
 		return nil
 	case "":
-		return fmt.Errorf("%w: nobody said yes; where nobody can be asked, use --yes", errDeclined)
+		return fmt.Errorf("%w: not confirmed; use --yes in scripts", errDeclined)
 	}
 	return errDeclined
 }
 
-// readLine reads one line of a.in. A reader that is blocked in the system can't be
-// woken, so where ctx ends first it is left behind: the process ends anyway.
+// readLine reads one line from a.in. A blocked read cannot be interrupted, so if ctx ends first its goroutine is
+// leaked; the process is exiting anyway.
 func (a *app) readLine(ctx context.Context) (string, error) {
 	lines := make(chan string, 1)
 	go func() {
@@ -160,8 +159,7 @@ func (a *app) readLine(ctx context.Context) (string, error) {
 	}
 }
 
-// printOutcomes prints what the orders came to: one JSON object, or a list where
-// there are several.
+// printOutcomes prints the outcomes. As JSON, a single outcome is an object and several are a list.
 func (a *app) printOutcomes(f *orderFlags, outcomes []admin.Outcome) error {
 	switch {
 	case !f.json:
@@ -176,15 +174,15 @@ func (a *app) printOutcomes(f *orderFlags, outcomes []admin.Outcome) error {
 	return a.printJSON(orEmpty(outcomes))
 }
 
-// outcomeLines is a table of the steps and the outcome as a sentence.
+// outcomeLines returns a table of the steps and a summary.
 func outcomeLines(out term.Output, o *admin.Outcome) []string {
 	head := fmt.Sprintf("%s in %s", o.Verb, o.Region)
 	if o.DryRun {
-		head += ", planned; nothing is changed yet"
+		head += ", planned; nothing has been changed yet"
 	}
 	lines := []string{out.Paint(term.Strong, term.Clean(head))}
 	t := table.New(table.Column{Title: "  STEP"}, table.Column{Title: "STATE"}, table.Column{Title: "DONE", Right: true}, table.Column{Title: "NOTE"})
-	var consequences []string // below the table, which would cut them off
+	var consequences []string // printed below the table, which would truncate them
 	for _, s := range o.Steps {
 		if s.Feature != "" {
 			consequences = append(consequences, term.Clean("  "+s.Name+": "+s.Note))
@@ -232,7 +230,6 @@ func stepCount(s admin.Step) string {
 	return table.Count(s.Done) + " of " + table.Count(s.Total)
 }
 
-// oneLog reads the CommitLog that an order is about.
 func oneLog(text string) (geo.CommitLog, error) {
 	log, err := geo.ParseCommitLog(text)
 	if err != nil {

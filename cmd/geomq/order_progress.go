@@ -7,8 +7,8 @@ import (
 	"geomq/cmd/geomq/internal/term"
 )
 
-// orderProgress shows on stderr what an order is doing: the step at hand on a
-// terminal, a line every few seconds elsewhere.
+// operationProgress shows the current step of an operation on stderr. It redraws one line on a terminal, and otherwise
+// prints a line every few seconds.
 type orderProgress struct {
 	a    *app
 	live *term.Live

@@ -13,8 +13,7 @@ import (
 	"geomq/geo"
 )
 
-// TestOrdersAreUnderstood sends each command to us-east and looks at what the region
-// that has to do it was told.
+// Each command is sent to us-east, and must reach only the responsible region.
 func TestOrdersAreUnderstood(t *testing.T) {
 	keep := uint64(0)
 	for line, c := range map[string]struct {
@@ -72,7 +71,6 @@ func TestOrdersAreUnderstood(t *testing.T) {
 	}
 }
 
-// TestLogsOfOtherRegionsAreNoneOfThePath: the answer says what to write.
 func TestLogsOfOtherRegionsAreNoneOfThePath(t *testing.T) {
 	d := newDeployment(t, 5)
 	for _, args := range []string{"set us-east:ap-south --max-rate 1MB/s --first ORDERS@eu-west", "unset us-east:ap-south --log ORDERS-1@us-east", "pause us-east:ap-south --log ORDERS@eu-west"} {
@@ -80,11 +78,11 @@ func TestLogsOfOtherRegionsAreNoneOfThePath(t *testing.T) {
 		if r.code != exitUsage || len(d.regions["ap-south"].changed()) > 0 {
 			t.Errorf("%s: exit code %d, %s", args, r.code, r.err)
 		}
-		contains(t, r.err, "write ORDERS")
+		contains(t, r.err, "use ORDERS")
 	}
 }
 
-// TestOrdersThatEndAtAMoment are how the undo of an order is told.
+// Undo commands use --until.
 func TestOrdersThatEndAtAMoment(t *testing.T) {
 	for _, c := range []struct {
 		end, more string
@@ -108,12 +106,12 @@ func TestOrdersThatEndAtAMoment(t *testing.T) {
 	}
 }
 
-// TestWhatIsTooMuchIsSaid: an end in the far future is one, and names no time that is over.
+// A time in the far future must not overflow into the past.
 func TestWhatIsTooMuchIsSaid(t *testing.T) {
 	d := newDeployment(t, 5)
 	for args, want := range map[string]string{
-		"pause us-east:ap-south":                  "30 days at most",
-		"set us-east:ap-south --max-rate 1.5MB/s": "100 years at most",
+		"pause us-east:ap-south":                  "at most 30 days",
+		"set us-east:ap-south --max-rate 1.5MB/s": "at most 100 years",
 	} {
 		r := runAgainst(t, d, strings.Fields("link "+args+" --dry-run --until 9999-12-31T00:00:00Z")...)
 		if r.code == exitOK || !strings.Contains(r.err, want) {
@@ -149,9 +147,9 @@ func TestNothingIsChangedBeforeSomebodySaysYes(t *testing.T) {
 		}
 		switch {
 		case c.args == "":
-			contains(t, r.err, "planned; nothing is changed yet", "3 entries would go", "Do it? [y/N]")
+			contains(t, r.err, "planned; nothing has been changed yet", "3 entries would go", "Proceed? [y/N]")
 		case strings.HasPrefix(c.args, "--dry-run"):
-			contains(t, r.out, "planned; nothing is changed yet", "3 entries would go")
+			contains(t, r.out, "planned; nothing has been changed yet", "3 entries would go")
 		}
 		if c.orders == 0 && strings.Contains(r.out, "are gone") {
 			t.Errorf("it says that something was done:\n%s", r.out)
@@ -159,7 +157,6 @@ func TestNothingIsChangedBeforeSomebodySaysYes(t *testing.T) {
 	}
 }
 
-// TestAQuestionEndsWithCtrlC: nobody answers, and the one who waits gives up.
 func TestAQuestionEndsWithCtrlC(t *testing.T) {
 	d, cli := newDeployment(t, 5), newCLI(nil)
 	in, typed := io.Pipe()
@@ -170,7 +167,7 @@ func TestAQuestionEndsWithCtrlC(t *testing.T) {
 	go func() {
 		done <- run(ctx, cli.app, []string{"log", "purge", "ORDERS@us-east", "--before", "3", "--admin", d.url("us-east")})
 	}()
-	cli.errBuffer.await(t, "Do it?")
+	cli.errBuffer.await(t, "Proceed?")
 	cancel()
 	if code := <-done; code != exitRefused || len(d.regions["us-east"].changed()) > 0 {
 		t.Errorf("exit code %d\n%s", code, cli.errBuffer.String())
@@ -208,7 +205,7 @@ func TestARefusedOrderIsToldFromOneThatFailed(t *testing.T) {
 	if r.code != exitRefused {
 		t.Errorf("a dead region: exit code %d", r.code)
 	}
-	contains(t, r.err, "no node of ap-south takes the order", "geomq region ls")
+	contains(t, r.err, "no node of ap-south accepted the operation", "geomq region ls")
 	r = runAgainst(t, d, "log", "repair", "ORDERS@us-east", "--region", "nowhere", "--dry-run")
 	if r.code != exitUsage {
 		t.Errorf("a region that does not exist: exit code %d", r.code)
@@ -216,8 +213,7 @@ func TestARefusedOrderIsToldFromOneThatFailed(t *testing.T) {
 	contains(t, r.err, "no region nowhere", "ap-south, eu-west, us-east")
 }
 
-// TestAnOrderThatIsRefusedBehindAStep: what a region plans before it refuses makes no
-// difference to scripts.
+// A refusal has the same exit code even if steps were already planned.
 func TestAnOrderThatIsRefusedBehindAStep(t *testing.T) {
 	d := newDeployment(t, 5)
 	d.regions["us-east"].refuseLate = fmt.Errorf("%w: the log is not open", admin.ErrRefused)
@@ -240,7 +236,6 @@ func TestOffsets(t *testing.T) {
 	}
 }
 
-// TestAMisspeltRegionIsAnsweredWithTheRegions, whatever the command.
 func TestAMisspeltRegionIsAnsweredWithTheRegions(t *testing.T) {
 	d := newDeployment(t, 3)
 	for _, line := range []string{

@@ -14,8 +14,7 @@ import (
 	"geomq/geo/states"
 )
 
-// place is how the command line names the brokers to talk to: a URL, or a region
-// of a deployment.
+// brokerFlags select the brokers to connect to, by URL or by region.
 type place struct {
 	where
 	region string
@@ -24,22 +23,22 @@ type place struct {
 
 func (p *place) flags(a *app, cmd *cobra.Command) {
 	p.where.flags(cmd)
-	cmd.Flags().StringVar(&p.region, "region", "", "region to talk to (default: that of the node that answers)")
-	cmd.Flags().StringVar(&p.nats, "nats", "", "NATS `URL` of the brokers, instead of asking a deployment for it")
+	cmd.Flags().StringVar(&p.region, "region", "", "region to connect to (default: the region of the node that is contacted)")
+	cmd.Flags().StringVar(&p.nats, "nats", "", "NATS `URL` of the brokers, instead of looking it up in the deployment")
 	a.completeFlag(cmd, "region", &p.where, regionNames)
 }
 
-// brokers is where a region's brokers answer.
+// brokers holds the addresses of a region's brokers.
 type brokers struct {
 	url string
 	// region is empty where the URL was given.
 	region geo.Region
-	// clear says that none of them speaks TLS.
+	// plaintext is true if none of them uses TLS.
 	clear bool
 	credentials
-	// standing is what is decided about the region.
+	// regionStatus is the region's failover state.
 	standing states.Standing
-	admins   []string // of all nodes that the deployment has told of
+	admins   []string // admin URLs of all known nodes
 }
 
 func (b brokers) String() string {
@@ -52,7 +51,7 @@ func (b brokers) String() string {
 // resolve finds the brokers of p.
 func (p *place) resolve(ctx context.Context, a *app) (brokers, error) {
 	if p.nats != "" && p.region != "" {
-		return brokers{}, usagef("--nats and --region both name brokers; leave one of them out")
+		return brokers{}, usagef("--nats and --region are mutually exclusive")
 	}
 	if p.nats != "" {
 		as, err := a.credentials()
@@ -72,7 +71,7 @@ func (p *place) resolve(ctx context.Context, a *app) (brokers, error) {
 	}
 	found, err := brokersOf(&st, name)
 	if found.credentials = d.credentials; found.clear && strings.HasPrefix(d.node.URL(), "http:") {
-		found.secure = nil // the variables are for another deployment, and nats.go would insist on TLS
+		found.secure = nil // the TLS variables are for another deployment, and nats.go would require TLS
 	}
 	for _, r := range st.Regions {
 		for _, n := range r.Nodes {
@@ -84,8 +83,7 @@ func (p *place) resolve(ctx context.Context, a *app) (brokers, error) {
 	return found, err
 }
 
-// again finds the brokers anew that resolve has found, by way of any node that it has
-// heard of: the one that was asked first may be gone, too.
+// resolveAgain repeats resolve through any known node, because the original one may be down too.
 func (p *place) again(ctx context.Context, a *app, before brokers) (brokers, error) {
 	if before.region == "" {
 		return before, nil
@@ -100,8 +98,8 @@ func (p *place) again(ctx context.Context, a *app, before brokers) (brokers, err
 	return next.resolve(ctx, a)
 }
 
-// brokersOf picks the addresses of a region out of st, those of nodes that
-// answer where there are any. Of a master and its slaves it is the master's.
+// brokersOf returns the addresses of a region's brokers, preferring reachable ones. With a master and slaves, it
+// returns only the master's.
 func brokersOf(st *admin.Status, name geo.Region) (brokers, error) {
 	region, err := regionOf(st, name)
 	if err != nil {
@@ -129,24 +127,25 @@ func brokersOf(st *admin.Status, name geo.Region) (brokers, error) {
 	return brokers{url: strings.Join(answering, ","), region: name, clear: clear, standing: region.Standing}, nil
 }
 
-// speaksClear tells whether a node has no certificate. One whose TLS is optional says http, too.
+// isPlaintext reports whether a node has no certificate. The URL is not enough: a node with optional TLS also
+// advertises http.
 func speaksClear(st *admin.Status, n admin.Node) bool {
 	return strings.HasPrefix(n.Admin, "http:") && !slices.ContainsFunc(st.Certificates, func(c admin.Certificate) bool { return c.Region == n.Region && c.Node == n.Name })
 }
 
-// shut says that an order has closed the region's logs to producers, and what to do; else nil.
+// drainedError returns an error with advice if the region is draining or drained.
 func (b brokers) shut() error {
 	if s := b.standing; s.State == states.Draining || s.State == states.Drained {
-		return fmt.Errorf("%s; publish in another region with --region, or bring its work home: geomq failback %s", s, b.region)
+		return fmt.Errorf("%s; publish in another region with --region, or fail back: geomq failback %s", s, b.region)
 	}
 	return nil
 }
 
-// awayError says where to go instead of a region of which no broker is known.
+// unreachableError suggests alternatives to a region that has no known broker.
 func awayError(st *admin.Status, region *admin.Region) error {
 	does := ""
 	if by := region.Standing.StandIn; by != "" && by != region.Name {
-		does = fmt.Sprintf(", %s does its work", by)
+		does = fmt.Sprintf(", %s has taken over", by)
 	}
 	var others []string
 	for _, r := range st.Regions {
@@ -157,8 +156,7 @@ func awayError(st *admin.Status, region *admin.Region) error {
 	return fmt.Errorf("%s %w%s; start its nodes, or pick another one with --region (%s)", region.Name, errAway, does, strings.Join(others, ", "))
 }
 
-// masterOf is the node that does all of a region's work, with mode async; empty where
-// several do, or none is known.
+// masterOf returns the master of a region with mode async, or "" if there is no single known master.
 func masterOf(st *admin.Status, region geo.Region) string {
 	for _, l := range st.Logs {
 		if l.Region != region || l.Mode != string(configs.ModeAsync) {

@@ -8,8 +8,7 @@ import (
 	"geomq/geo/states"
 )
 
-// TestAMasterIsTalkedTo, and not its slave, which takes nothing; where brokers share the work,
-// any of them.
+// A slave accepts no messages. In a cluster, any broker may be used.
 func TestAMasterIsTalkedTo(t *testing.T) {
 	st := &admin.Status{
 		Regions: []admin.Region{{Name: "us-east", Nodes: []admin.Node{
@@ -25,7 +24,7 @@ func TestAMasterIsTalkedTo(t *testing.T) {
 	}
 }
 
-// TestAnOrderHasShutARegion, which its brokers can't say to who publishes there.
+// The brokers themselves cannot tell a publisher that the region is drained.
 func TestAnOrderHasShutARegion(t *testing.T) {
 	for state, want := range map[states.State]string{states.Up: "", states.Returning: "", states.Drained: "geomq failback us-east"} {
 		st := &admin.Status{Regions: []admin.Region{{

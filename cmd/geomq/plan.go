@@ -15,7 +15,7 @@ import (
 	"geomq/geo"
 )
 
-// load is a plan.Load as the command line has it.
+// planFlags is a plan.Load before parsing.
 type load struct {
 	plan.Load
 
@@ -30,12 +30,12 @@ func newPlan(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "plan",
 		Short: "Calculate bandwidth, disks, retention and costs",
-		Long: `plan calculates what a deployment needs for what it is to carry, and what would
-be lost with a region. Nothing is asked or changed.
+		Long: `plan estimates the resources that a deployment needs for a workload, and how
+much data would be lost with a region. No node is contacted.
 
-How well links compress, and how fast they are, is taken from measurements with
-JSON events of 437 bytes on a machine of two cores. Say --compression 1 for what
-can't be compressed, or what "geomq link show" tells of your own messages.`,
+Compression ratios and link throughput are based on measurements with 437-byte
+JSON events on a two-core machine. Use --compression 1 for incompressible data,
+or the ratio that "geomq link show" reports for your own messages.`,
 		Example: `  geomq plan --rate 5k/s --size 1KiB --rtt 80ms --outage 12h
   geomq plan --rate 300/min --size 20kB --rtt 200ms --outage 3d --regions 2 --writers 1 --price 0.02
   geomq plan --rate 5k/s --size 1KiB --rtt 80ms --outage 12h --json | jq .cost_per_month`,
@@ -55,23 +55,23 @@ can't be compressed, or what "geomq link show" tells of your own messages.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&l.rate, "rate", "", "`MESSAGES` that are published in each region with producers, e.g. 5k/s or 300/min (required)")
-	f.StringVar(&l.size, "size", "", "`SIZE` of a message on average, e.g. 512B or 1KiB (required)")
-	f.StringVar(&l.rtt, "rtt", "", "round `TRIP` between regions, e.g. 80ms (required)")
-	f.StringVar(&l.outage, "outage", "", "longest `TIME` that a region may be away without missing anything, e.g. 12h (required)")
-	f.StringVar(&l.catchUp, "catch-up", "1h", "`TIME` within which it has everything afterwards")
-	f.StringVar(&l.retained, "retention", "", "least `TIME` for which messages are wanted (default: as the outage needs)")
-	f.IntVar(&l.Regions, "regions", 3, "how many `REGIONS` have the log")
-	f.IntVar(&l.Writers, "writers", 0, "in how many `REGIONS` producers publish (default: all)")
-	f.IntVar(&l.Copies, "copies", 1, "how many `BROKERS` of a region keep a message: 3 with mode sync")
-	f.Float64Var(&l.Compression, "compression", 0, "by how much links shrink messages, such as 3 (default: as measured with JSON events)")
-	f.Float64Var(&l.Price, "price", 0, "`PRICE` of a gigabyte that leaves a region, e.g. 0.02")
-	f.StringVar(&l.log, "log", "ORDERS", "`LOG` for the lines of the configuration")
-	f.BoolVar(&asJSON, "json", false, "print the plan as JSON; sizes are bytes, rates bytes a second")
+	f.StringVar(&l.rate, "rate", "", "publish `RATE` in each region with producers, e.g. 5k/s or 300/min (required)")
+	f.StringVar(&l.size, "size", "", "average message `SIZE`, e.g. 512B or 1KiB (required)")
+	f.StringVar(&l.rtt, "rtt", "", "round-trip `TIME` between regions, e.g. 80ms (required)")
+	f.StringVar(&l.outage, "outage", "", "longest `TIME` that a region may be down without missing messages, e.g. 12h (required)")
+	f.StringVar(&l.catchUp, "catch-up", "1h", "`TIME` allowed for catching up after the outage")
+	f.StringVar(&l.retained, "retention", "", "minimum retention `TIME` (default: as required by the outage)")
+	f.IntVar(&l.Regions, "regions", 3, "number of `REGIONS` that hold the log")
+	f.IntVar(&l.Writers, "writers", 0, "number of `REGIONS` with producers (default: all)")
+	f.IntVar(&l.Copies, "copies", 1, "number of `BROKERS` per region that store each message: 3 with mode sync")
+	f.Float64Var(&l.Compression, "compression", 0, "compression ratio of links, such as 3 (default: as measured with JSON events)")
+	f.Float64Var(&l.Price, "price", 0, "egress `PRICE` per gigabyte, e.g. 0.02")
+	f.StringVar(&l.log, "log", "ORDERS", "name of the `LOG` in the generated configuration")
+	f.BoolVar(&asJSON, "json", false, "print the plan as JSON; sizes are in bytes, and rates in bytes per second")
 	return cmd
 }
 
-// read takes in what the flags say, and reports all mistakes.
+// read parses the flags and reports all errors.
 func (l *load) read() error {
 	var all []error
 	note := func(flag string, err error) {
@@ -113,27 +113,27 @@ func (l *load) read() error {
 	return errors.Join(all...)
 }
 
-// planLines has the figures, and the lines of a configuration that follow from them.
+// planLines returns the estimates and the resulting configuration.
 func planLines(out term.Output, p *plan.Plan, l *load) []string {
 	s := newSheet(out)
 	s.title(term.Strong, "%s messages/s of %s in %d of %d regions, %s apart", figure(l.Rate), l.Size, l.Writers, l.Regions, l.rtt)
 	s.title(term.Strong, "Bandwidth")
 	s.pair("each link", "%s; %s to catch up within %s after %s", bits(p.Link.Steady), bits(p.Link.CatchUp), l.catchUp, l.outage)
-	s.pair("out of a region with producers", "%s; %s while another one catches up", bits(p.Out.Steady), bits(p.Out.CatchUp))
-	s.pair("into a region", "%s; %s while it catches up", bits(p.In.Steady), bits(p.In.CatchUp))
-	s.pair("compression", "%.1f times smaller while links keep up, %.1f times while they catch up%s", p.Steady, p.Behind, measured(l))
+	s.pair("egress of a region with producers", "%s; %s while another one catches up", bits(p.Out.Steady), bits(p.Out.CatchUp))
+	s.pair("ingress of a region", "%s; %s while it catches up", bits(p.In.Steady), bits(p.In.CatchUp))
+	s.pair("compression", "%.1f times smaller in steady state, %.1f times during catch-up%s", p.Steady, p.Behind, measured(l))
 	s.title(term.Strong, "Disk")
-	s.pair("each broker", "%s for %s, a tenth of it free", table.Bytes(uint64(p.Disk)), configs.Duration(p.Retention))
+	s.pair("each broker", "%s for %s, including 10 %% free space", table.Bytes(uint64(p.Disk)), configs.Duration(p.Retention))
 	if l.Copies > 1 {
 		s.pair("each region", "%s on %d brokers", table.Bytes(uint64(p.Region)), l.Copies)
 	}
-	s.title(term.Strong, "Lost with a region whose disks are lost for good")
-	s.pair("usually", "the last %s", messages(p.Lost))
-	s.pair("after its links were cut for "+l.outage, "%s", messages(p.LostCutOff))
+	s.title(term.Strong, "Data loss if a region's disks are destroyed")
+	s.pair("normally", "the last %s", messages(p.Lost))
+	s.pair("after a network partition of "+l.outage, "%s", messages(p.LostCutOff))
 	s.title(term.Strong, "Traffic between regions")
-	s.pair("in 30 days", "%s GB leave all regions together", figure(p.Month/1e9))
+	s.pair("in 30 days", "%s GB of egress from all regions", figure(p.Month/1e9))
 	if l.Price > 0 {
-		s.pair("cost", "%s, at %g for each GB", figure(p.Cost), l.Price)
+		s.pair("cost", "%s, at %g per GB", figure(p.Cost), l.Price)
 	}
 	s.title(term.Strong, "Configuration, on every node")
 	lines := s.end()
@@ -153,7 +153,7 @@ func measured(l *load) string {
 	return ", as measured with JSON events"
 }
 
-// bits is a rate as people buy bandwidth.
+// bits formats a rate in bits per second.
 func bits(bytesPerSecond float64) string {
 	value, units := bytesPerSecond*8, []string{"bit/s", "kbit/s", "Mbit/s", "Gbit/s", "Tbit/s"}
 	at := 0
@@ -163,7 +163,7 @@ func bits(bytesPerSecond float64) string {
 	return fmt.Sprintf("%.3g %s", value, units[at])
 }
 
-// figure is a number for people: whole where it is large.
+// formatNumber formats small values with three significant digits, and large ones as integers.
 func figure(value float64) string {
 	if value < 100 {
 		return fmt.Sprintf("%.3g", value)

@@ -12,7 +12,7 @@ func TestPlan(t *testing.T) {
 	if r.code != exitOK {
 		t.Fatal(r.err)
 	}
-	contains(t, r.out, "5,000 messages/s of 1KiB in 3 of 3 regions", "each link", "Mbit/s to catch up within 1h after 12h", "as measured with JSON events", "retention: {max_age: 20h}", "at 0.02 for each GB")
+	contains(t, r.out, "5,000 messages/s of 1KiB in 3 of 3 regions", "each link", "Mbit/s to catch up within 1h after 12h", "as measured with JSON events", "retention: {max_age: 20h}", "at 0.02 per GB")
 	r = newCLI(nil).run(t.Context(), append(args, "--json", "--regions", "1")...)
 	var told struct {
 		Link   map[string]float64
@@ -24,7 +24,6 @@ func TestPlan(t *testing.T) {
 	}
 }
 
-// TestPlanTellsAllMistakes at once, and what is understood instead.
 func TestPlanTellsAllMistakes(t *testing.T) {
 	r := newCLI(nil).run(t.Context(), "plan", "--rate", "5 MB/s", "--size", "1KX", "--rtt", "80", "--log", "a b")
 	if r.code != exitUsage || strings.Contains(r.err, "panic") {

@@ -16,7 +16,7 @@ import (
 	"geomq/geo"
 )
 
-// maxStdin bounds what is read from stdin as one message; brokers take less.
+// maxStdin limits a message read from stdin. The brokers' limit is lower.
 const maxStdin = 64 << 20
 
 type pubFlags struct {
@@ -35,19 +35,19 @@ func newPub(a *app) *cobra.Command {
 	var f pubFlags
 	cmd := &cobra.Command{
 		Use:   "pub SUBJECT [BODY|-]",
-		Short: "Publish messages and show where the log put them",
-		Long: `pub publishes BODY, or what stdin holds for "-", and prints the CommitLog and
-the offset that each message got once the log has acknowledged it. Every message
-carries an idempotency key of its own (Nats-Msg-Id) unless --header gives one.
+		Short: "Publish messages and print their offsets",
+		Long: `pub publishes BODY, or stdin for "-", and prints the CommitLog and offset of
+each acknowledged message. Each message gets a unique idempotency key
+(Nats-Msg-Id) unless --header sets one.
 
---confirm waits until so many other regions have the message, too: then it
+--confirm waits until that many other regions have the message, so that it
 survives the loss of this one.
 
---after and --at have the messages come later, where their log has the option
-later. Until then "geomq later" shows and drops them.
+--after and --at delay the messages, if their log has the option "later". Use
+"geomq delayed" to list or cancel them.
 
---key is the ordering key: it becomes the subject's last token, escaped where a
-subject can't hold it.`,
+--key is the ordering key. It becomes the last token of the subject, escaped if
+necessary.`,
 		Example: `  geomq pub orders.created '{"id":1}'
   geomq pub orders.created --key customer-42 '{"id":1}' --region eu-west
   echo hello | geomq pub orders.created - --header Source:shell
@@ -66,24 +66,24 @@ subject can't hold it.`,
 	f.place.flags(a, cmd)
 	cmd.Flags().StringVar(&f.key, "key", "", "ordering key")
 	cmd.Flags().StringArrayVar(&f.headers, "header", nil, "header as `NAME:VALUE`; may be repeated")
-	cmd.Flags().IntVar(&f.count, "count", 1, "how many messages")
-	cmd.Flags().DurationVar(&f.interval, "interval", 0, "time from one message to the next")
-	cmd.Flags().IntVar(&f.confirm, "confirm", 0, "wait until so many other `REGIONS` have the message")
-	cmd.Flags().StringVar(&f.after, "after", "", "have the messages come after `TIME`, such as 30m or 2d")
-	cmd.Flags().StringVar(&f.at, "at", "", "have them come at `MOMENT`, such as 2026-12-24T18:00:00Z")
+	cmd.Flags().IntVar(&f.count, "count", 1, "number of messages")
+	cmd.Flags().DurationVar(&f.interval, "interval", 0, "time between messages")
+	cmd.Flags().IntVar(&f.confirm, "confirm", 0, "wait until `N` other regions have the message")
+	cmd.Flags().StringVar(&f.after, "after", "", "delay the messages by `TIME`, such as 30m or 2d")
+	cmd.Flags().StringVar(&f.at, "at", "", "delay the messages until `TIMESTAMP`, such as 2026-12-24T18:00:00Z")
 	cmd.Flags().BoolVar(&f.json, "json", false, "print one JSON object for each acknowledgement")
 	a.completeFirst(cmd, &f.where, topicNames)
 	return cmd
 }
 
-// config checks everything that can be checked before anything is asked.
+// config validates the flags and arguments before any node is contacted.
 func (f *pubFlags) config(a *app, cmd *cobra.Command, args []string) (client.PublishConfig, error) {
 	cfg := client.PublishConfig{Subject: args[0], Count: f.count, Interval: f.interval, Confirm: f.confirm}
 	if err := client.CheckTopic(args[0]); err != nil {
 		return cfg, usagef("%w", err)
 	}
 	if f.count < 1 || f.interval < 0 || f.confirm < 0 {
-		return cfg, usagef("--count must be at least 1, --interval and --confirm not negative")
+		return cfg, usagef("--count must be at least 1, and --interval and --confirm must not be negative")
 	}
 	if cmd.Flags().Changed("key") {
 		cfg.Key = &f.key
@@ -99,20 +99,20 @@ func (f *pubFlags) config(a *app, cmd *cobra.Command, args []string) (client.Pub
 	return cfg, err
 }
 
-// terms say when the messages come.
+// terms parses --at and --after.
 func (f *pubFlags) terms() (t client.Terms, err error) {
 	if f.at != "" && f.after != "" {
-		return t, usagef("--at and --after say the same thing in two ways: give one of them")
+		return t, usagef("--at and --after are mutually exclusive")
 	}
 	if f.at != "" {
 		if t.At, err = time.Parse(time.RFC3339, f.at); err != nil {
-			return t, usagef("--at %q is no moment like 2026-12-24T18:00:00Z", f.at)
+			return t, usagef("--at %q is not a timestamp such as 2026-12-24T18:00:00Z", f.at)
 		}
 	}
 	if f.after != "" {
 		after, err := configs.ParseDuration(f.after)
 		if err != nil || after <= 0 {
-			return t, usagef("--after %q is no time like 30s, 90m or 2d", f.after)
+			return t, usagef("--after %q is not a duration such as 30s, 90m or 2d", f.after)
 		}
 		t.After = time.Duration(after)
 	}
@@ -132,7 +132,7 @@ func (a *app) body(args []string) ([]byte, error) {
 	case err != nil:
 		return nil, fmt.Errorf("read the message from stdin: %w", err)
 	case len(body) > maxStdin:
-		return nil, fmt.Errorf("stdin holds more than %s, which no broker takes as one message; to publish line by line use: geomq import -", table.Bytes(maxStdin))
+		return nil, fmt.Errorf("stdin is larger than %s, which is too large for one message; to publish line by line use: geomq import -", table.Bytes(maxStdin))
 	}
 	return body, nil
 }
@@ -178,7 +178,7 @@ func (a *app) showAck(asJSON bool, ack client.Ack) error {
 	}
 	note := ""
 	if ack.Duplicate {
-		note = "  (already there: same Nats-Msg-Id)"
+		note = "  (duplicate: same Nats-Msg-Id)"
 	}
 	if len(ack.Held) > 0 {
 		var held []string

@@ -9,7 +9,6 @@ import (
 	"geomq/geo"
 )
 
-// shownRanges is how many ranges of offsets a cell or a line shows.
 const shownRanges = 3
 
 // rangesText is e.g. "5…9, 12 and 2 more".
@@ -28,8 +27,7 @@ func rangesText(ranges geo.Ranges) string {
 	return text
 }
 
-// parseRanges reads offsets and stretches of them: "7", "5-9" or "5…9", each word
-// one or several parted by commas.
+// parseRanges parses comma-separated offsets and ranges: "7", "5-9" or "5…9".
 func parseRanges(words []string) (geo.Ranges, error) {
 	var ranges geo.Ranges
 	for _, word := range words {

@@ -16,17 +16,17 @@ import (
 func newRegion(a *app) *cobra.Command {
 	region := &cobra.Command{
 		Use:     "region",
-		Short:   "Look at regions, and hand their work over",
-		Long:    "region holds the commands about regions and the nodes in them.",
+		Short:   "List, drain, add, remove and rebuild regions",
+		Long:    "region manages regions and their nodes.",
 		Example: "  geomq region ls",
 	}
 	asGroup(region)
 	region.AddCommand(newView(a, &cobra.Command{
 		Use:   "ls",
-		Short: "List regions and their nodes, with the addresses of each",
-		Long: `ls lists every region that is configured or was heard of, one line for each of
-its nodes. A region is up when one of its nodes answers. One whose work another
-region does says so: "down, see eu-west".`,
+		Short: "List regions and their nodes, with their addresses",
+		Long: `ls lists every configured or discovered region, with one line per node. A region
+is up if at least one of its nodes is reachable. After a failover, its state
+names the failover region: "down, see eu-west".`,
 		Example: `  geomq region ls
   geomq region ls --json | jq -r '.regions[].nodes[].nats'`,
 	}, view{
@@ -46,9 +46,9 @@ region does says so: "down, see eu-west".`,
 func regionTable(st *admin.Status) *table.Table {
 	t := table.New(
 		table.Column{Title: "REGION"}, table.Column{Title: "STATE"},
-		table.Column{Title: "NODE", Spare: 1}, table.Column{Title: "ANSWERS", Spare: 3},
+		table.Column{Title: "NODE", Spare: 1}, table.Column{Title: "REACHABLE", Spare: 3},
 		table.Column{Title: "NATS"}, table.Column{Title: "ADMIN", Spare: 2},
-		table.Column{Title: "UP FOR", Right: true, Spare: 4}, table.Column{Title: "VERSION", Spare: 5},
+		table.Column{Title: "UPTIME", Right: true, Spare: 4}, table.Column{Title: "VERSION", Spare: 5},
 	)
 	regions := slices.Clone(st.Regions)
 	slices.SortStableFunc(regions, func(x, y admin.Region) int { return cmp.Compare(x.Name, y.Name) })
@@ -85,8 +85,7 @@ func regionRows(t *table.Table, st *admin.Status, r admin.Region) {
 	}
 }
 
-// regionState is what is decided about a region, and who does its work; where nothing
-// special is, whether its nodes answer.
+// regionState shows a region's failover state and failover region or, in normal operation, whether it is reachable.
 func regionState(r *admin.Region) table.Cell {
 	switch s := r.Standing; {
 	case s.State == states.Joining && r.State == admin.RegionUp:

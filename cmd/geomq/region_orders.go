@@ -16,14 +16,14 @@ func newDrain(a *app) *cobra.Command {
 	var without []string
 	cmd := &cobra.Command{
 		Use:   "drain REGION",
-		Short: "Hand a region's work over without loss, so that it may be stopped",
-		Long: `drain closes the logs of REGION to producers, waits until every other region has
-all entries, and has the next region stand in. Then REGION may be stopped. When
-it is started again its work comes home by itself; "geomq failback" brings it
-home without a restart.
+		Short: "Fail a region over without data loss, so that it can be stopped",
+		Long: `drain closes the logs of REGION to producers, waits until all other regions have
+its messages, and fails over to the next region. REGION can then be stopped. It
+fails back automatically when it restarts; "geomq failback" does so without a
+restart.
 
-A drain that is broken off, by Ctrl-C too, opens the logs again. One that waits
-for a region that is far behind or away goes on without it with --without.` + orderHelp,
+If the drain is interrupted, for example by Ctrl-C, the logs are reopened. Use
+--without to skip waiting for a region that is lagging or unreachable.` + orderHelp,
 		Example: `  geomq region drain us-east --dry-run
   geomq region drain us-east --reason "new kernel" --yes
   geomq region drain us-east --without ap-south`,
@@ -38,7 +38,7 @@ for a region that is far behind or away goes on without it with --without.` + or
 	}
 	f.flags(cmd)
 	f.reasonFlag(cmd)
-	cmd.Flags().StringSliceVar(&without, "without", nil, "`REGION` that need not have all entries; may be repeated")
+	cmd.Flags().StringSliceVar(&without, "without", nil, "do not wait for `REGION` to catch up; may be repeated")
 	a.completeFirst(cmd, &f.where, regionNames)
 	a.completeFlag(cmd, "without", &f.where, regionNames)
 	return cmd
@@ -50,28 +50,27 @@ func newFailover(a *app) *cobra.Command {
 	var from, to string
 	cmd := &cobra.Command{
 		Use:   "failover --from REGION",
-		Short: "Have another region do the work of one that is lost",
-		Long: `failover gives the work of a lost region to another one. By default that happens
-by itself within seconds, when a majority of regions and witnesses hears nothing
-of it, or it has lost its quorum, its master or its storage.
-This command is for what a majority can't or must not decide alone:
-failover.takeover is manual, too few voters are left, or another region than the
-next one is to do it.
+		Short: "Fail over a region that is down to another region",
+		Long: `failover moves the work of a failed region to another region. By default this
+happens automatically within seconds, when a majority of regions and witnesses
+cannot reach it, or when it has lost its quorum, its master or its storage. Use
+this command if failover.takeover is manual, if too few voters are left for a
+majority, or to choose a failover region other than the next one.
 
-A region that answers and reports no fault is refused: "geomq region drain"
-hands its work over without loss. --force fails it over anyway, until "geomq
+It is refused for a region that is reachable and healthy; use "geomq region
+drain", which loses no data. --force fails the region over anyway, until "geomq
 failback". Messages in flight may then be processed twice.
 
-Where those that don't answer are half of the voters or more, they
-could have decided something else among themselves. --stopped says that you have
-made sure that they are stopped.` + orderHelp,
+If half or more of the voters are unreachable, they could have made a
+conflicting decision. --stopped confirms that you have verified that they are
+stopped.` + orderHelp,
 		Example: `  geomq failover --from us-east --dry-run
   geomq failover --from us-east --to ap-south --yes
-  geomq failover --from us-east --stopped --reason "the site burns"`,
+  geomq failover --from us-east --stopped --reason "data center fire"`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if from == "" {
-				return usagef("geomq failover needs --from REGION: the one that is lost")
+				return usagef("geomq failover needs --from REGION: the failed region")
 			}
 			order.From, order.To, order.Reason = geo.Region(from), geo.Region(to), f.reason
 			d, err := a.find(cmd.Context(), f.where)
@@ -96,17 +95,16 @@ made sure that they are stopped.` + orderHelp,
 	}
 	f.flags(cmd)
 	f.reasonFlag(cmd)
-	cmd.Flags().StringVar(&from, "from", "", "`REGION` that is lost (required)")
-	cmd.Flags().StringVar(&to, "to", "", "`REGION` that does its work (default: the next one that serves)")
-	cmd.Flags().BoolVar(&order.Stopped, "stopped", false, "whoever does not answer is stopped for sure")
-	cmd.Flags().BoolVar(&order.Force, "force", false, "fail over even if the region answers; it does not fail back automatically")
+	cmd.Flags().StringVar(&from, "from", "", "the failed `REGION` (required)")
+	cmd.Flags().StringVar(&to, "to", "", "the failover `REGION` (default: the next healthy one)")
+	cmd.Flags().BoolVar(&order.Stopped, "stopped", false, "confirm that all unreachable voters are stopped")
+	cmd.Flags().BoolVar(&order.Force, "force", false, "fail over even if the region is reachable; it does not fail back automatically")
 	a.completeFlag(cmd, "from", &f.where, regionNames)
 	a.completeFlag(cmd, "to", &f.where, regionNames)
 	return cmd
 }
 
-// nextRegion is the first region behind a lost one, in the configured order, that
-// serves.
+// nextRegion returns the first healthy region after from, in the configured order.
 func nextRegion(st *admin.Status, from geo.Region) (geo.Region, error) {
 	var regions []admin.Region
 	var names []geo.Region
@@ -124,7 +122,7 @@ func nextRegion(st *admin.Status, from geo.Region) (geo.Region, error) {
 			return r.Name, nil
 		}
 	}
-	return "", errors.Join(errNothingDone, usagef("no other region serves; see geomq region ls"))
+	return "", errors.Join(errNothingDone, usagef("no other region is healthy; see geomq region ls"))
 }
 
 func newFailback(a *app) *cobra.Command {
@@ -132,14 +130,14 @@ func newFailback(a *app) *cobra.Command {
 	var stopped bool
 	cmd := &cobra.Command{
 		Use:   "failback REGION",
-		Short: "Bring a region's work home now",
-		Long: `failback has REGION take its work back from the region that stands in for it,
-and opens its logs if they were drained. By default that happens by itself when
-it has been well for failover.home_after; this command doesn't wait for that. It
-is refused while REGION has not caught up with the others, or they with it.
+		Short: "Fail back to a region now",
+		Long: `failback moves the work of REGION back from its failover region, and reopens its
+logs if they were drained. By default this happens automatically once the region
+has been healthy for failover.home_after; this command does not wait for that.
+It is refused until replication has caught up in both directions.
 
-Where half of the voters or more don't answer, --stopped says that you have made
-sure that they are stopped.` + orderHelp,
+If half or more of the voters are unreachable, --stopped confirms that you have
+verified that they are stopped.` + orderHelp,
 		Example: `  geomq failback us-east --dry-run
   geomq failback us-east --yes`,
 		Args: arguments("REGION"),
@@ -150,7 +148,7 @@ sure that they are stopped.` + orderHelp,
 	}
 	f.flags(cmd)
 	f.reasonFlag(cmd)
-	cmd.Flags().BoolVar(&stopped, "stopped", false, "whoever does not answer is stopped for sure")
+	cmd.Flags().BoolVar(&stopped, "stopped", false, "confirm that all unreachable voters are stopped")
 	a.completeFirst(cmd, &f.where, regionNames)
 	return cmd
 }

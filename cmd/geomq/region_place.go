@@ -17,20 +17,20 @@ func newAdd(a *app) *cobra.Command {
 	var spared []string
 	cmd := &cobra.Command{
 		Use:   "add REGION",
-		Short: "Take a new region into the deployment, while the others go on",
-		Long: `add takes REGION into the deployment: it gets a replica of every log that all
-regions have, from the oldest entry on, the others get its own logs, and it
-votes.
+		Short: "Add a region to the running deployment",
+		Long: `add adds REGION to the deployment. It receives a full replica of every log that
+all regions hold, its own logs are replicated to the others, and it becomes a
+voter.
 
-Start its nodes first, with a configuration that names all regions and itself,
-and the gossip address of any other node. Then the nodes of the other regions
-begin anew one after the other, each in its process and within a second or two.
+Start its nodes first, with a configuration that lists all regions including
+itself, and the gossip address of any other node. The nodes of the other regions
+then restart in-process, one at a time, which takes a second or two each.
 
-What is decided so outweighs "regions" in configuration files, also after a
-restart. Change the files when it suits you.` + orderHelp,
+The new membership overrides "regions" in the configuration files, even after a
+restart, so you can update the files later.` + orderHelp,
 		Example: `  geomq region add tokyo --dry-run
   geomq region add tokyo --spare AUDIT --yes
-  geomq link ls   # how far it is`,
+  geomq link ls   # shows the progress`,
 		Args: arguments("REGION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			order := admin.AddRegionOrder{Region: geo.Region(args[0]), Reason: f.reason}
@@ -44,12 +44,12 @@ restart. Change the files when it suits you.` + orderHelp,
 	}
 	f.flags(cmd)
 	f.reasonFlag(cmd)
-	cmd.Flags().StringSliceVar(&spared, "spare", nil, "`LOG` that the region does without; may be repeated")
+	cmd.Flags().StringSliceVar(&spared, "spare", nil, "do not replicate `LOG` to the region; may be repeated")
 	a.completeFirst(cmd, &f.where, strangerNames)
 	return cmd
 }
 
-// strangerNames lists the regions that are heard of and no part of the deployment.
+// unconfiguredRegionNames lists the regions that gossip has discovered but that are not members of the deployment.
 func strangerNames(st *admin.Status) (names []string) {
 	for _, r := range st.Regions {
 		if !r.Configured && !slices.ContainsFunc(st.Witnesses, func(w admin.Witness) bool { return w.Name == r.Name }) {
@@ -65,22 +65,21 @@ func newRemove(a *app) *cobra.Command {
 	var order admin.RemoveRegionOrder
 	cmd := &cobra.Command{
 		Use:   "remove REGION",
-		Short: "Take a region out of the deployment for good",
-		Long: `remove has REGION hand its work over as "geomq region drain" does, waits until
-consumer groups have finished its logs, and takes it out: the others forget it,
-in their votes, too. Then stop its nodes. What the others have of its logs stays
-on their disks.
+		Short: "Permanently remove a region from the deployment",
+		Long: `remove drains REGION as "geomq region drain" does, waits until consumer groups
+have finished its logs, and removes it from the deployment and from the voters.
+Stop its nodes afterwards. The other regions keep their replicas of its logs.
 
 It is refused while REGION has delayed messages that are not due within 30 s,
 open transactions, dead letters, buckets or clients' streams, unless
 --accept-loss names them.
 
-A region that is lost is taken out by another one, once its work has been taken
-over. What only its disks have is lost then: --lost says that they are gone for
-good. It is refused where too few voters would be left to decide anything.
+A region that is down can be removed once it has been failed over. Data that
+exists only on its disks is then lost, which you confirm with --lost. Removal is
+refused if too few voters would remain for a majority.
 
-What is decided so outweighs "regions" in configuration files, also after a
-restart. "geomq region add" takes REGION in again.` + orderHelp,
+The new membership overrides "regions" in the configuration files, even after a
+restart. "geomq region add" adds REGION again.` + orderHelp,
 		Example: `  geomq region remove tokyo --dry-run
   geomq region remove tokyo --reason "the contract ends" --yes
   geomq region remove tokyo --lost --accept-loss delayed-messages,dead-letters`,
@@ -102,16 +101,15 @@ restart. "geomq region add" takes REGION in again.` + orderHelp,
 	f.flags(cmd)
 	f.reasonFlag(cmd)
 	f.acceptLossFlag(cmd)
-	cmd.Flags().BoolVar(&order.Lost, "lost", false, "the region's disks are gone for good, with what only they had")
-	cmd.Flags().StringSliceVar(&without, "without", nil, "`REGION` that need not have all its entries; may be repeated")
+	cmd.Flags().BoolVar(&order.Lost, "lost", false, "confirm that the region's disks and unreplicated data are permanently lost")
+	cmd.Flags().StringSliceVar(&without, "without", nil, "do not wait for `REGION` to catch up; may be repeated")
 	a.completeFirst(cmd, &f.where, regionNames)
 	a.completeFlag(cmd, "without", &f.where, regionNames)
 	return cmd
 }
 
-// change carries out an order that has nodes begin anew, maybe the one that is asked: where
-// that breaks off, the order is given again, which finishes it. order says what it is, by
-// what that node knows.
+// changeMembership executes an operation that restarts nodes, possibly including the one that it was sent to. If the
+// connection is lost, it sends the operation again to finish it. order builds the operation from that node's status.
 func (a *app) change(ctx context.Context, f *orderFlags, order func(*admin.Status) (admin.Order, planned)) error {
 	try := func(f *orderFlags, again bool) (sent bool, err error) {
 		d, err := a.find(ctx, f.where)
@@ -139,19 +137,19 @@ func (a *app) change(ctx context.Context, f *orderFlags, order func(*admin.Statu
 	if !sent || !cut(err) || f.dryRun {
 		return err
 	}
-	a.notice("the node that was asked begins anew; waiting for it")
+	a.notice("the contacted node is restarting; waiting for it")
 	again := *f
 	pause := time.NewTicker(anewPause)
 	defer pause.Stop()
 	for began := time.Now(); cut(err) && time.Since(began) < anewPatience && ctx.Err() == nil; {
 		<-pause.C
-		again.yes = again.yes || again.confirmed // if only the plan failed, nobody has agreed yet
+		again.yes = again.yes || again.confirmed // if the dry run failed, the user has not confirmed yet
 		_, err = try(&again, true)
 	}
 	return err
 }
 
-// answersThere tells whether a node of the region is heard of.
+// regionIsKnown reports whether gossip knows any node of the region.
 func answersThere(st *admin.Status, region geo.Region) bool {
 	return slices.ContainsFunc(st.Regions, func(r admin.Region) bool { return r.Name == region && r.State != admin.RegionUnknown })
 }

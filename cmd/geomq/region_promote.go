@@ -13,12 +13,12 @@ func newPromote(a *app) *cobra.Command {
 	var stopped bool
 	cmd := &cobra.Command{
 		Use:   "promote REGION NODE",
-		Short: "Make a node its region's master without voters that can't be asked",
-		Long: `promote lets NODE become master of REGION (mode async) although too few
-voters answer: a person answers for those that are named with --without. Where
-they could elect a master among themselves, make sure that they are stopped,
-and say so with --stopped. What only they have goes to their ledgers when they
-are back.` + orderHelp,
+		Short: "Force a node to become its region's master without a quorum",
+		Long: `promote makes NODE the master of REGION (mode async) when too few voters are
+reachable for an election. List the unreachable voters in --without. If they
+could elect a master among themselves, verify that they are stopped and confirm
+that with --stopped. Messages that only they have go to their ledgers when they
+return.` + orderHelp,
 		Example: `  geomq region promote us-east us-east-2 --without us-east-1 --reason "its machine is dead"`,
 		Args:    arguments("REGION", "NODE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -28,8 +28,8 @@ are back.` + orderHelp,
 	}
 	f.flags(cmd)
 	f.reasonFlag(cmd)
-	cmd.Flags().StringSliceVar(&without, "without", nil, "`NODES` whose votes are not waited for (required)")
-	cmd.Flags().BoolVar(&stopped, "stopped", false, "they are stopped for sure")
+	cmd.Flags().StringSliceVar(&without, "without", nil, "unreachable `NODES` to proceed without (required)")
+	cmd.Flags().BoolVar(&stopped, "stopped", false, "confirm that these nodes are stopped")
 	a.completeFirst(cmd, &f.where, regionNames)
 	return cmd
 }

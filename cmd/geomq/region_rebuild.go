@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// anewPatience is how long a region that begins with nothing may take to answer.
+	// restartTimeout is how long a restarting node may take to respond.
 	anewPatience = 2 * time.Minute
 	anewPause    = 500 * time.Millisecond
 )
@@ -23,21 +23,23 @@ func newRebuild(a *app) *cobra.Command {
 	var order admin.RebuildRegionOrder
 	cmd := &cobra.Command{
 		Use:   "rebuild REGION",
-		Short: "Have a region without its disks get everything back from the others",
-		Long: `rebuild is for a region that has lost its disks, or whose disks are not to be
-trusted.
+		Short: "Rebuild a region's data from the other regions",
+		Long: `rebuild restores a region whose disks are lost or suspect from the other
+regions.
 
-Lost: start its nodes with the same configuration and empty data folders. They
-fetch what other regions have by themselves, at the same offsets; this command
-shows how far they are, and ends when nothing is lacking.
+If the disks are lost, start the region's nodes with the same configuration and
+empty data directories. They automatically fetch their data from the other
+regions, at the same offsets. This command shows the progress and exits when
+nothing is missing.
 
-Not trusted: a region whose disks are in use is refused. With --set-aside it
-hands its work over as "geomq region drain" does, keeps what is on its disks in
-a folder beside, and begins with nothing. That takes as much room again.
-Clients' own streams are not rebuilt: that needs --accept-loss client-streams.
+If the disks are suspect, use --set-aside; without it, a region that has data is
+refused. The region is drained as by "geomq region drain", moves its data to a
+sibling directory, and restarts empty. This needs twice the disk space. Clients'
+own streams are not rebuilt, which you confirm with --accept-loss
+client-streams.
 
-What only the old disks have is not lost: start the region on them once more,
-and it goes to the ledger.` + orderHelp,
+To recover messages that only the old disks have, start the region on them once
+more. The messages then go to the ledger.` + orderHelp,
 		Example: `  geomq region rebuild us-east
   geomq region rebuild us-east --set-aside --dry-run
   geomq region rebuild us-east --set-aside --reason "bit flips" --yes`,
@@ -53,15 +55,15 @@ and it goes to the ledger.` + orderHelp,
 	f.flags(cmd)
 	f.reasonFlag(cmd)
 	f.acceptLossFlag(cmd)
-	cmd.Flags().BoolVar(&order.SetAside, "set-aside", false, "begin with nothing although the disks are there")
-	cmd.Flags().StringSliceVar(&without, "without", nil, "`REGION` that need not have all entries before; may be repeated")
+	cmd.Flags().BoolVar(&order.SetAside, "set-aside", false, "move the existing data aside and start empty")
+	cmd.Flags().StringSliceVar(&without, "without", nil, "do not wait for `REGION` to catch up first; may be repeated")
 	a.completeFirst(cmd, &f.where, regionNames)
 	a.completeFlag(cmd, "without", &f.where, regionNames)
 	return cmd
 }
 
-// rebuild has the region begin with nothing, if that is wanted, and waits until it has
-// everything. Waiting changes nothing, so nobody is asked about it.
+// rebuild sets the region's data aside if requested, and waits until it has caught up. Waiting changes nothing, so it
+// needs no confirmation.
 func (a *app) rebuild(ctx context.Context, f *orderFlags, order admin.RebuildRegionOrder) error {
 	d, err := a.find(ctx, f.where)
 	if err != nil {
@@ -88,7 +90,7 @@ func (a *app) rebuild(ctx context.Context, f *orderFlags, order admin.RebuildReg
 	return err
 }
 
-// awaitAnew asks again while the region's node is between two lives.
+// awaitRestart retries wait while the region's node restarts.
 func (a *app) awaitAnew(ctx context.Context, d *deployment, wait planned) (done []admin.Outcome, err error) {
 	pause := time.NewTicker(anewPause)
 	defer pause.Stop()

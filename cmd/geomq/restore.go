@@ -28,40 +28,41 @@ func newRestore(a *app) *cobra.Command {
 	var rejoin bool
 	var skip uint64
 	cmd := &cobra.Command{
-		Use:   "restore ADDRESS [FOLDER]",
-		Short: "Make a region of a backup: a copy beside production, or a lost region",
-		Long: `restore makes the data folder of a node out of a backup, the newest one unless
---backup names another. No node may run there, and none may have run. Messages
-come back at their offsets with their times, consumers and groups where they
-were. With -c, each log skips the offsets that it may have used since then:
-10 million plus 10,000 per second, up to one billion. --skip raises that.
+		Use:   "restore ADDRESS [DIR]",
+		Short: "Restore a region from a backup, as an isolated copy or as a replacement",
+		Long: `restore creates a node's data directory from a backup: the newest one, or the
+one given by --backup. No node may be using the directory, or have used it
+before. Messages keep their offsets and timestamps, and consumers and groups
+their positions. With -c, each log skips the offsets that it may have used since
+the backup: 10 million plus 10,000 per second, up to one billion. --skip raises
+that.
 
 At the end, the result is compared with the backup and every difference is
 listed. If a client's own stream could not be restored, the exit code is 1,
 but the region can be started.
 
-With FOLDER it makes a copy that runs on this machine alone, and a configuration
-for it. The copy gets a gossip key of its own, so it can't join the deployment
-that was backed up, nor be joined. Its logs have no max_age. Regions that are
-restored into the same folder find each other.
+With DIR, restore creates an isolated copy on this machine, with its own
+configuration. The copy gets a new gossip key, so it cannot connect to the
+original deployment. Its logs have no max_age. Regions that are restored into
+the same DIR connect to each other.
 
-With -c it fills the data folder that a node's configuration names. If that has
-the gossip key of the deployment that was backed up, the node becomes a part of
-it again when it is started: --rejoin says that this is wanted. It then asks the
-other regions, and fetches what they have more. Where the region has several
-nodes, give -c for each: their folders are made here at once, and are then
-brought to their machines.` + addressHelp,
+With -c, restore fills the data directory of the given node configuration. If
+that has the gossip key of the original deployment, the node rejoins it on
+startup, which you confirm with --rejoin. It then fetches newer messages from
+the other regions. If the region has several nodes, give -c for each. Their
+directories are all created on this machine; copy them to their own machines
+afterwards.` + addressHelp,
 		Example: `  geomq restore /backups/us-east /srv/copy
   geomq server -c /srv/copy/us-east/geomq.yaml
 
   geomq restore s3://backups/geomq -c /etc/geomq/geomq.yaml --rejoin`,
-		Args: arguments("ADDRESS", "[FOLDER]"),
+		Args: arguments("ADDRESS", "[DIR]"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if (len(files) == 0) == (len(args) < 2) {
-				return usagef("restore either into a FOLDER, as a copy, or with -c FILE into the data folder of that node")
+				return usagef("specify either DIR, for an isolated copy, or -c FILE, for that node's data directory")
 			}
 			if rejoin && len(files) == 0 {
-				return usagef("a copy in a FOLDER never joins the deployment: for --rejoin give the node's configuration with -c FILE")
+				return usagef("a copy in DIR never joins the deployment: for --rejoin give the node's configuration with -c FILE")
 			}
 			var nodes []*configs.Config
 			if skip > maxSkip || skip > 0 && len(files) == 0 {
@@ -110,24 +111,24 @@ brought to their machines.` + addressHelp,
 			}
 			if len(args) < 2 {
 				age := time.Since(index.Began)
-				a.notice("the backup is %s old, so each log skips %s offsets, unless another region knows a later end. If a log may have taken more entries than that, restore again with --skip",
+				a.notice("the backup is %s old, so each log skips %s offsets, unless another region knows a later end. If a log may have received more messages than that, restore again with --skip",
 					table.Duration(age), table.Count(max(skip, uint64(geo.GrowthBound(age)))))
 			}
 			return errors.Join(a.printLines(restoredLines(index, differences, nodes, files, data, time.Since(began))), incomplete(differences))
 		},
 	}
-	cmd.Flags().StringArrayVarP(&files, "config", "c", nil, "fill the data folder of the node with the configuration `FILE`; once for each node of the region")
+	cmd.Flags().StringArrayVarP(&files, "config", "c", nil, "restore into the data directory of the node configuration `FILE`; once for each node of the region")
 	cmd.Flags().StringArrayVar(&data, "data", nil, "with -c: restore into `DIR` instead of the file's data directory; once for each -c")
-	cmd.Flags().Uint64Var(&skip, "skip", 0, "with -c: skip at least `N` offsets in each log, if one may have taken more entries since the backup than the default allows for")
-	cmd.Flags().BoolVar(&rejoin, "rejoin", false, "with -c: the node is to be a part of the deployment that was backed up")
-	cmd.Flags().StringVar(&id, "backup", "", "restore the `BACKUP` of that name (default: the newest)")
+	cmd.Flags().Uint64Var(&skip, "skip", 0, "with -c: skip at least `N` offsets in each log, if one may have received more messages since the backup than the default allows for")
+	cmd.Flags().BoolVar(&rejoin, "rejoin", false, "with -c: confirm that the node should rejoin the original deployment")
+	cmd.Flags().StringVar(&id, "backup", "", "name of the `BACKUP` to restore (default: the newest)")
 	cmd.Flags().StringVar(&region, "region", "", "restore the newest backup of `REGION`")
 	return cmd
 }
 
 func explainRestore(err error) error {
 	if errors.Is(err, restoring.ErrSame) {
-		return fmt.Errorf("the node's configuration: %w. Started with it, the node belongs to that deployment: if that is wanted, and the region's old nodes are gone for good, say --rejoin. For a copy give a FOLDER instead of -c. Nothing was done", err)
+		return fmt.Errorf("the node's configuration: %w. The node would rejoin that deployment. If you want that, and the region's old nodes are permanently gone, add --rejoin. For an isolated copy, give DIR instead of -c. Nothing was done", err)
 	}
 	return fmt.Errorf("%w; nothing was restored", err)
 }
@@ -168,7 +169,7 @@ func restoredLines(x *backup.Index, differences []restoring.Difference, nodes []
 			if cfg.TLS.On() {
 				scheme = "https://"
 			}
-			lines = append(lines, "ask it:   geomq status --admin "+scheme+cfg.Listen.Admin)
+			lines = append(lines, "check it: geomq status --admin "+scheme+cfg.Listen.Admin)
 		}
 	}
 	return lines

@@ -26,8 +26,8 @@ func run(ctx context.Context, a *app, args []string) int {
 	return exitCode(err)
 }
 
-// noteStart makes every command of the tree tell when its work begins: an error
-// before that is about the command line, and cobra does not mark those.
+// trackStart makes every command set started when its RunE begins. Earlier errors are usage errors, which cobra does
+// not mark as such.
 func noteStart(cmd *cobra.Command, started *bool) {
 	if work := cmd.RunE; work != nil {
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -40,8 +40,7 @@ func noteStart(cmd *cobra.Command, started *bool) {
 	}
 }
 
-// report tells the person about err: where the command line is wrong what is allowed and
-// where help is, and the commands where one is missing.
+// report prints err. For a usage error it adds the valid values and a pointer to the help, or the list of subcommands.
 func (a *app) report(cmd *cobra.Command, err error) {
 	var usage *usageError
 	var quiet *quietExit
@@ -62,24 +61,27 @@ func (a *app) report(cmd *cobra.Command, err error) {
 func newRoot(a *app) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "geomq",
-		Short: "Several regions as one messaging system, on NATS JetStream",
-		Long: `geomq makes several regions behave as one messaging system. Producers publish
-in the region next to them, and every log is in every region that should have
-it, at the same offsets.
+		Short: "Active-active, multi-region messaging on NATS JetStream",
+		Long: `geomq is an active-active, multi-region messaging service. Producers publish to
+their nearest region, and each log is replicated to the other regions with the
+same offsets.
 
-Commands that ask or feed a deployment find it by --admin, else by the
-environment variable GEOMQ_ADMIN, else by the running "geomq dev" of this user,
-else at http://127.0.0.1:8300. Where nodes speak TLS, GEOMQ_CERT, GEOMQ_KEY and
-GEOMQ_CA name the files of a certificate, as "geomq cert" makes them. Where
-nodes have a users file, commands log in by GEOMQ_USER and GEOMQ_PASSWORD.
+Commands find a deployment through --admin, the environment variable
+GEOMQ_ADMIN, your running "geomq dev", or http://127.0.0.1:8300, in that order.
+If the nodes use TLS, set GEOMQ_CERT, GEOMQ_KEY and GEOMQ_CA to files created by
+"geomq cert". If they have a users file, set GEOMQ_USER and GEOMQ_PASSWORD.
 
-Commands that change something show what they will do and ask first; --yes
-answers for scripts, --dry-run only shows.
+Commands that make changes show a plan and ask for confirmation. --yes skips the
+prompt, and --dry-run only shows the plan.
 
-Exit codes: 0 all is well, 1 something failed, 2 wrong usage, 3 "geomq status":
-not every region is known to be safe to lose, 4 "geomq status": all are, but a
-log, replica or disk needs somebody, 5 an order was refused or declined and
-nothing was changed, 130 ended by a second Ctrl-C.`,
+Exit codes:
+  0    success
+  1    failure
+  2    usage error
+  3    "geomq status": not every region is known to be safe to lose
+  4    "geomq status": all are, but a log, replica or disk needs attention
+  5    an operation was refused or not confirmed, and nothing was changed
+  130  terminated by a second Ctrl-C`,
 		Example: `  geomq dev                     # three regions on this machine
   geomq pub orders.created '{"id":1}' --region us-east
   geomq sub ORDERS --from beginning --region eu-west
@@ -99,7 +101,7 @@ nothing was changed, 130 ended by a second Ctrl-C.`,
 	return root
 }
 
-// asGroup makes cmd a mere group: without one of its commands it is wrong usage.
+// asGroup makes cmd a command group, which is a usage error without a subcommand.
 func asGroup(cmd *cobra.Command) {
 	cmd.Args = cobra.ArbitraryArgs
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -118,8 +120,7 @@ func suggestions(cmd *cobra.Command, typed string) string {
 	return ""
 }
 
-// arguments refuses command lines with fewer or more arguments than names; a
-// name in brackets may be absent.
+// arguments validates the number of arguments. A name in brackets is optional.
 func arguments(names ...string) cobra.PositionalArgs {
 	needed := 0
 	for _, name := range names {

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// walk visits every command of ours; cobra's own are left out.
+// walk visits every command except cobra's built-in ones.
 func walk(cmd *cobra.Command, visit func(*cobra.Command)) {
 	visit(cmd)
 	for _, child := range cmd.Commands() {
@@ -45,8 +45,6 @@ func TestEveryCommandExplainsItself(t *testing.T) {
 	})
 }
 
-// Every example must parse: flags in a help text that do not exist are worse
-// than none.
 func TestExamplesUseFlagsThatExist(t *testing.T) {
 	walk(newRoot(newCLI(nil).app), func(cmd *cobra.Command) {
 		for line := range strings.SplitSeq(cmd.Example, "\n") {
@@ -87,7 +85,7 @@ func TestDocumentsNameCommandsThatExist(t *testing.T) {
 	}
 }
 
-// mustParse wants the command of line, which is what follows "geomq", to exist, and its flags.
+// mustParse checks that the command and flags in line, which omits "geomq", exist.
 func mustParse(t *testing.T, where, line string) {
 	t.Helper()
 	line, _, _ = strings.Cut(line, " #")
@@ -96,7 +94,7 @@ func mustParse(t *testing.T, where, line string) {
 		t.Errorf("%s: %q: %v", where, line, err)
 		return
 	}
-	takes := strings.Contains(target.Use, " ") // an argument, beside its commands
+	takes := strings.Contains(target.Use, " ") // it takes an argument as well as subcommands
 	if len(rest) > 0 && target.HasSubCommands() && !takes && !strings.HasPrefix(rest[0], "-") {
 		t.Errorf("%s: %q: %s has no command %s", where, line, target.CommandPath(), rest[0])
 	}
@@ -116,7 +114,7 @@ func TestWrongUsageShowsUsageOnStderrAndExits2(t *testing.T) {
 		{"link lst", `unknown command "lst" for geomq link; did you mean ls or set?`},
 		{"status --wacth", "unknown flag: --wacth"},
 		{"status now", `"now" is one argument too many`},
-		{"status --admin http://a --dev b", "--admin and --dev name two deployments"},
+		{"status --admin http://a --dev b", "--admin and --dev are mutually exclusive"},
 		{"status --admin ftp://a", "ftp://a"},
 		{"import", "geomq import needs FILE"},
 		{"import -", "needs --topic"},
@@ -127,7 +125,7 @@ func TestWrongUsageShowsUsageOnStderrAndExits2(t *testing.T) {
 		{"pub orders.a x --nats nats://a --region b", "--nats and --region"},
 		{"sub ORDERS --from yesterday", "yesterday"},
 		{"sub 'OR DERS'", "not a log name"},
-		{"sub ORDERS@us-east --origin us-east", "names its origin already"},
+		{"sub ORDERS@us-east --origin us-east", "already includes its origin"},
 		{"backup list", "geomq backup ls needs ADDRESS"},
 		{"restore backups copy --rejoin", "never joins the deployment"},
 		{"log show", "geomq log show needs LOG"},
@@ -135,7 +133,7 @@ func TestWrongUsageShowsUsageOnStderrAndExits2(t *testing.T) {
 		{"log purge ORDERS@us-east", "exactly one of before, keep and subject"},
 		{"log purge ORDERS@us-east --keep 3 --before 4", "exactly one of before, keep and subject"},
 		{"log purge ORDERS --keep 3", "write a log with its origin"},
-		{"log purge GEOMQ@us-east --keep 3", "kept by geomq itself"},
+		{"log purge GEOMQ@us-east --keep 3", "managed by geomq"},
 		{"log delete ORDERS@us-east", "needs OFFSETS"},
 		{"log delete ORDERS@us-east 9-5", "ends before it begins"},
 		{"log delete ORDERS@us-east 0", "not an offset"},
@@ -146,17 +144,17 @@ func TestWrongUsageShowsUsageOnStderrAndExits2(t *testing.T) {
 		{"link accept-gap ORDERS@us-east --region eu-west --offsets x", "--offsets"},
 		{"ledger ls --limit 0", "--limit"},
 		{"ledger ls ORDERS", "write a log with its origin"},
-		{"ledger show 42", "no id of the ledger"},
+		{"ledger show 42", "not a ledger ID"},
 		{"ledger republish", "either IDs or --log"},
 		{"ledger republish ORDERS@us-east/1/42 --log ORDERS@us-east", "either IDs or --log"},
 		{"events --after yesterday", "--after"},
 		{"trace", "geomq trace needs ID"},
-		{"trace 42 --from yesterday", "--from is an offset (1234)"},
-		{"trace 42 --from 0", "--from is an offset (1234)"},
-		{"trace 42 --log ORDERS --to 17", "--to 17 is an offset of one log"},
+		{"trace 42 --from yesterday", "--from must be an offset (1234)"},
+		{"trace 42 --from 0", "--from must be an offset (1234)"},
+		{"trace 42 --log ORDERS --to 17", "--to 17 is an offset, so it needs one CommitLog"},
 		{"events --tail -7", "--tail"},
 		{"events --tail many", `--tail takes a whole number, not "many"; see geomq events --help`},
-		{"group create A --topic a --ack-wait 5", `--ack-wait takes a time such as 500ms, 30s or 2h, not "5"; see geomq group create --help`},
+		{"group create A --topic a --ack-wait 5", `--ack-wait takes a duration such as 500ms, 30s or 2h, not "5"; see geomq group create --help`},
 		{"config check", "geomq config check needs FILE"},
 		{"server", "needs -c FILE"},
 		{"server -c x --log-level loud", "--log-level"},
@@ -193,7 +191,7 @@ func TestHelpGoesToStdout(t *testing.T) {
 	if r.code != exitOK || r.err != "" {
 		t.Fatalf("exit code %d, stderr %q", r.code, r.err)
 	}
-	contains(t, r.out, "Exit code 0", "geomq verify ORDERS@us-east --json")
+	contains(t, r.out, "The exit code is 0", "geomq verify ORDERS@us-east --json")
 }
 
 func TestVersion(t *testing.T) {

@@ -82,7 +82,7 @@ func TestTheSecondInterruptEndsAtOnce(t *testing.T) {
 		if got := <-calls; got != "first" {
 			t.Errorf("the first signal does what the %s should", got)
 		}
-		signals <- os.Interrupt // the same Ctrl-C once more, from whoever started us
+		signals <- os.Interrupt // the same Ctrl-C, forwarded by the parent process
 		synctest.Wait()
 		if len(calls) > 0 {
 			t.Error("one Ctrl-C that came twice ended the process at once")

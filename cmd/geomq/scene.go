@@ -12,10 +12,10 @@ import (
 	"geomq/cmd/geomq/internal/table"
 )
 
-// regionLoss is the scene that `geomq dev --scene` knows.
+// regionLoss is the only scene of `geomq dev --scene`.
 const regionLoss = "region-loss"
 
-// playScene plays a region's loss and shows it.
+// playScene runs the region-loss demonstration and prints its report.
 func (a *app) playScene(ctx context.Context, r devRequest, asJSON bool) error {
 	program, err := os.Executable()
 	if err != nil {
@@ -33,7 +33,7 @@ func (a *app) playScene(ctx context.Context, r devRequest, asJSON bool) error {
 	return a.showLoss(report, asJSON)
 }
 
-// showLoss prints what was seen. The error says what did not go as it should.
+// showLoss prints the report, and returns an error if an expectation was not met.
 func (a *app) showLoss(report *loss.Report, asJSON bool) (err error) {
 	if asJSON {
 		err = a.printJSON(lossDocument(report))
@@ -47,7 +47,7 @@ func (a *app) showLoss(report *loss.Report, asJSON bool) (err error) {
 }
 
 func (a *app) lossLines(r *loss.Report) []string {
-	t := table.New(table.Column{Title: "WHAT"}, table.Column{Title: "AFTER", Right: true}, table.Column{Title: "BOUND", Right: true})
+	t := table.New(table.Column{Title: "STEP"}, table.Column{Title: "AFTER", Right: true}, table.Column{Title: "LIMIT", Right: true})
 	for _, s := range r.Steps {
 		bound := table.None
 		if s.Bound > 0 {
@@ -56,8 +56,8 @@ func (a *app) lossLines(r *loss.Report) []string {
 		t.Row(table.Text(s.Name), table.Text(table.Duration(s.Took)), table.Text(bound))
 	}
 	return append(t.Lines(a.out), "",
-		fmt.Sprintf("%s messages were acknowledged; %s of them are gone.", table.Count(uint64(r.Published)), table.Count(uint64(r.Gone))),
-		fmt.Sprintf("%s were worked on twice (%s may be); %s stand in two regions' logs, since their acknowledgement was lost.",
+		fmt.Sprintf("%s messages were acknowledged; %s of them were lost.", table.Count(uint64(r.Published)), table.Count(uint64(r.Gone))),
+		fmt.Sprintf("%s were processed twice (%s allowed); %s are stored in two regions' logs because their acknowledgement was lost.",
 			table.Count(uint64(r.Twice)), table.Count(uint64(r.AllowedTwice)), table.Count(uint64(r.Stored))))
 }
 

@@ -8,7 +8,6 @@ import (
 	"geomq/bench/loss"
 )
 
-// TestASceneThatMissesABoundFails, and says which one.
 func TestASceneThatMissesABoundFails(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -17,8 +16,8 @@ func TestASceneThatMissesABoundFails(t *testing.T) {
 	}{
 		{"all as it should be", loss.Report{Steps: []loss.Step{{Name: "home", Took: time.Hour, Bound: 0}, {Name: "taken over", Took: time.Second, Bound: time.Second}}, Twice: 7, AllowedTwice: 7}, ""},
 		{"late", loss.Report{Steps: []loss.Step{{Name: "taken over", Took: 1200 * time.Millisecond, Bound: time.Second}}}, "taken over took 1.2s, more than 1s"},
-		{"lost", loss.Report{Gone: 1}, "1 acknowledged messages are gone"},
-		{"repeated", loss.Report{Twice: 8, AllowedTwice: 7}, "8 messages were worked on twice, more than 7"},
+		{"lost", loss.Report{Gone: 1}, "1 acknowledged messages were lost"},
+		{"repeated", loss.Report{Twice: 8, AllowedTwice: 7}, "8 messages were processed twice, more than 7"},
 	} {
 		cli, want := newCLI(nil), exitOK
 		err := cli.showLoss(&c.report, true)

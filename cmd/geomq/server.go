@@ -11,17 +11,17 @@ import (
 	"geomq/configs"
 )
 
-// serving runs one node until ctx ends; ready is called with its addresses once
-// it answers. The node goes by its file as it is read again.
+// serveFunc runs one node until ctx is cancelled, and applies each configuration from reloads. It calls ready with the
+// node's addresses once it serves.
 type serving func(ctx context.Context, version string, cfg *configs.Config, again <-chan reading, log *slog.Logger, ready func(nats, admin string)) error
 
-// reading is what reading a node's file again has given.
+// reloadResult is the result of rereading a node's configuration file.
 type reading struct {
 	cfg *configs.Config
 	err error
 }
 
-// logFlags say how a process writes its log.
+// logFlags configure logging.
 type logFlags struct {
 	format string
 	level  string
@@ -29,13 +29,13 @@ type logFlags struct {
 
 func (f *logFlags) flags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.format, "log-format", "text", "`FORMAT` of the log on stderr: text or json")
-	cmd.Flags().StringVar(&f.level, "log-level", "info", "least `LEVEL` that is logged: debug, info, warn or error")
+	cmd.Flags().StringVar(&f.level, "log-level", "info", "minimum `LEVEL` to log: debug, info, warn or error")
 }
 
 func (f *logFlags) logger(w io.Writer) (*slog.Logger, error) {
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(f.level)); err != nil {
-		return nil, usagef("--log-level %q is unknown; known are debug, info, warn, error", f.level)
+		return nil, usagef("--log-level %q is unknown; use debug, info, warn or error", f.level)
 	}
 	options := &slog.HandlerOptions{Level: level}
 	switch f.format {
@@ -44,7 +44,7 @@ func (f *logFlags) logger(w io.Writer) (*slog.Logger, error) {
 	case "json":
 		return slog.New(slog.NewJSONHandler(w, options)), nil
 	}
-	return nil, usagef("--log-format %q is unknown; known are text and json", f.format)
+	return nil, usagef("--log-format %q is unknown; use text or json", f.format)
 }
 
 func newServer(a *app) *cobra.Command {
@@ -53,12 +53,13 @@ func newServer(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "server",
 		Short: "Run one node of a deployment",
-		Long: `server runs one node as its configuration says, until Ctrl-C or SIGTERM ends it
-cleanly; then the exit code is 0. Its log goes to stderr.
+		Long: `server runs one node with the given configuration, and logs to stderr. Ctrl-C or
+SIGTERM shuts it down cleanly, with exit code 0.
 
-SIGHUP has it read the file again: new logs, limits, links and more count at
-once. Its log, an event and "geomq status" name what needs a restart, or why
-the file can't be used; the node runs on in any case.`,
+SIGHUP reloads the file. New logs, limits, links and many other settings take
+effect immediately. Changes that need a restart, and errors in the file, are
+reported in the log, as an event and by "geomq status". The node keeps running
+in either case.`,
 		Example: `  geomq server -c /etc/geomq/geomq.yaml
   geomq server -c us-east-1/geomq.yaml --data /tmp/us-east-1
   geomq server -c geomq.yaml --log-format json --log-level debug`,
@@ -88,12 +89,12 @@ the file can't be used; the node runs on in any case.`,
 		},
 	}
 	cmd.Flags().StringVarP(&file, "config", "c", "", "configuration `FILE`")
-	cmd.Flags().StringVar(&data, "data", "", "`FOLDER` for what the node keeps, in place of the file's")
+	cmd.Flags().StringVar(&data, "data", "", "data directory (`DIR`); overrides the configuration")
 	logs.flags(cmd)
 	return cmd
 }
 
-// readAgain gives what a node's file says at each SIGHUP, until stop.
+// watchReloads rereads the configuration on each SIGHUP until stop is called.
 func readAgain(read func() (*configs.Config, error)) (again <-chan reading, stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	readings := make(chan reading)
@@ -108,12 +109,12 @@ func readAgain(read func() (*configs.Config, error)) (again <-chan reading, stop
 }
 
 func (a *app) runServer(ctx context.Context, cfg *configs.Config, again <-chan reading, log *slog.Logger) error {
-	own := log.With("region", cfg.Region, "node", cfg.Node) // the node does the same with its own lines
+	own := log.With("region", cfg.Region, "node", cfg.Node) // the node adds the same attributes to its own logs
 	own.Info("starting", "version", a.version, "data", cfg.Data)
 	err := a.serve(ctx, a.version, cfg, again, log, func(nats, admin string) {
 		own.Info("ready", "nats", nats, "admin", admin)
 		if _, problems := cfg.CheckCertificate(); len(problems) > 0 {
-			own.Warn("others refuse this node", "problem", problems.Error())
+			own.Warn("other nodes will reject this node's certificate", "problem", problems.Error())
 		}
 	})
 	if err != nil {

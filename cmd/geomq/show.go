@@ -7,8 +7,7 @@ import (
 	"geomq/cmd/geomq/internal/term"
 )
 
-// sheet lays out what there is to know about one thing: titles, and below each
-// names with their values.
+// sheet formats a detail view: titled sections of name-value pairs.
 type sheet struct {
 	out   term.Output
 	lines []string
@@ -17,7 +16,7 @@ type sheet struct {
 
 func newSheet(out term.Output) *sheet { return &sheet{out: out} }
 
-// title begins a part.
+// title starts a section.
 func (s *sheet) title(style term.Style, format string, args ...any) {
 	s.flush()
 	if len(s.lines) > 0 {
@@ -26,14 +25,14 @@ func (s *sheet) title(style term.Style, format string, args ...any) {
 	s.lines = append(s.lines, s.out.Paint(style, term.Clean(fmt.Sprintf(format, args...))))
 }
 
-// pair adds a name with its value; an empty value is left out.
+// pair adds a name and its value, unless the value is empty.
 func (s *sheet) pair(name, format string, args ...any) {
 	if value := term.Clean(fmt.Sprintf(format, args...)); value != "" {
 		s.pairs = append(s.pairs, [2]string{name, value})
 	}
 }
 
-// table adds lines that are laid out already.
+// table adds preformatted lines.
 func (s *sheet) table(lines []string) {
 	s.flush()
 	for _, line := range lines {

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// interruptible returns a context that ends with the first SIGINT or SIGTERM; a
-// second one ends the process. stop gives the signals back.
+// interruptible returns a context that the first SIGINT or SIGTERM cancels. A second signal terminates the process.
+// stop restores the default handling.
 func interruptible(parent context.Context, notice io.Writer) (ctx context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(parent)
 	signals := make(chan os.Signal, 2)
@@ -22,7 +22,7 @@ func interruptible(parent context.Context, notice io.Writer) (ctx context.Contex
 	go func() {
 		defer close(ended)
 		watchSignals(signals, done, cancel, func() {
-			fmt.Fprintln(notice, "geomq: stopped at once")
+			fmt.Fprintln(notice, "geomq: terminated")
 			os.Exit(exitKilled)
 		})
 	}()
@@ -34,12 +34,11 @@ func interruptible(parent context.Context, notice io.Writer) (ctx context.Contex
 	}
 }
 
-// sameSignal is how long further signals count as the first one: a Ctrl-C often
-// comes twice, from the terminal and from the program that started us.
+// signalDebounce is how long further signals are treated as duplicates of the first. A Ctrl-C often arrives twice, from
+// the terminal and from the parent process.
 const sameSignal = 300 * time.Millisecond
 
-// watchSignals calls first for the first signal and second for the next one that
-// isn't the same.
+// watchSignals calls first on the first signal, and second on the next one after signalDebounce.
 func watchSignals(signals <-chan os.Signal, done <-chan struct{}, first, second func()) {
 	select {
 	case <-done:
@@ -64,8 +63,7 @@ func watchSignals(signals <-chan os.Signal, done <-chan struct{}, first, second 
 	}
 }
 
-// onHangup calls f for each SIGHUP, which would end the process otherwise, until stop has
-// returned.
+// onHangup calls f for each SIGHUP, instead of terminating the process, until stop returns.
 func onHangup(f func()) (stop func()) {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGHUP)
@@ -88,18 +86,17 @@ func onHangup(f func()) (stop func()) {
 	}
 }
 
-// endOnHangup returns a context that ends when the terminal is closed, or whoever reads the output
-// is gone, as behind "| head": whoever started nodes ends them then. Under nohup a closed terminal
-// ends nothing.
+// cancelOnHangup returns a context that is cancelled when the terminal closes or the output pipe breaks, as with "|
+// head". Commands that start nodes use it to shut them down. Under nohup, SIGHUP stays ignored.
 func (a *app) endOnHangup(parent context.Context) (ctx context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(parent)
 	out, err := a.out.Writer, a.err.Writer
 	a.out.Writer, a.err.Writer = heard{out, cancel}, heard{err, cancel}
-	signal.Ignore(syscall.SIGPIPE) // which ends a process that writes to nobody
+	signal.Ignore(syscall.SIGPIPE) // it would terminate the process without cleanup
 	release := func() {}
 	if !signal.Ignored(syscall.SIGHUP) {
 		release = onHangup(func() {
-			a.notice("geomq: SIGHUP, as from a terminal that was closed: it ends as with Ctrl-C")
+			a.notice("geomq: received SIGHUP (terminal closed?); shutting down")
 			cancel()
 		})
 	}
@@ -111,7 +108,7 @@ func (a *app) endOnHangup(parent context.Context) (ctx context.Context, stop fun
 	}
 }
 
-// heard is an output that tells when nobody reads it any more.
+// pipeWatcher is a writer that reports a broken pipe.
 type heard struct {
 	io.Writer
 	gone func()

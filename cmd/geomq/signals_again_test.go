@@ -17,7 +17,7 @@ import (
 	"geomq/geotest"
 )
 
-// hangup returns when the signal has come. Later nobody might catch it, and it would end the
+// hangup sends SIGHUP and waits for its delivery. If it arrived later, with no handler installed, it would kill the
 // tests.
 func hangup(t *testing.T) {
 	t.Helper()
@@ -37,7 +37,7 @@ func rewrite(t *testing.T, file, text string) {
 	}
 }
 
-// TestSIGHUPHasANodesFileReadAgain, a broken one too, and the node lives on.
+// The node keeps running even if the file is invalid.
 func TestSIGHUPHasANodesFileReadAgain(t *testing.T) {
 	c, file := newCLI(nil), writeConfig(t, validConfig)
 	c.serve = func(_ context.Context, _ string, _ *configs.Config, again <-chan reading, _ *slog.Logger, _ func(string, string)) error {
@@ -51,7 +51,7 @@ func TestSIGHUPHasANodesFileReadAgain(t *testing.T) {
 		if r := <-again; r.err == nil || !strings.Contains(r.err.Error(), "line 2") {
 			t.Errorf("%v", r.err)
 		}
-		hangup(t) // and nobody takes what it reads
+		hangup(t) // the result is never received
 		return nil
 	}
 	if r := c.run(t.Context(), "server", "-c", file); r.code != exitOK {
@@ -59,7 +59,6 @@ func TestSIGHUPHasANodesFileReadAgain(t *testing.T) {
 	}
 }
 
-// TestSIGHUPEndsADeploymentInGoodOrder, with a word: the terminal was closed.
 func TestSIGHUPEndsADeploymentInGoodOrder(t *testing.T) {
 	c := newCLI(nil)
 	c.runDev = func(ctx context.Context, _ devRequest) error {
@@ -71,11 +70,10 @@ func TestSIGHUPEndsADeploymentInGoodOrder(t *testing.T) {
 	if r.code != exitOK {
 		t.Errorf("exit code %d", r.code)
 	}
-	contains(t, r.err, "SIGHUP", "ends as with Ctrl-C")
+	contains(t, r.err, "SIGHUP", "shutting down")
 }
 
-// TestSIGHUPTakesAGatewayToOtherBackends without a restart; a file that can't be used is named
-// in its status.
+// An invalid file is reported in the gateway's status.
 func TestSIGHUPTakesAGatewayToOtherBackends(t *testing.T) {
 	one, two, listen, admin := natsLike(t), natsLike(t), geotest.FreePort(t), geotest.FreePort(t)
 	file := filepath.Join(t.TempDir(), "gateway.yaml")
@@ -99,10 +97,10 @@ func TestSIGHUPTakesAGatewayToOtherBackends(t *testing.T) {
 	shows(one, `"up"`)
 	write(two, "max_connections: 7\n")
 	hangup(t)
-	shows(two, `"up"`, "restarted for what its file says now of max_connections")
+	shows(two, `"up"`, "a restart is needed to apply the changes to max_connections")
 	rewrite(t, file, "region:\n\tus-east\n")
 	hangup(t)
-	shows(two, "goes on with the one of before", "use spaces")
+	shows(two, "the previous one is still in use", "use spaces")
 	write(two, "")
 	hangup(t)
 	until(t, func() error {
@@ -116,8 +114,7 @@ func TestSIGHUPTakesAGatewayToOtherBackends(t *testing.T) {
 	}
 }
 
-// TestNobodyReadsTheOutput: behind "| head" a measurement was ended by its next line, and left its
-// nodes running.
+// With "| head", SIGPIPE must not kill a benchmark and leave its nodes running.
 func TestNobodyReadsTheOutput(t *testing.T) {
 	read, write, err := os.Pipe()
 	if err != nil {
@@ -130,13 +127,13 @@ func TestNobodyReadsTheOutput(t *testing.T) {
 	defer stop()
 	a.notice("one region is up")
 	if ctx.Err() != nil {
-		t.Fatal("it ended while somebody was reading")
+		t.Fatal("cancelled while the pipe was open")
 	}
 	read.Close()
 	a.notice("all regions are up")
 	select {
 	case <-ctx.Done():
 	case <-time.After(10 * time.Second):
-		t.Error("it goes on for nobody")
+		t.Error("not cancelled after the pipe was closed")
 	}
 }

@@ -14,17 +14,20 @@ import (
 func newStatus(a *app) *cobra.Command {
 	return newView(a, &cobra.Command{
 		Use:   "status",
-		Short: "Say whether each region is safe to lose, and what every region and link is doing",
-		Long: `status begins with the verdict: for each region, whether every entry that it
-originated is in another region too. Heads of logs may be a heartbeat old, so
-counts are upper bounds. Below that stands what a person should see to, with
-what to do about it.
+		Short: "Show whether each region is safe to lose, and the state of regions and links",
+		Long: `status first reports for each region whether it is safe to lose, meaning that
+all messages published there have been replicated to another region. Offsets may
+be one heartbeat old, so counts are upper bounds. It then lists problems that
+need attention, with suggested fixes.
 
-Exit codes: 0 every region is safe to lose, and what is listed, if anything, can
-wait; 3 some region is not safe, or is not known to be; 4 all are, but a log is
-not open, a replica or a slave's copy has stopped, entries are damaged or a disk
-is full; 1 the deployment could not be asked. With --watch the exit code is 0
-when Ctrl-C ends it.`,
+Exit codes:
+  0  every region is safe to lose, and no problem is urgent
+  1  the deployment could not be queried
+  3  a region is not safe to lose, or is not known to be
+  4  all are, but a log is not open, a replica or slave has stopped replicating,
+     messages are corrupt, or a disk is full
+
+With --watch the exit code is 0 after Ctrl-C.`,
 		Example: `  geomq status
   geomq status --watch
   geomq status --json | jq .verdict
@@ -46,8 +49,7 @@ func statusCode(st *admin.Status) int {
 	return exitOK
 }
 
-// statusLines is the verdict, what to see to, what is missing, then regions and
-// links.
+// statusLines returns the assessment, the problems, and the tables of regions and links.
 func statusLines(out term.Output, st *admin.Status) []string {
 	st = withoutControl(st)
 	lines := verdictLines(out, st)
@@ -88,7 +90,7 @@ func unrestrictedLine(names []string) string {
 	return "users who may publish to every log and delete consumers: " + joined(names) + "; to limit one, set team or rights in the users file"
 }
 
-// waitingLines say how many messages are to come later, as the regions know that have them.
+// delayedLines returns the number of pending delayed messages in each log.
 func waitingLines(st *admin.Status) (lines []string) {
 	counts := map[string]int{} // by stream
 	for _, l := range st.Logs {
@@ -98,21 +100,20 @@ func waitingLines(st *admin.Status) (lines []string) {
 	}
 	for _, stream := range slices.Sorted(maps.Keys(counts)) {
 		if n := counts[stream]; n > 0 {
-			lines = append(lines, plural(n, "message")+" "+geo.Are(n)+" to come later from "+stream+": see geomq later ls")
+			lines = append(lines, plural(n, "message")+" "+geo.Are(n)+" pending in "+stream+": see geomq delayed ls")
 		}
 	}
 	return lines
 }
 
-// unhalted is st without the links that are among its troubles.
+// withoutHalted returns st without halted links, which are already listed as problems.
 func unhalted(st *admin.Status) *admin.Status {
 	rest := *st
 	rest.Links = slices.DeleteFunc(slices.Clone(st.Links), func(l admin.Link) bool { return l.State == admin.LinkHalted })
 	return &rest
 }
 
-// withoutControl is st without geomq's own control logs, as far as nothing is wrong
-// with them.
+// withoutControl returns st without healthy control logs and their links.
 func withoutControl(st *admin.Status) *admin.Status {
 	rest := *st
 	rest.Logs = slices.DeleteFunc(slices.Clone(st.Logs), func(l admin.Log) bool { return l.Control() && l.State == admin.LogOpen && l.Problem == "" })
@@ -120,7 +121,7 @@ func withoutControl(st *admin.Status) *admin.Status {
 	return &rest
 }
 
-// troubleLines says what a person should see to.
+// alertLines lists the problems that need attention.
 func troubleLines(out term.Output, st *admin.Status) []string {
 	var lines []string
 	for _, t := range st.Verdict.Troubles {
@@ -154,7 +155,7 @@ func safetyStyle(s admin.Safety) term.Style {
 	return term.Warn
 }
 
-// problemLines says what is missing from the answer.
+// problemLines lists the parts of the status that could not be collected.
 func problemLines(out term.Output, st *admin.Status) []string {
 	var lines []string
 	for _, p := range st.Problems {

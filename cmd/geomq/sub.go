@@ -29,22 +29,23 @@ func newSub(a *app) *cobra.Command {
 	var f subFlags
 	cmd := &cobra.Command{
 		Use:   "sub LOG",
-		Short: "Follow a log, with origin, offset and age of every entry",
-		Long: `sub follows LOG as one region holds it: the region's own entries and those of
-every other origin. LOG is a name (ORDERS), one CommitLog (ORDERS@us-east), or
-the merged view of a log that has one (ORDERS@all).
-Entries of one origin come in the order of their offsets. The age is the time
-from the origin's storing to the arrival here. It reads as an ordinary client
-does and leaves no consumer behind. Ctrl-C ends it with exit code 0.
+		Short: "Follow a log, showing the origin, offset and age of each message",
+		Long: `sub follows LOG in one region, including the messages replicated from all other
+origins. LOG is a log name (ORDERS), one CommitLog (ORDERS@us-east), or the
+merged view of a log that has one (ORDERS@all).
 
-With --once an entry whose key (Nats-Msg-Id) came before, in whatever region's
-log, is left out: a producer that lost its acknowledgement may have sent it
-twice.
---cursor goes on where the file says, and keeps it up to date; without the file,
---from says where to begin.
+Messages of one origin arrive in offset order. The age is the time from when the
+origin stored a message until it arrived here. sub reads as an ordinary client
+and leaves no consumer behind. Ctrl-C stops it with exit code 0.
+
+--once skips messages whose key (Nats-Msg-Id) was already seen in any region's
+log. Such duplicates occur when a producer retries after a lost acknowledgement.
+
+--cursor resumes at the position stored in a file, and keeps the file up to
+date. If the file does not exist, --from applies.
 
 --from is "new" (the default), "beginning", an offset, a time
-(2026-03-01T12:00:00Z) or how far back (90s, 1h30m).`,
+(2026-03-01T12:00:00Z) or a duration before now (90s, 1h30m).`,
 		Example: `  geomq sub ORDERS
   geomq sub ORDERS --from beginning --region ap-south --count 10
   geomq sub ORDERS@us-east --from 1234 --json
@@ -60,19 +61,19 @@ twice.
 		},
 	}
 	f.place.flags(a, cmd)
-	cmd.Flags().StringVar(&f.from, "from", "new", "where to begin: new, beginning, OFFSET, TIME or DURATION")
-	cmd.Flags().StringVar(&f.subject, "subject", "", "only entries whose subject matches `FILTER`")
-	cmd.Flags().StringSliceVar(&f.origins, "origin", nil, "only entries of this `REGION`; may be repeated")
-	cmd.Flags().IntVar(&f.count, "count", 0, "end after so many entries (default: never)")
-	cmd.Flags().BoolVar(&f.json, "json", false, "print one JSON object for each entry")
-	cmd.Flags().BoolVar(&f.once, "once", false, "each key once, over all origins")
-	cmd.Flags().StringVar(&f.cursor, "cursor", "", "`FILE` that remembers how far everything was read")
+	cmd.Flags().StringVar(&f.from, "from", "new", "where to start: new, beginning, OFFSET, TIME or DURATION")
+	cmd.Flags().StringVar(&f.subject, "subject", "", "only messages whose subject matches `FILTER`")
+	cmd.Flags().StringSliceVar(&f.origins, "origin", nil, "only messages from this origin `REGION`; may be repeated")
+	cmd.Flags().IntVar(&f.count, "count", 0, "exit after this many messages (default: never)")
+	cmd.Flags().BoolVar(&f.json, "json", false, "print one JSON object for each message")
+	cmd.Flags().BoolVar(&f.once, "once", false, "deduplicate by Nats-Msg-Id across all origins")
+	cmd.Flags().StringVar(&f.cursor, "cursor", "", "`FILE` that stores the read position")
 	a.completeFirst(cmd, &f.where, logNames)
 	a.completeFlag(cmd, "origin", &f.where, regionNames)
 	return cmd
 }
 
-// config checks everything that can be checked before anything is asked.
+// config validates the flags and arguments before any node is contacted.
 func (f *subFlags) config(a *app, log string) (client.FollowConfig, error) {
 	cfg := client.FollowConfig{Filter: f.subject, Max: f.count, Once: f.once}
 	if f.count < 0 {
@@ -98,11 +99,11 @@ func (f *subFlags) config(a *app, log string) (client.FollowConfig, error) {
 	return cfg, nil
 }
 
-// choose reads what to follow: a log by its name, or one CommitLog.
+// choose parses a log, CommitLog or view name into cfg.
 func (f *subFlags) choose(cfg *client.FollowConfig, log string) error {
 	if c, err := geo.ParseCommitLog(log); err == nil {
 		if len(f.origins) > 0 {
-			return usagef("%s names its origin already; leave --origin out", log)
+			return usagef("%s already includes its origin; omit --origin", log)
 		}
 		cfg.Streams = []string{c.Stream()}
 		return nil
@@ -132,7 +133,7 @@ func (a *app) follow(ctx context.Context, f *subFlags, cfg client.FollowConfig) 
 	cfg.URL, cfg.Options = from.url, from.options()
 	cfg.Logger = slog.New(slog.NewTextHandler(a.err, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	if a.err.Terminal {
-		a.notice("following in %s from %s; Ctrl-C ends", from, f.from)
+		a.notice("following in %s from %s; press Ctrl-C to stop", from, f.from)
 	}
 	err = client.Follow(ctx, cfg, func(r client.Received) error {
 		if err := a.showEntry(f.json, r); err != nil || f.cursor == "" {
@@ -141,7 +142,7 @@ func (a *app) follow(ctx context.Context, f *subFlags, cfg client.FollowConfig) 
 		return saveCursor(f.cursor, r.Cursor())
 	})
 	if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
-		return nil // this is how a reader is meant to end
+		return nil // the normal way to stop reading
 	}
 	return err
 }

@@ -17,13 +17,13 @@ func newTop(a *app) *cobra.Command {
 	f := viewFlags{watch: true}
 	return newViewOf(a, &cobra.Command{
 		Use:   "top",
-		Short: "Watch how far each copy is behind, with an hour of history",
-		Long: `top shows, again every second, what a person should see to, and for each region
-how far its copies of other regions' logs are behind: the log that is furthest
-behind counts. LAST HOUR is the worst of each two minutes; a dot is a time of
-which nothing is known. The same is on a page at each node's admin address.
+		Short: "Watch replication lag, with an hour of history",
+		Long: `top shows current problems and the replication lag between each pair of regions,
+and refreshes every second. The lag is that of the log that is furthest behind.
+LAST HOUR shows the maximum lag for each two minutes; a dot means no data. The
+dashboard at each node's admin address shows the same information.
 
-Without a terminal, or with --watch=false, it prints once what it would show.`,
+Without a terminal, or with --watch=false, it prints once and exits.`,
 		Example: `  geomq top
   geomq top --watch=false`,
 		Args: arguments(),
@@ -31,7 +31,7 @@ Without a terminal, or with --watch=false, it prints once what it would show.`,
 		f.watch = f.watch && (a.out.Terminal || f.json)
 		return view{
 			prepare: func(ctx context.Context, d *deployment) {
-				if told, err := d.node.Lags(ctx, admin.ScopeAll); err == nil { // nodes of an older version remember nothing
+				if told, err := d.node.Lags(ctx, admin.ScopeAll); err == nil { // older nodes keep no history
 					history = told
 				}
 			},
@@ -47,8 +47,8 @@ Without a terminal, or with --watch=false, it prints once what it would show.`,
 
 func copyTable(st *admin.Status, history admin.LagHistory) *table.Table {
 	t := table.New(
-		table.Column{Title: "FROM"}, table.Column{Title: "TO"}, table.Column{Title: "BEHIND", Right: true}, table.Column{Title: "LAST HOUR", Spare: 2},
-		table.Column{Title: "MISSING", Right: true, Spare: 3}, table.Column{Title: "BYTES", Right: true, Spare: 4}, table.Column{Title: "STATE"}, table.Column{Title: "FURTHEST", Spare: 1},
+		table.Column{Title: "FROM"}, table.Column{Title: "TO"}, table.Column{Title: "LAG", Right: true}, table.Column{Title: "LAST HOUR", Spare: 2},
+		table.Column{Title: "MISSING", Right: true, Spare: 3}, table.Column{Title: "BYTES", Right: true, Spare: 4}, table.Column{Title: "STATE"}, table.Column{Title: "WORST LOG", Spare: 1},
 	)
 	for _, c := range st.Desk().Copies {
 		entries, bytes := table.Count(c.LagEntries), table.Bytes(c.LagBytes)
@@ -65,8 +65,8 @@ func copyTable(st *admin.Status, history admin.LagHistory) *table.Table {
 	return t
 }
 
-// copyState is how the copy stands in a word. One whose origin is silent has all that others have
-// of it, but not what only the origin knows.
+// copyState summarizes the state of a replica. If its origin is unreachable, it has everything that other replicas
+// have, but may be missing messages that only the origin has.
 func copyState(st *admin.Status, c admin.DeskCopy) table.Cell {
 	silent := slices.ContainsFunc(st.Regions, func(r admin.Region) bool {
 		return r.Name == c.From && (r.State == admin.RegionUnreachable || r.State == admin.RegionUnknown)
@@ -75,23 +75,24 @@ func copyState(st *admin.Status, c admin.DeskCopy) table.Cell {
 	case c.Halted > 0:
 		return table.Cell{Text: string(admin.LinkHalted), Style: term.Bad}
 	case c.State == admin.LinkUnheard:
-		return table.Cell{Text: "not heard of", Style: term.Bad}
+		return table.Cell{Text: "unreachable", Style: term.Bad}
 	case c.Paused > 0:
 		return table.Cell{Text: admin.LinkPaused, Style: term.Warn}
 	case silent:
-		return table.Cell{Text: "origin silent", Style: term.Bad}
+		return table.Cell{Text: "origin unreachable", Style: term.Bad}
 	case c.State == admin.LinkStreaming && c.LagSeconds != nil && *c.LagSeconds > st.ToleranceSeconds:
-		return table.Cell{Text: "behind", Style: term.Warn}
+		return table.Cell{Text: "lagging", Style: term.Warn}
 	}
 	return linkState(admin.Link{State: c.State})
 }
 
 const (
-	sparkSteps = 4 // of a LagCurve in one sign: two minutes
+	sparkSteps = 4 // LagCurve points per character: two minutes
 	sparkSigns = 30
 )
 
-// sparkline draws lags, each sign twice as high as the one before it. The lowest is fine.
+// sparkline draws lags on a logarithmic scale: each level doubles the previous one. The lowest level is within the
+// tolerance.
 func sparkline(seconds []*float64, fine float64) string {
 	var line strings.Builder
 	for end := len(seconds) - (sparkSigns-1)*sparkSteps; end <= len(seconds); end += sparkSteps {

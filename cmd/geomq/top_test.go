@@ -50,18 +50,19 @@ func TestTopTellsOfASilentOrigin(t *testing.T) {
 	}
 }
 
-// TestCopiesInASilentRegionAreNotForgotten by the commands that tell of copies.
 func TestCopiesInASilentRegionAreNotForgotten(t *testing.T) {
 	d := newDeployment(t, 9)
 	d.regions["eu-west"].stop()
-	contains(t, runAgainst(t, d, "link", "explain", "us-east:eu-west").out, "eu-west does not answer: start its nodes")
-	contains(t, runAgainst(t, d, "top", "--watch=false").out, "us-east  eu-west   unknown", "not heard of")
-	if r := runAgainst(t, d, "link", "show", "ORDERS", "--region", "eu-west"); r.code != exitFailed || !strings.Contains(r.err, "eu-west does not answer") {
+	contains(t, runAgainst(t, d, "link", "explain", "us-east:eu-west").out, "eu-west does not respond: start its nodes")
+	_, row, _ := strings.Cut(runAgainst(t, d, "top", "--watch=false").out, "us-east  eu-west   unknown")
+	row, _, _ = strings.Cut(row, "\n")
+	contains(t, row, "  unreachable")
+	if r := runAgainst(t, d, "link", "show", "ORDERS", "--region", "eu-west"); r.code != exitFailed || !strings.Contains(r.err, "eu-west is unreachable") {
 		t.Errorf("%+v", r)
 	}
 }
 
-// TestAllCommandsKnowWhatAPausedCopyLacks, though its link hears of nothing.
+// A paused link receives no updates from its source.
 func TestAllCommandsKnowWhatAPausedCopyLacks(t *testing.T) {
 	d := newDeployment(t, 109)
 	ap := d.regions["ap-south"]
@@ -73,7 +74,7 @@ func TestAllCommandsKnowWhatAPausedCopyLacks(t *testing.T) {
 	for _, command := range []string{"status", "link ls", "link show ORDERS --region ap-south", "top --watch=false"} {
 		text := runAgainst(t, d, strings.Fields(command)...).out
 		if !strings.Contains(text, "100") || strings.Contains(text, "unknown") {
-			t.Errorf("%s doesn't tell:\n%s", command, text)
+			t.Errorf("%s does not show the lag:\n%s", command, text)
 		}
 	}
 }

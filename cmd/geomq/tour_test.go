@@ -16,7 +16,7 @@ import (
 
 const events = 500
 
-// startDev runs the real `geomq dev` until the test ends and returns its folder.
+// startDev runs the real `geomq dev` until the test ends, and returns its data directory.
 func startDev(t *testing.T) string {
 	t.Helper()
 	data := t.TempDir()
@@ -60,7 +60,7 @@ func writeEvents(t *testing.T) string {
 	return path
 }
 
-// TestTour does by command line, against real regions, what a user does first.
+// TestTour runs a new user's first commands against real regions.
 func TestTour(t *testing.T) {
 	t.Parallel()
 	data, file := startDev(t), writeEvents(t)
@@ -77,7 +77,7 @@ func TestTour(t *testing.T) {
 	contains(t, do(exitOK, "region", "ls").out, "tokyo", "paris", "nats://127.0.0.1:")
 	contains(t, do(exitOK, "pub", "orders.created", "hello", "--header", "Source:test").out, "ORDERS@tokyo  offset 1  orders.created")
 	contains(t, do(exitOK, "pub", "orders.created", "-", "--key", "a.b", "--region", "paris").out, "ORDERS@paris  offset 1  orders.created.a%2Eb")
-	elsewhere := newCLI(variables(newCertificate(t, t.TempDir(), "client", certs.Life))) // for a deployment that speaks TLS
+	elsewhere := newCLI(variables(newCertificate(t, t.TempDir(), "client", certs.Life))) // TLS variables meant for another deployment
 	contains(t, elsewhere.run(t.Context(), "sub", "ORDERS@tokyo", "--from", "beginning", "--count", "1", "--dev", data).out, "hello")
 
 	r := do(exitOK, "import", file, "--topic", "orders.created", "--key", "page", "--dedupe")
@@ -123,8 +123,7 @@ func readEverything(t *testing.T, do func(want int, line ...string) result) {
 	contains(t, do(exitFailed, "sub", "BILLS", "--region", "tokyo").err, "BILLS", "ORDERS@tokyo")
 }
 
-// readOnce publishes one message in both regions, and reads each key once behind a
-// cursor.
+// readOnce publishes the same message in both regions, and reads it once after a cursor.
 func readOnce(t *testing.T, do func(want int, line ...string) result) {
 	t.Helper()
 	cursor := filepath.Join(t.TempDir(), "cursor")
@@ -134,16 +133,15 @@ func readOnce(t *testing.T, do func(want int, line ...string) result) {
 	read("1002")
 	contains(t, do(exitOK, "pub", "orders.again", "one", "--header", "Nats-Msg-Id:again", "--region", "paris", "--confirm", "1").out, "also in tokyo after ")
 	contains(t, do(exitOK, "pub", "orders.again", "one", "--header", "Nats-Msg-Id:again", "--region", "tokyo", "--confirm", "1").out, "also in paris after ")
-	contains(t, do(exitOK, "trace", "again").out, " of ORDERS@tokyo", " of ORDERS@paris", "orders.again", "paris, tokyo", "entries of 2 logs")
+	contains(t, do(exitOK, "trace", "again").out, " of ORDERS@tokyo", " of ORDERS@paris", "orders.again", "paris, tokyo", "messages in 2 logs")
 	contains(t, do(exitFailed, "trace", "nobody", "--from", "beginning").out, "no message has the id nobody")
 	do(exitOK, "pub", "orders.again", "two", "--region", "tokyo")
 	if out := read("2"); strings.Count(out, "one") != 1 || !strings.Contains(out, "two") {
-		t.Errorf("behind the cursor came %s", out)
+		t.Errorf("after the cursor: %s", out)
 	}
 }
 
-// TestServerServesUntilItIsStopped runs a real node from a file, as a unit of
-// systemd would, and asks it by the address in its log.
+// The test runs a real node from a file, as systemd would, and queries it at the address that it logs.
 func TestServerServesUntilItIsStopped(t *testing.T) {
 	file := writeConfig(t, fmt.Sprintf(`
 region: tokyo

@@ -28,21 +28,20 @@ func newTrace(a *app) *cobra.Command {
 	var f traceFlags
 	cmd := &cobra.Command{
 		Use:   "trace ID",
-		Short: "Find a message: its logs, regions and offsets, and which groups are done with it",
-		Long: `trace looks for the message that its producer has given the Nats-Msg-Id ID, in
-the logs of all origins. It tells at which offset it stands, which regions have
-it, and how far each consumer group is with it: done, open, or passed where the
-group began behind it. What a group gave up is found among its dead letters.
-Of a message that comes later it tells until when it waits, or what has become
-of it; --from must reach back to when it was published.
+		Short: "Find a message, and show which regions have it and which groups processed it",
+		Long: `trace searches the logs of all origins for the message whose Nats-Msg-Id is ID.
+It shows the message's offset, the regions that have it, and its state in each
+consumer group: done, open, or passed if the group started after it. It also
+finds dead letters. For a delayed message it shows the due time or the outcome;
+--from must then include the time at which it was published.
 
-Publishing leaves no trace beside the log, so that it costs nothing; looking
-reads the logs instead, in the region that answers if it has them: more than
-100,000 entries a second. Without --from and --to it reads what came within the
-last hour. They are each an OFFSET of the log that --log names, a TIME
-(2026-03-01T12:00:00Z), or how far back (90s, 1h30m).
+There is no index, so tracing adds no cost to publishing. trace scans the logs,
+in the contacted region if it has them, at more than 100,000 messages per
+second. By default it scans the last hour. --from and --to each take an OFFSET
+in the log given by --log, a TIME (2026-03-01T12:00:00Z), or a duration before
+now (90s, 1h30m).
 
-Exit code 1 means that the message was not found, or that nobody could be asked.`,
+Exit code 1 means that the message was not found, or that no node was reachable.`,
 		Example: `  geomq trace 0198c7a2-7f5e-7d52-a1f0-6f0c9d4c2f11
   geomq trace order-42 --log ORDERS --from 26h --to 24h
   geomq trace order-42 --log ORDERS@us-east --from 120000 --json`,
@@ -56,9 +55,9 @@ Exit code 1 means that the message was not found, or that nobody could be asked.
 		},
 	}
 	f.where.flags(cmd)
-	cmd.Flags().StringVar(&f.log, "log", "", "look only in this `LOG`: ORDERS, with what waits for it and its dead letters, or ORDERS@us-east")
-	cmd.Flags().StringVar(&f.from, "from", "1h", "where to begin: beginning, OFFSET, TIME or DURATION")
-	cmd.Flags().StringVar(&f.to, "to", "", "where to end: OFFSET, TIME or DURATION (default: with the newest entry)")
+	cmd.Flags().StringVar(&f.log, "log", "", "search only this `LOG`: ORDERS, including its delayed messages and dead letters, or ORDERS@us-east")
+	cmd.Flags().StringVar(&f.from, "from", "1h", "where to start: beginning, OFFSET, TIME or DURATION")
+	cmd.Flags().StringVar(&f.to, "to", "", "where to stop: OFFSET, TIME or DURATION (default: the newest message)")
 	cmd.Flags().BoolVar(&f.json, "json", false, "print one JSON object")
 	a.completeFlag(cmd, "log", &f.where, logNames)
 	return cmd
@@ -67,7 +66,7 @@ Exit code 1 means that the message was not found, or that nobody could be asked.
 func (f *traceFlags) query(id string, now time.Time) (q admin.TraceQuery, err error) {
 	q.ID = id
 	if id == "" {
-		return q, usagef("the ID is empty: name the message by its Nats-Msg-Id")
+		return q, usagef("the ID is empty: specify the message's Nats-Msg-Id")
 	}
 	if f.log != "" {
 		if err := checkLogName(f.log); err != nil {
@@ -85,35 +84,35 @@ func (f *traceFlags) query(id string, now time.Time) (q admin.TraceQuery, err er
 	return q, err
 }
 
-// place reads an offset or a time.
+// parseBound parses an offset or a time.
 func (f *traceFlags) place(flag, text string, now time.Time) (geo.Offset, time.Time, error) {
 	offset, at, is := placeIn(text, now)
 	if !is {
-		return 0, at, usagef("--%s is an offset (1234), a time (2026-03-01T12:00:00Z) or how far back (90s), not %q", flag, text)
+		return 0, at, usagef("--%s must be an offset (1234), a time (2026-03-01T12:00:00Z) or a duration before now (90s), not %q", flag, text)
 	}
 	if _, err := geo.ParseCommitLog(f.log); err != nil && offset > 0 {
-		return 0, at, usagef("--%s %s is an offset of one log: name it, too, as in --log ORDERS@us-east", flag, text)
+		return 0, at, usagef("--%s %s is an offset, so it needs one CommitLog, such as --log ORDERS@us-east", flag, text)
 	}
 	return offset, at, nil
 }
 
-// traced is the JSON document of `geomq trace`.
+// traceResult is the JSON output of `geomq trace`.
 type traced struct {
 	ID      string        `json:"id"`
 	Entries []tracedEntry `json:"entries"`
-	// Read is how many entries were looked at, in so many logs.
+	// Read is the number of messages scanned, and Logs the number of logs.
 	Read uint64 `json:"read"`
 	Logs int    `json:"logs"`
-	// Problems say what could not be looked at.
+	// Problems lists what could not be scanned.
 	Problems []string `json:"problems,omitempty"`
 }
 
 type tracedEntry struct {
 	admin.TracedEntry
-	// Regions have it. Without are those that answer, are to have it, and don't.
+	// Regions have the message. Without lists the reachable regions that should have it but do not.
 	Regions []geo.Region `json:"regions"`
 	Without []geo.Region `json:"without,omitempty"`
-	// Later is of an entry in a log where messages wait.
+	// Later is the state of a delayed message.
 	Later laterState `json:"later,omitzero"`
 }
 
@@ -148,7 +147,7 @@ func (a *app) trace(ctx context.Context, f *traceFlags, q admin.TraceQuery) erro
 	return err
 }
 
-// tracedLogs are the CommitLogs to look in, each with its copies: the best one to read first.
+// tracedLogs returns the CommitLogs to search, each as a list of its copies in order of preference.
 func tracedLogs(st *admin.Status, name string) (held [][]admin.Log) {
 	at := map[geo.CommitLog]int{}
 	for _, l := range sortedLogs(slices.Concat(st.Logs, st.Retired)) {
@@ -170,7 +169,7 @@ func tracedLogs(st *admin.Status, name string) (held [][]admin.Log) {
 	return held
 }
 
-// ofLog tells whether a log is the named one, or that in which its messages wait or end as dead letters.
+// ofLog reports whether log is the named log, or its delayed-message or dead-letter log.
 func ofLog(log geo.LogName, name string) bool {
 	rest, is := strings.CutPrefix(string(log), name)
 	return is && (rest == "" || rest == "-LATER" || rest == "-DLQ")
@@ -183,7 +182,7 @@ func whether(yes bool) int {
 	return 0
 }
 
-// traceIn looks in one log, where it can be read and goes furthest.
+// traceIn searches one log, using the most complete copy that is readable.
 func (a *app) traceIn(ctx context.Context, d *deployment, copies []admin.Log, q admin.TraceQuery, found *traced) error {
 	var failed []string
 	for i := range copies {
@@ -205,7 +204,7 @@ func (a *app) traceIn(ctx context.Context, d *deployment, copies []admin.Log, q 
 		}
 		failed = append(failed, plain(err))
 	}
-	found.Problems = append(found.Problems, fmt.Sprintf("%s was not looked at: %s", copies[0].Stream, strings.Join(failed, "; ")))
+	found.Problems = append(found.Problems, fmt.Sprintf("%s was not searched: %s", copies[0].Stream, strings.Join(failed, "; ")))
 	return nil
 }
 
@@ -223,7 +222,7 @@ func traceCopy(ctx context.Context, d *deployment, region geo.Region, q admin.Tr
 	}
 }
 
-// held tells which copies of a log have an entry.
+// held determines which copies of a log have an entry.
 func held(e admin.TracedEntry, copies []admin.Log) tracedEntry {
 	t := tracedEntry{TracedEntry: e}
 	for _, l := range copies {
@@ -250,20 +249,20 @@ func tracedLines(out term.Output, found *traced, f *traceFlags) []string {
 		s.pair("state", "%s", e.Later.text())
 		s.pair("written", "%s", e.Time.Format(time.RFC3339Nano))
 		s.pair("size", "%s", table.Bytes(e.Size))
-		s.pair("in", "%s", joined(e.Regions))
-		s.pair("not in", "%s", joined(e.Without))
+		s.pair("stored in", "%s", joined(e.Regions))
+		s.pair("missing in", "%s", joined(e.Without))
 		for _, g := range e.Groups {
 			s.pair("group "+g.Name, "%s, in %s", g.State, g.Region)
 		}
 	}
 	lines := s.end()
-	looked := fmt.Sprintf("looked at %s entries of %s, from %s", table.Count(found.Read), plural(found.Logs, "log"), f.from)
+	looked := fmt.Sprintf("scanned %s messages in %s, from %s", table.Count(found.Read), plural(found.Logs, "log"), f.from)
 	if f.to != "" {
 		looked += " to " + f.to
 	}
 	if len(found.Entries) == 0 {
 		lines = append(lines, "no message has the id "+term.Clean(found.ID))
-		looked += "; look further back with --from 24h, or among what logs have lost: geomq ledger ls"
+		looked += "; search further back with --from 24h, or check the orphaned messages: geomq ledger ls"
 	}
 	lines = append(lines, out.Paint(term.Faint, looked))
 	for _, problem := range found.Problems {

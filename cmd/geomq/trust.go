@@ -8,8 +8,7 @@ import (
 	"geomq/geo/certs"
 )
 
-// The variables that name the files by which commands connect to nodes that speak TLS, and the user of a
-// users file that they log in as.
+// Environment variables for the TLS files and the login that commands use.
 const (
 	certEnv     = "GEOMQ_CERT"
 	keyEnv      = "GEOMQ_KEY"
@@ -18,18 +17,18 @@ const (
 	passwordEnv = "GEOMQ_PASSWORD"
 )
 
-// credentials are how commands show nodes and brokers who asks.
+// credentials authenticate a command to nodes and brokers.
 type credentials struct {
-	secure *tls.Config // nil: no variable says how
+	secure *tls.Config // nil if no TLS variable is set
 	login  admin.Login
 }
 
-// options are for connections to brokers.
+// options returns the options for broker connections.
 func (c credentials) options() client.Options {
 	return append(client.Secure(c.secure), client.Login(c.login.User, c.login.Password)...)
 }
 
-// credentials are what the variables say.
+// credentials reads the credentials from the environment.
 func (a *app) credentials() (credentials, error) {
 	secure, err := a.secure()
 	if err != nil {
@@ -43,23 +42,23 @@ func (a *app) login() (admin.Login, error) {
 	user, _ := a.lookup(userEnv)
 	password, _ := a.lookup(passwordEnv)
 	if (user == "") != (password == "") {
-		return admin.Login{}, usagef("%s goes with %s; set both or neither", userEnv, passwordEnv)
+		return admin.Login{}, usagef("%s requires %s; set both or neither", userEnv, passwordEnv)
 	}
 	return admin.Login{User: user, Password: password}, nil
 }
 
-// trust names the files of the variables that are set.
+// trust returns the TLS files named in the environment.
 func (a *app) trust() (files certs.Files, err error) {
 	for name, file := range map[string]*string{certEnv: &files.Cert, keyEnv: &files.Key, caEnv: &files.CA} {
 		*file, _ = a.lookup(name)
 	}
 	if (files.Cert == "") != (files.Key == "") {
-		err = usagef("%s goes with %s; set both or neither", certEnv, keyEnv)
+		err = usagef("%s requires %s; set both or neither", certEnv, keyEnv)
 	}
 	return files, err
 }
 
-// secure is how to connect to nodes; nil where no variable says so.
+// secure returns the TLS configuration, or nil if no TLS variable is set.
 func (a *app) secure() (*tls.Config, error) {
 	files, err := a.trust()
 	if err != nil || files == (certs.Files{}) {

@@ -19,7 +19,7 @@ import (
 	"geomq/geotest"
 )
 
-// TestACertificateThatExistsGetsItsFileForBrowsers where its authority's key is not, either.
+// This must work without the CA's key.
 func TestACertificateThatExistsGetsItsFileForBrowsers(t *testing.T) {
 	folder := t.TempDir()
 	newCertificate(t, folder, "alice", certs.Life)
@@ -47,14 +47,14 @@ func variables(files certs.Files) map[string]string {
 	return map[string]string{certEnv: files.Cert, keyEnv: files.Key, caEnv: files.CA}
 }
 
-// withNodes is a region that tells a gateway of its nodes.
+// withNodes is a region that reports its nodes to a gateway.
 type withNodes struct{ *fakeRegion }
 
 func (r withNodes) Regions() []admin.Region {
 	return []admin.Region{{Name: r.name, Nodes: r.Peers()}}
 }
 
-// secured is the admin API of a node that wants certificates of the authority in folder.
+// startTLSAdmin starts an admin API that requires a client certificate from the CA in dir.
 func secured(t *testing.T, folder string) (url string) {
 	t.Helper()
 	id, err := certs.Load(newCertificate(t, folder, "node", certs.Life, "127.0.0.1"))
@@ -64,7 +64,7 @@ func secured(t *testing.T, folder string) (url string) {
 	return guarded(t, admin.Config{Identity: id, Verify: true})
 }
 
-// guarded is the admin API of a node with that configuration.
+// startAdmin starts an admin API with the given configuration.
 func guarded(t *testing.T, cfg admin.Config) (url string) {
 	t.Helper()
 	cfg.Listen, cfg.Backend, cfg.Log = "127.0.0.1:0", withNodes{newDeployment(t, 1).regions["us-east"]}, slog.New(slog.DiscardHandler)
@@ -79,7 +79,7 @@ func guarded(t *testing.T, cfg admin.Config) (url string) {
 	return server.URL()
 }
 
-// Nodes that refuse a certificate are there: who is told to start one looks in the wrong place.
+// A node that rejects a certificate is running, so the error must not suggest starting one.
 func TestARefusedCertificateIsCalledSo(t *testing.T) {
 	folder := t.TempDir()
 	node := secured(t, folder)
@@ -89,13 +89,13 @@ func TestARefusedCertificateIsCalledSo(t *testing.T) {
 		env  map[string]string
 		says string
 	}{
-		"another authority's certificate": {variables(wrong), node + " refuses the certificate"},
-		"no certificate":                  {map[string]string{caEnv: wrong.CA}, node + ": this node answers who shows a certificate"},
-		"an authority that isn't theirs":  {nil, "the certificate of " + node + " can't be trusted"},
+		"another authority's certificate": {variables(wrong), node + " rejected the client certificate"},
+		"no certificate":                  {map[string]string{caEnv: wrong.CA}, node + ": this node requires a client certificate"},
+		"an authority that isn't theirs":  {nil, "the certificate of " + node + " is not trusted"},
 	} {
 		for _, addresses := range []string{node, "http://127.0.0.1:1," + node} {
 			r := newCLI(one.env).run(t.Context(), "region", "ls", "--admin", addresses)
-			if r.code == exitOK || strings.Contains(r.err, "no geomq node answers") {
+			if r.code == exitOK || strings.Contains(r.err, "no geomq node is reachable") {
 				t.Errorf("%s at %s: exit code %d, %s", name, addresses, r.code, r.err)
 			}
 			contains(t, r.err, one.says, certEnv)
@@ -140,7 +140,7 @@ func TestTheCheckOfAConfigurationReadsItsCertificate(t *testing.T) {
 		says      []string
 	}{
 		"good":           {good.Cert, good.Key, nil},
-		"expired":        {expired.Cert, expired.Key, []string{"has expired", "is not for node.example.com"}},
+		"expired":        {expired.Cert, expired.Key, []string{"it expired on", "is not valid for node.example.com"}},
 		"another's key":  {good.Cert, expired.Key, []string{"private key does not match"}},
 		"a missing file": {filepath.Join(folder, "none"), good.Key, []string{"no such file"}},
 	} {
@@ -162,7 +162,6 @@ func TestTheCheckOfAConfigurationReadsItsCertificate(t *testing.T) {
 	}
 }
 
-// TestCommandsLogIn as the user of the variables, and tell why one is refused.
 func TestCommandsLogIn(t *testing.T) {
 	hash, err := users.Hash("secret")
 	if err != nil {
@@ -183,7 +182,7 @@ func TestCommandsLogIn(t *testing.T) {
 		says    string
 	}{
 		{as("viewer", "secret"), "region ls", exitOK, ""},
-		{as("viewer", "secret"), "log purge ORDERS@us-east --keep 0 --yes", exitRefused, "viewer has the role view, and log purge takes the role admin; ask root"},
+		{as("viewer", "secret"), "log purge ORDERS@us-east --keep 0 --yes", exitRefused, "viewer has the role view, but log purge requires the role admin; ask root"},
 		{as("root", "secret"), "log purge ORDERS@us-east --keep 0 --yes", exitOK, ""},
 		{as("root", "guessed"), "region ls", exitRefused, `no user "root" with this password`},
 		{as("root", ""), "region ls", exitUsage, passwordEnv},

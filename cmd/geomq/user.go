@@ -20,14 +20,13 @@ import (
 func newUser(a *app) *cobra.Command {
 	group := &cobra.Command{
 		Use:   "user",
-		Short: "List who may do what, and make passwords",
-		Long: `user holds the commands about a users file: who may log in, with which rights,
-and teams of users. They change the file on this machine. Copy it to every node
-whose configuration names it as users_file: nodes read it again by themselves,
-and cut off within a second who isn't listed any more.
+		Short: "Manage users, teams and passwords",
+		Long: `user manages a users file, which defines logins, rights and teams. Its commands
+edit the file on this machine. Copy it to every node that has it as users_file.
+Nodes reload it automatically, and disconnect removed users within a second.
 
-Only hashes of passwords are in the file. Commands log in with GEOMQ_USER and
-GEOMQ_PASSWORD, or by the certificate in GEOMQ_CERT.`,
+The file contains only password hashes. Commands log in with GEOMQ_USER and
+GEOMQ_PASSWORD, or with the certificate in GEOMQ_CERT.`,
 		Example: `  geomq user add alice --admin operate --config geomq.yaml
   geomq user ls --file users.yaml`,
 	}
@@ -36,7 +35,7 @@ GEOMQ_PASSWORD, or by the certificate in GEOMQ_CERT.`,
 	return group
 }
 
-// usersFile is how the command line names a users file.
+// usersFile holds the flags that select a users file.
 type usersFile struct {
 	file   string
 	config string
@@ -44,7 +43,7 @@ type usersFile struct {
 }
 
 func (f *usersFile) flags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.file, "file", "", "users `FILE` (default: the one that --config names)")
+	cmd.Flags().StringVar(&f.file, "file", "", "users `FILE` (default: the users_file of --config)")
 	cmd.Flags().StringVarP(&f.config, "config", "c", "", "configuration `FILE` of a node")
 	cmd.Flags().BoolVar(&f.json, "json", false, "print JSON")
 }
@@ -54,19 +53,18 @@ func (f *usersFile) path() (string, error) {
 	case f.file != "":
 		return f.file, nil
 	case f.config == "":
-		return "", usagef("name the users file with --file, or the configuration of a node that goes by it with --config")
+		return "", usagef("specify the users file with --file, or a node configuration that uses it with --config")
 	}
 	cfg, err := configs.Load(f.config)
 	if err != nil {
 		return "", describeConfig(f.config, err)
 	}
 	if cfg.UsersFile == "" {
-		return "", fmt.Errorf("%s has no users_file: add one to it, e.g. users_file: users.yaml, or name the file with --file", f.config)
+		return "", fmt.Errorf("%s has no users_file: add one to it, e.g. users_file: users.yaml, or specify the file with --file", f.config)
 	}
 	return cfg.UsersFile, nil
 }
 
-// read is the file as it is.
 func (f *usersFile) read() (*users.Directory, error) {
 	path, err := f.path()
 	if err != nil {
@@ -74,12 +72,12 @@ func (f *usersFile) read() (*users.Directory, error) {
 	}
 	directory, err := configs.LoadUsers(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		err = fmt.Errorf("%w; geomq user add makes it", err)
+		err = fmt.Errorf("%w; geomq user add creates it", err)
 	}
 	return directory, err
 }
 
-// change writes the file with other users and teams, and returns its name.
+// change rewrites the file with the users and teams that with returns, and returns its path.
 func (f *usersFile) change(with func(list []users.User, teams []users.Team) ([]users.User, []users.Team, error)) (path string, err error) {
 	if path, err = f.path(); err != nil {
 		return "", err
@@ -93,9 +91,9 @@ func (f *usersFile) change(with func(list []users.User, teams []users.Team) ([]u
 	})
 }
 
-const spreadUsers = "copy %s to every node that goes by it; nodes read it again by themselves"
+const spreadUsers = "copy %s to every node that uses it; nodes reload it automatically"
 
-// usersChanged tells what became of the file: as JSON, or beside the result.
+// usersChanged reports a change of the file, as JSON or as a notice.
 func (a *app) usersChanged(f *usersFile, path, text string, document map[string]string) error {
 	if f.json {
 		document["file"] = path
@@ -108,12 +106,11 @@ func (a *app) usersChanged(f *usersFile, path, text string, document map[string]
 	return nil
 }
 
-// passwordFlag has a password read instead of made.
 func passwordFlag(cmd *cobra.Command, given *bool) {
-	cmd.Flags().BoolVar(given, "password-stdin", false, "take the password from the first line of standard input, instead of making one")
+	cmd.Flags().BoolVar(given, "password-stdin", false, "read the password from the first line of standard input instead of generating one")
 }
 
-// password reads one, or makes one that nobody guesses; shown is what to tell then.
+// password reads a password or generates a random one. shown is the generated password, to be printed.
 func (a *app) password(cmd *cobra.Command, given bool) (hash, shown string, err error) {
 	password := rand.Text()
 	if shown = password; given {
@@ -136,14 +133,16 @@ func newUserAdd(a *app) *cobra.Command {
 	var given bool
 	cmd := &cobra.Command{
 		Use:   "add NAME",
-		Short: "List a user, and make a password",
-		Long: `add lists a user. It makes a password and prints it, this once, unless the user
-logs in with a certificate or an nkey.
+		Short: "Add a user and generate a password",
+		Long: `add adds a user. Unless the user logs in with a certificate or an nkey, it
+generates a password and prints it once.
 
-Without --admin the user can't use geomq's commands and page, only brokers.
-Without --team, --rights sets the rights at brokers: all, read (may only read
-logs) or none (may not connect). The default is read with --admin view, and all
-otherwise.`,
+Without --admin, the user can connect to brokers but cannot use geomq commands
+or the dashboard.
+
+Without --team, --rights sets the user's rights at brokers: all (can publish to
+and read every log, and delete consumers), read (can only read logs) or none
+(cannot connect). The default is read with --admin view, and all otherwise.`,
 		Example: `  geomq user add alice --admin operate --file users.yaml
   geomq user add billing --team shop --certificate CN=billing --file users.yaml
   geomq user add ci --admin view --password-stdin --file users.yaml < password.txt`,
@@ -162,16 +161,16 @@ otherwise.`,
 			}
 			path, err := f.change(func(list []users.User, teams []users.Team) ([]users.User, []users.Team, error) {
 				if at(list, u.Name) >= 0 {
-					return nil, nil, fmt.Errorf("%s is listed already: change the password with geomq user passwd %s, and all else in the file", u.Name, u.Name)
+					return nil, nil, fmt.Errorf("%s already exists: change the password with geomq user passwd %s, and other settings in the file", u.Name, u.Name)
 				}
 				return append(list, u), teams, nil
 			})
 			if err != nil {
 				return err
 			}
-			text := fmt.Sprintf("%s is listed, %s", u.Name, rights(u))
+			text := fmt.Sprintf("%s was added, %s", u.Name, rights(u))
 			if shown != "" {
-				text += "; the password below is not shown again"
+				text += "; the password below will not be shown again"
 			}
 			return a.usersChanged(&f, path, text, map[string]string{"name": u.Name, "password": shown})
 		},
@@ -179,9 +178,9 @@ otherwise.`,
 	f.flags(cmd)
 	passwordFlag(cmd, &given)
 	cmd.Flags().StringVar(&u.Team, "team", "", "`TEAM` whose rights the user has at brokers")
-	cmd.Flags().StringVar(&role, "admin", "", "`ROLE` in running the deployment: view, operate or admin")
-	cmd.Flags().StringVar(&u.Certificate, "certificate", "", "whole `SUBJECT` of the user's certificate, e.g. CN=billing")
-	cmd.Flags().StringVar(&u.NKey, "nkey", "", "public `KEY` of the user, which begins with U")
+	cmd.Flags().StringVar(&role, "admin", "", "administrative `ROLE`: view, operate or admin")
+	cmd.Flags().StringVar(&u.Certificate, "certificate", "", "full `SUBJECT` of the user's certificate, e.g. CN=billing")
+	cmd.Flags().StringVar(&u.NKey, "nkey", "", "the user's public nkey (`KEY`), which starts with U")
 	cmd.Flags().StringVar(&limit, "rights", "", "`RIGHTS` at brokers of a user without a team: all, read or none")
 	cmd.MarkFlagsMutuallyExclusive("certificate", "nkey")
 	cmd.MarkFlagsMutuallyExclusive("team", "rights")
@@ -191,7 +190,7 @@ otherwise.`,
 }
 
 func rights(u users.User) string {
-	role, team := "with no role in running the deployment", ", with rights at brokers: "+string(brokerRights(u))
+	role, team := "with no administrative role", ", with rights at brokers: "+string(brokerRights(u))
 	if u.Admin != "" {
 		role = "with the role " + string(u.Admin)
 	}
@@ -217,8 +216,8 @@ func newUserRm(a *app) *cobra.Command {
 	var f usersFile
 	cmd := &cobra.Command{
 		Use:     "rm NAME",
-		Short:   "Take a user out of the list",
-		Long:    "rm takes a user out of the list. Nodes close that user's connections within a\nsecond of getting the file.",
+		Short:   "Remove a user",
+		Long:    "rm removes a user. Nodes close that user's connections within a second of\nreceiving the file.",
 		Example: "  geomq user rm alice --file users.yaml",
 		Args:    arguments("NAME"),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -232,7 +231,7 @@ func newUserRm(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.usersChanged(&f, path, args[0]+" isn't listed any more", map[string]string{"name": args[0]})
+			return a.usersChanged(&f, path, args[0]+" was removed", map[string]string{"name": args[0]})
 		},
 	}
 	f.flags(cmd)
@@ -244,7 +243,7 @@ func unlisted(name string, list []users.User) error {
 	for _, u := range list {
 		names = append(names, u.Name)
 	}
-	return fmt.Errorf("%s is not listed; there are %s", name, cmp.Or(strings.Join(names, ", "), "no users"))
+	return fmt.Errorf("there is no user %s; there are %s", name, cmp.Or(strings.Join(names, ", "), "no users"))
 }
 
 func newUserPasswd(a *app) *cobra.Command {
@@ -252,8 +251,8 @@ func newUserPasswd(a *app) *cobra.Command {
 	var given bool
 	cmd := &cobra.Command{
 		Use:   "passwd NAME",
-		Short: "Give a user another password",
-		Long:  "passwd makes another password and prints it, this once. The old one is good\nuntil nodes have the new file.",
+		Short: "Change a user's password",
+		Long:  "passwd generates a new password and prints it once. The old one remains valid\nuntil the nodes have the new file.",
 		Example: `  geomq user passwd alice --file users.yaml
   geomq user passwd ci --password-stdin --file users.yaml < password.txt`,
 		Args: arguments("NAME"),
@@ -273,9 +272,9 @@ func newUserPasswd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			text := args[0] + " has another password"
+			text := args[0] + " has a new password"
 			if shown != "" {
-				text += ", the one below, which is not shown again"
+				text += ", shown below only this once"
 			}
 			return a.usersChanged(&f, path, text, map[string]string{"name": args[0], "password": shown})
 		},
@@ -292,7 +291,7 @@ type userRow struct {
 	Admin users.Role `json:"admin,omitempty"`
 	// Rights is empty for a team's member.
 	Rights users.Rights `json:"rights,omitempty"`
-	// Login is what the user logs in with: password, nkey, and a certificate's subject.
+	// Login lists the login methods: password, nkey, or a certificate's subject.
 	Login []string `json:"login"`
 }
 
@@ -301,7 +300,7 @@ func newUserLs(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "ls",
 		Short:   "List users",
-		Long:    "ls lists the users of a file with their teams, their roles in running the\ndeployment, and what they log in with.",
+		Long:    "ls lists the users of a file with their teams, administrative roles and login\nmethods.",
 		Example: "  geomq user ls --config geomq.yaml\n  geomq user ls --file users.yaml --json",
 		Args:    arguments(),
 		RunE: func(*cobra.Command, []string) error {
@@ -316,13 +315,13 @@ func newUserLs(a *app) *cobra.Command {
 					Unlisted string    `json:"unlisted"`
 				}{orEmpty(rows), whoIsNot(directory)})
 			}
-			t := table.New(table.Column{Title: "USER"}, table.Column{Title: "TEAM"}, table.Column{Title: "RIGHTS"}, table.Column{Title: "ADMIN"}, table.Column{Title: "LOGS IN WITH"})
+			t := table.New(table.Column{Title: "USER"}, table.Column{Title: "TEAM"}, table.Column{Title: "RIGHTS"}, table.Column{Title: "ADMIN"}, table.Column{Title: "LOGIN"})
 			for _, r := range rows {
 				t.Row(table.Text(r.Name), table.Text(cmp.Or(r.Team, table.None)), table.Text(cmp.Or(string(r.Rights), table.None)), table.Text(cmp.Or(string(r.Admin), table.None)), table.Text(strings.Join(r.Login, ", ")))
 			}
-			text := "Who isn't listed keeps the rights of a deployment without users (unlisted: allow)."
+			text := "Clients that are not listed have all rights (unlisted: allow)."
 			if directory.RefusesUnlisted() {
-				text = "Who isn't listed is refused (unlisted: refuse)."
+				text = "Clients that are not listed are refused (unlisted: refuse)."
 			}
 			return a.printLines(append(t.Lines(a.out), a.out.Paint(term.Faint, text)))
 		},

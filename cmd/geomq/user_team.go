@@ -16,8 +16,8 @@ import (
 func newTeam(a *app) *cobra.Command {
 	group := &cobra.Command{
 		Use:     "team",
-		Short:   "List users with the same rights",
-		Long:    "team holds the commands about the teams of a users file: which topics a team\nmay publish, and which logs it may read.",
+		Short:   "Manage teams of users with the same rights",
+		Long:    "team manages the teams of a users file. A team defines the topics that its users\nmay publish to and the logs that they may read.",
 		Example: "  geomq user team add shop --publish 'orders.>' --read ORDERS --file users.yaml\n  geomq user team ls --file users.yaml",
 	}
 	asGroup(group)
@@ -32,8 +32,8 @@ func newTeamAdd(a *app) *cobra.Command {
 	var createGroups bool
 	cmd := &cobra.Command{
 		Use:   "add NAME",
-		Short: "List a team",
-		Long:  "add lists a team. Users join it by geomq user add --team, or in the file.",
+		Short: "Add a team",
+		Long:  "add adds a team. Assign users to it with geomq user add --team, or in the file.",
 		Example: `  geomq user team add shop --publish 'orders.>' --read ORDERS,PAYMENTS --group BILLING --file users.yaml
   geomq user team add audit --read ORDERS --max-bytes 1GiB --file users.yaml`,
 		Args: arguments("NAME"),
@@ -45,26 +45,26 @@ func newTeamAdd(a *app) *cobra.Command {
 			team := users.Team{Name: args[0], Publish: listOf[geo.Topic](publish), Read: listOf[geo.LogName](read), Groups: groups, CreateGroups: createGroups, MaxBytes: uint64(max(0, bytes))}
 			path, err := f.change(func(list []users.User, teams []users.Team) ([]users.User, []users.Team, error) {
 				if slices.ContainsFunc(teams, func(t users.Team) bool { return t.Name == team.Name }) {
-					return nil, nil, fmt.Errorf("team %s is listed already; change it in the file", team.Name)
+					return nil, nil, fmt.Errorf("team %s already exists; change it in the file", team.Name)
 				}
 				return list, append(teams, team), nil
 			})
 			if err != nil {
 				return err
 			}
-			return a.usersChanged(&f, path, "team "+team.Name+" is listed", map[string]string{"name": team.Name})
+			return a.usersChanged(&f, path, "team "+team.Name+" was added", map[string]string{"name": team.Name})
 		},
 	}
 	f.flags(cmd)
-	cmd.Flags().StringSliceVar(&publish, "publish", nil, "`TOPICS` that it may publish, parted by commas")
-	cmd.Flags().StringSliceVar(&read, "read", nil, "`LOGS` that it may read")
-	cmd.Flags().StringSliceVar(&groups, "group", nil, "consumer `GROUPS` that are the team's")
+	cmd.Flags().StringSliceVar(&publish, "publish", nil, "comma-separated `TOPICS` that the team may publish to")
+	cmd.Flags().StringSliceVar(&read, "read", nil, "`LOGS` that the team may read")
+	cmd.Flags().StringSliceVar(&groups, "group", nil, "consumer `GROUPS` that belong to the team")
 	cmd.Flags().BoolVar(&createGroups, "create-groups", false, "let its applications create, update and delete these groups")
-	cmd.Flags().StringVar(&most, "max-bytes", "", "`SIZE` that its own streams may have in a region, e.g. 1GiB (default: no limit)")
+	cmd.Flags().StringVar(&most, "max-bytes", "", "maximum total `SIZE` of the team's own streams per region, e.g. 1GiB (default: no limit)")
 	return cmd
 }
 
-// listOf has texts that name something as what they name.
+// listOf converts strings to a string type.
 func listOf[T ~string](texts []string) []T {
 	var all []T
 	for _, text := range texts {
@@ -77,8 +77,8 @@ func newTeamRm(a *app) *cobra.Command {
 	var f usersFile
 	cmd := &cobra.Command{
 		Use:     "rm NAME",
-		Short:   "Take a team out of the list",
-		Long:    "rm takes a team that has no users any more out of the list.",
+		Short:   "Remove a team",
+		Long:    "rm removes a team that has no users.",
 		Example: "  geomq user team rm shop --file users.yaml",
 		Args:    arguments("NAME"),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -88,14 +88,14 @@ func newTeamRm(a *app) *cobra.Command {
 					return nil, nil, fmt.Errorf("there is no team %s", args[0])
 				}
 				if u := slices.IndexFunc(list, func(u users.User) bool { return u.Team == args[0] }); u >= 0 {
-					return nil, nil, fmt.Errorf("%s is in team %s: take such users out of it first, with geomq user rm or in the file", list[u].Name, args[0])
+					return nil, nil, fmt.Errorf("%s is in team %s: remove the team's users first, with geomq user rm or in the file", list[u].Name, args[0])
 				}
 				return list, slices.Delete(teams, i, i+1), nil
 			})
 			if err != nil {
 				return err
 			}
-			return a.usersChanged(&f, path, "team "+args[0]+" isn't listed any more", map[string]string{"name": args[0]})
+			return a.usersChanged(&f, path, "team "+args[0]+" was removed", map[string]string{"name": args[0]})
 		},
 	}
 	f.flags(cmd)

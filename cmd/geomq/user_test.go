@@ -13,7 +13,7 @@ import (
 	"geomq/geo/users"
 )
 
-// TestAUserIsListedWithAPassword that is shown once, and stands nowhere.
+// The generated password is shown once and never stored.
 func TestAUserIsListedWithAPassword(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "users.yaml")
 	user := func(code int, args ...string) result {
@@ -26,8 +26,8 @@ func TestAUserIsListedWithAPassword(t *testing.T) {
 	}
 	added := user(exitOK, "add", "alice", "--admin", "operate", "--file", file)
 	first := strings.TrimSpace(added.out)
-	contains(t, added.err, "alice is listed, with the role operate", "not shown again", "copy "+file+" to every node")
-	user(exitFailed, "add", "alice", "--file", file) // else a slip of the hand would change a password
+	contains(t, added.err, "alice was added, with the role operate", "will not be shown again", "copy "+file+" to every node")
+	user(exitFailed, "add", "alice", "--file", file) // a repeated add must not change the password
 	good := func(password string) bool {
 		t.Helper()
 		directory, err := configs.LoadUsers(file)
@@ -55,10 +55,10 @@ func TestAUserIsListedWithAPassword(t *testing.T) {
 
 	user(exitOK, "team", "add", "shop", "--publish", "orders.>", "--read", "ORDERS,PAYMENTS", "--max-bytes", "1GiB", "--file", file)
 	if r := user(exitOK, "add", "billing", "--team", "shop", "--certificate", "CN=billing", "--json", "--file", file); strings.Contains(r.out, `"password": "`+`A`) || !strings.Contains(r.out, `"file": `) {
-		t.Errorf("who shows a certificate needs no password: %s", r.out)
+		t.Errorf("a user with a certificate needs no password: %s", r.out)
 	}
 	contains(t, user(exitFailed, "team", "rm", "shop", "--file", file).err, "billing is in team shop")
-	contains(t, user(exitFailed, "add", "bob", "--admin", "king", "--file", file).err, "view, operate and admin")
+	contains(t, user(exitFailed, "add", "bob", "--admin", "king", "--file", file).err, "view, operate or admin")
 	contains(t, user(exitOK, "team", "ls", "--file", file).out, "shop", "orders.>", "ORDERS, PAYMENTS", "1.0 GiB", "billing")
 
 	var listed struct{ Users []userRow }
@@ -67,7 +67,7 @@ func TestAUserIsListedWithAPassword(t *testing.T) {
 	}
 	contains(t, user(exitOK, "ls", "--file", file).out, "alice", "operate", "password", "unlisted: allow")
 	user(exitOK, "rm", "billing", "--file", file)
-	contains(t, user(exitFailed, "rm", "billing", "--file", file).err, "billing is not listed; there are alice")
+	contains(t, user(exitFailed, "rm", "billing", "--file", file).err, "there is no user billing; there are alice")
 	user(exitOK, "team", "rm", "shop", "--file", file)
 	text, err := os.ReadFile(file)
 	if err != nil || strings.Contains(string(text), "shop") || strings.Contains(string(text), second) {
@@ -75,7 +75,6 @@ func TestAUserIsListedWithAPassword(t *testing.T) {
 	}
 }
 
-// TestTheUsersFileOfAConfiguration is found by it.
 func TestTheUsersFileOfAConfiguration(t *testing.T) {
 	config := writeConfig(t, validConfig+"\nusers_file: people.yaml\ngossip: {key: MDEyMzQ1Njc4OWFiY2RlZg==}\n")
 	if r := newCLI(nil).run(t.Context(), "user", "add", "alice", "-c", config); r.code != exitOK {
@@ -85,7 +84,7 @@ func TestTheUsersFileOfAConfiguration(t *testing.T) {
 		t.Error(err)
 	}
 	for _, c := range []struct{ args, says string }{
-		{"user ls", "--config"}, {"user ls -c " + writeConfig(t, validConfig), "has no users_file"}, {"user ls --file " + t.TempDir() + "/none.yaml", "geomq user add makes it"},
+		{"user ls", "--config"}, {"user ls -c " + writeConfig(t, validConfig), "has no users_file"}, {"user ls --file " + t.TempDir() + "/none.yaml", "geomq user add creates it"},
 	} {
 		r := newCLI(nil).run(t.Context(), strings.Fields(c.args)...)
 		if r.code == exitOK {

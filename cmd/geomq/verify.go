@@ -16,7 +16,7 @@ import (
 	"geomq/mirror/verify"
 )
 
-// errNoSuchLog says that no region of the deployment reports a log.
+// errNoSuchLog means that no region reports the log.
 var errNoSuchLog = errors.New("no such log")
 
 func newVerify(a *app) *cobra.Command {
@@ -24,15 +24,15 @@ func newVerify(a *app) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "verify [LOG]",
-		Short: "Prove that all holders of a log hold the same entries at the same offsets",
-		Long: `verify has every holder of LOG recompute digests from the entries that it really
-stores, compares them block by block with each other and with the recorded
-seals, and bisects to the first offset that differs; that offset is shown as
-every side holds it. LOG is a name (ORDERS: of all origins) or one CommitLog
-(ORDERS@us-east); without it all logs are verified.
+		Short: "Verify that all copies of a log have the same messages at the same offsets",
+		Long: `verify makes every region that holds LOG recompute digests from its stored
+messages. It compares them block by block, with each other and with the recorded
+seals. If they differ, it finds the first differing offset and shows each
+region's version of that message. LOG is a log name (ORDERS, for all origins) or
+one CommitLog (ORDERS@us-east). Without it, all logs are verified.
 
-Exit code 0 means that everything compared is equal; 1 that something differs,
-or that some holder could not be read to the end.`,
+The exit code is 0 if all copies are equal, and 1 if they differ or one could
+not be read completely.`,
 		Example: `  geomq verify
   geomq verify ORDERS
   geomq verify ORDERS@us-east --json`,
@@ -47,10 +47,10 @@ or that some holder could not be read to the end.`,
 	return cmd
 }
 
-// verified is the outcome for one CommitLog.
+// logVerification is the result for one CommitLog.
 type verified struct {
 	verify.Report
-	// Sides is the first differing entry as the holders have it.
+	// Sides holds each version of the first differing entry.
 	Sides []sideEntry `json:"first_difference,omitempty"`
 }
 
@@ -109,7 +109,7 @@ func (a *app) verifyOne(ctx context.Context, h heldLog) (verified, error) {
 	return verified{Report: report, Sides: h.sidesOf(ctx, &report)}, nil
 }
 
-// chooseLogs picks what to verify from all that the regions report.
+// chooseLogs returns the logs that args select.
 func chooseLogs(st *admin.Status, args []string, as credentials) ([]heldLog, error) {
 	held, err := heldLogs(st, as)
 	if err != nil {
@@ -129,7 +129,7 @@ func chooseLogs(st *admin.Status, args []string, as credentials) ([]heldLog, err
 		return held, nil
 	}
 	if len(args) == 0 {
-		return nil, fmt.Errorf("%w: no region reports any log; name logs in the configuration", errNoSuchLog)
+		return nil, fmt.Errorf("%w: no region reports any log; define logs in the configuration", errNoSuchLog)
 	}
 	if _, err := geo.ParseCommitLog(args[0]); err != nil {
 		if _, err := geo.ParseLogName(args[0]); err != nil {
@@ -139,7 +139,7 @@ func chooseLogs(st *admin.Status, args []string, as credentials) ([]heldLog, err
 	return nil, fmt.Errorf("%w: %q; there are %s", errNoSuchLog, args[0], strings.Join(logNames(st), ", "))
 }
 
-// verifyProgress shows how far a verification is, where it takes long enough.
+// verifyProgress shows the progress of a long verification.
 type verifyProgress struct {
 	a    *app
 	log  geo.CommitLog

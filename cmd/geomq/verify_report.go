@@ -9,7 +9,7 @@ import (
 	"geomq/mirror/verify"
 )
 
-// verifiedLines tells about one CommitLog.
+// verifiedLines formats the result for one CommitLog.
 func verifiedLines(out term.Output, log geo.CommitLog, v verified) []string {
 	lines := []string{outcomeLine(out, log, &v.Report)}
 	for _, h := range v.Holders {
@@ -17,7 +17,7 @@ func verifiedLines(out term.Output, log geo.CommitLog, v verified) []string {
 		case h.Problem != "":
 			lines = append(lines, out.Paint(term.Bad, "  "+term.Clean(fmt.Sprintf("%s could not be read: %s", h.Region, h.Problem))))
 		case h.BehindBy > 0:
-			lines = append(lines, fmt.Sprintf("  %s is %s behind; what it lacks yet was not compared", h.Region, plural(int(h.BehindBy), "offset")))
+			lines = append(lines, fmt.Sprintf("  %s is %s behind; those were not compared", h.Region, plural(int(h.BehindBy), "offset")))
 		}
 	}
 	for _, l := range v.NotComparable {
@@ -43,7 +43,7 @@ func outcomeLine(out term.Output, log geo.CommitLog, r *verify.Report) string {
 	switch {
 	case r.Outcome == verify.Different:
 		if r.DifferingBlocks == 0 {
-			return name + "  " + out.Paint(term.Bad, "DIFFERENT") + ": its origin lacks what replicas hold"
+			return name + "  " + out.Paint(term.Bad, "DIFFERENT") + ": its origin is missing messages that replicas have"
 		}
 		where := "in " + plural(int(r.DifferingBlocks), "block") + " of 1,024 offsets"
 		if first := firstDifference(r); first > 0 {
@@ -59,7 +59,7 @@ func outcomeLine(out term.Output, log geo.CommitLog, r *verify.Report) string {
 		entries(r.Entries), plural(int(r.Seals), "seal"))
 }
 
-// upTo is " up to offset 39,244", with the beginning where that was trimmed.
+// upTo formats the compared range, e.g. " up to offset 39,244". It includes the start if the log was trimmed.
 func upTo(r *verify.Report) string {
 	if r.Compared.First > 1 {
 		return fmt.Sprintf(" from offset %s to %s", table.Count(r.Compared.First), table.Count(r.Compared.Last))
@@ -71,7 +71,7 @@ func comparedText(r *verify.Report) string {
 	if r.Offsets == 0 {
 		return "nothing could be compared"
 	}
-	return "equal" + upTo(r) + " in the regions that answered"
+	return "equal" + upTo(r) + " in the reachable regions"
 }
 
 func entries(n uint64) string {
@@ -81,8 +81,7 @@ func entries(n uint64) string {
 	return table.Count(n) + " entries"
 }
 
-// firstDifference is the first offset at which holders differ, 0 where only
-// seals are broken.
+// firstDifference returns the first offset at which copies differ, or 0 if only seals mismatch.
 func firstDifference(r *verify.Report) geo.Offset {
 	for _, d := range r.Differences {
 		if d.First > 0 {

@@ -16,18 +16,17 @@ import (
 )
 
 const (
-	// longestExcerpt is how many characters of a header or body stand side by side.
+	// maxExcerpt is the maximum number of characters shown of a header or body.
 	longestExcerpt = 48
-	// excerptLead is how much of what is shared stands before what differs.
+	// excerptLead is the number of common bytes shown before the first difference.
 	excerptLead = 12
 )
 
-// sideEntry is an entry as one side of a difference holds it.
+// sideEntry is one side's version of a differing entry.
 type sideEntry struct {
 	Regions []geo.Region `json:"regions"`
 	Origin  bool         `json:"origin"`
-	// Entry is nil where the side has none, or where it could not be read;
-	// Problem then says why.
+	// Entry is nil if the side has none or it could not be read. Problem then has the reason.
 	Entry   *admin.EntryView `json:"entry"`
 	Problem string           `json:"problem,omitempty"`
 }
@@ -51,7 +50,7 @@ func (h *heldLog) sideEntry(ctx context.Context, s verify.Side, offset geo.Offse
 	side := sideEntry{Regions: s.Regions, Origin: s.Origin}
 	node := h.nodes[s.Regions[0]]
 	if node == nil {
-		side.Problem = "its node is not known any more"
+		side.Problem = "its node is no longer known"
 		return side
 	}
 	entry, err := node.Entry(ctx, h.log.Stream(), offset)
@@ -88,7 +87,7 @@ func sideBySide(sides []sideEntry) *table.Table {
 	return t
 }
 
-// differs marks a row in which the sides do not agree.
+// differs highlights a row whose values differ.
 func differs(values []string) term.Style {
 	for _, v := range values {
 		if v != values[0] {
@@ -98,7 +97,7 @@ func differs(values []string) term.Style {
 	return term.Plain
 }
 
-// entryPart is one row: a part of an entry that is text, or bytes.
+// entryPart is one row of the comparison: a field of an entry, as text or bytes.
 type entryPart struct {
 	name  string
 	text  func(*admin.EntryView) string
@@ -114,8 +113,7 @@ var entryParts = []entryPart{
 	{name: "digest", text: func(e *admin.EntryView) string { return e.Digest }},
 }
 
-// values is the part as each side has it; a side without an entry says why in
-// the first row.
+// values returns the field of each side. A side without an entry shows the reason in the first row.
 func (p entryPart) values(sides []sideEntry) []string {
 	from := p.shared(sides)
 	values := make([]string, len(sides))
@@ -134,8 +132,7 @@ func (p entryPart) values(sides []sideEntry) []string {
 	return values
 }
 
-// shared is how many bytes all sides have in common at the beginning, so that an
-// excerpt can begin where they part.
+// shared returns the length of the common prefix of all sides, so that an excerpt can start near the first difference.
 func (p entryPart) shared(sides []sideEntry) int {
 	var first []byte
 	shared := -1
@@ -159,8 +156,7 @@ func (p entryPart) shared(sides []sideEntry) int {
 	return max(shared, 0)
 }
 
-// excerpt is what data holds around the byte at, or its beginning where all of
-// that fits.
+// excerpt returns the part of data around index at, or its beginning if that includes at.
 func excerpt(data []byte, at int) string {
 	if data == nil {
 		return table.None

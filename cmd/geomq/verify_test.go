@@ -61,8 +61,7 @@ func TestVerifyShowsAMissingEntry(t *testing.T) {
 	contains(t, r.out, "DIFFERENT from offset 7 on", "no entry")
 }
 
-// A region that should hold the log and can't be asked must not be left out of
-// the comparison in silence.
+// An unreachable holder must not be silently omitted from the comparison.
 func TestVerifyIsIncompleteWhileARegionIsSilent(t *testing.T) {
 	d := newDeployment(t, 30)
 	d.regions["ap-south"].stop()
@@ -75,7 +74,7 @@ func TestVerifyIsIncompleteWhileARegionIsSilent(t *testing.T) {
 	if r.code != exitFailed {
 		t.Errorf("exit code %d", r.code)
 	}
-	contains(t, r.out, "INCOMPLETE: equal up to offset 30 in the regions that answered", "ap-south could not be read", "the region is down, see us-east")
+	contains(t, r.out, "INCOMPLETE: equal up to offset 30 in the reachable regions", "ap-south could not be read", "the region is down, see us-east")
 }
 
 func TestVerifyToleratesAReplicaThatIsBehind(t *testing.T) {
@@ -110,7 +109,6 @@ func TestExcerptsBeginWhereSidesPart(t *testing.T) {
 	}
 }
 
-// TestALogThatNoFileNames is verified, shown and retired like others: its entries are still there.
 func TestALogThatNoFileNames(t *testing.T) {
 	d := newDeployment(t, 30)
 	for _, r := range d.regions {

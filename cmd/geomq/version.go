@@ -12,18 +12,18 @@ import (
 // release, commit and date are set by deploy/release through the linker.
 var release, commit, date string
 
-// build says what a binary was made of. What isn't known is empty.
+// build describes the binary. Unknown fields are empty.
 type build struct {
 	Version string `json:"version"`
 	Commit  string `json:"commit,omitempty"`
-	// Date is when the commit was made.
+	// Date is the commit date.
 	Date string `json:"date,omitempty"`
 	Go   string `json:"go"`
 	OS   string `json:"os"`
 	Arch string `json:"arch"`
 }
 
-// thisBuild is what the linker was told, or else what the Go tool recorded.
+// thisBuild returns the values set through the linker, or else those recorded by the go command.
 func thisBuild() build {
 	b := build{Version: release, Commit: commit, Date: date, Go: runtime.Version(), OS: runtime.GOOS, Arch: runtime.GOARCH}
 	if info, ok := debug.ReadBuildInfo(); ok && release == "" {
@@ -43,7 +43,7 @@ func thisBuild() build {
 	return b
 }
 
-// String is one line. Callers read its beginning: more goes behind it.
+// String returns one line. Scripts parse its beginning, so only append to it.
 func (b build) String() string {
 	line := fmt.Sprintf("geomq %s (%s %s/%s)", b.Version, b.Go, b.OS, b.Arch)
 	if b.Commit != "" {
@@ -60,8 +60,8 @@ func newVersion(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "version",
 		Short: "Print the version",
-		Long: `version prints the version of this binary, the Go it was built with, the
-platform, and the commit that it was built from, with its date.`,
+		Long: `version prints the version of this binary, its Go version, its platform, and the
+commit that it was built from, with its date.`,
 		Example: "  geomq version\n  geomq version --json | jq -r .commit",
 		Args:    arguments(),
 		RunE: func(*cobra.Command, []string) error {

@@ -12,17 +12,16 @@ import (
 	"geomq/geo/sleep"
 )
 
-// view is one way of looking at a status: what `geomq status` and the `ls`
-// commands have in common.
+// view is one presentation of a status. `geomq status` and the `ls` commands are views.
 type view struct {
-	// lines shows it to people, document to programs.
+	// lines renders text, and document returns the JSON form.
 	lines    func(out term.Output, st *admin.Status) []string
 	document func(st *admin.Status) any
-	// prepare asks for what else lines need; nil asks for nothing.
+	// prepare, if not nil, fetches additional data for lines.
 	prepare func(ctx context.Context, d *deployment)
-	// code is the exit code; nil means 0.
+	// code returns the exit code. If nil, the code is 0.
 	code func(st *admin.Status) int
-	// check refuses a status in which there is nothing to show; nil refuses none.
+	// check, if not nil, returns an error if the status has nothing to show.
 	check func(st *admin.Status) error
 }
 
@@ -33,17 +32,17 @@ type viewFlags struct {
 	watch bool
 }
 
-// newView fills in what a command needs to show v.
+// newView makes cmd show v.
 func newView(a *app, cmd *cobra.Command, v view) *cobra.Command {
 	cmd.Args = arguments()
 	return newViewOf(a, cmd, new(viewFlags), func([]string) (view, error) { return v, nil })
 }
 
-// newViewOf fills in what a command needs to show what its arguments choose.
+// newViewOf makes cmd show the view that its arguments select.
 func newViewOf(a *app, cmd *cobra.Command, f *viewFlags, choose func(args []string) (view, error)) *cobra.Command {
 	f.where.flags(cmd)
-	cmd.Flags().BoolVar(&f.json, "json", false, "print JSON as the admin API has it")
-	cmd.Flags().BoolVar(&f.watch, "watch", f.watch, "show it again every second until Ctrl-C; with --json, one document a line")
+	cmd.Flags().BoolVar(&f.json, "json", false, "print JSON in the format of the admin API")
+	cmd.Flags().BoolVar(&f.watch, "watch", f.watch, "refresh every second until Ctrl-C; with --json, print one document per line")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		v, err := choose(args)
 		if err != nil {
@@ -61,7 +60,7 @@ func newViewOf(a *app, cmd *cobra.Command, f *viewFlags, choose func(args []stri
 	return cmd
 }
 
-// ask puts the questions of v.
+// fetchStatus fetches the data for v.
 func (v view) ask(ctx context.Context, d *deployment) (admin.Status, error) {
 	st, err := ask(ctx, d, admin.ScopeAll, askTimeout)
 	if err == nil && v.prepare != nil {
@@ -90,8 +89,7 @@ func (a *app) show(ctx context.Context, d *deployment, asJSON bool, v view) erro
 	return &quietExit{v.code(&st)}
 }
 
-// watch shows v every tick until ctx ends. A node that does not answer is asked
-// again, since watching an outage is what this is for.
+// watch shows v every tick until ctx is cancelled. It retries unreachable nodes, because it is used to watch outages.
 func (a *app) watch(ctx context.Context, d *deployment, f viewFlags, v view) error {
 	frame, end := a.frames(f.json, v)
 	defer end()
@@ -101,7 +99,7 @@ func (a *app) watch(ctx context.Context, d *deployment, f viewFlags, v view) err
 			return nil
 		}
 		if errors.Is(err, admin.ErrForeign) || errors.Is(err, admin.ErrBadRequest) {
-			return err // it won't get better
+			return err // permanent error
 		}
 		if err != nil {
 			d = a.findAnother(ctx, f.where, d)
@@ -118,8 +116,7 @@ func (a *app) watch(ctx context.Context, d *deployment, f viewFlags, v view) err
 	}
 }
 
-// findAnother is a node that answers in place of one that fell silent, or that
-// one if there is none: it may come back.
+// findAnother returns a reachable node, or current if there is none, since it may come back.
 func (a *app) findAnother(ctx context.Context, w where, silent *deployment) *deployment {
 	if other, err := a.find(ctx, w); err == nil {
 		return other
@@ -127,7 +124,7 @@ func (a *app) findAnother(ctx context.Context, w where, silent *deployment) *dep
 	return silent
 }
 
-// frames returns what shows one answer, and what ends the showing.
+// frames returns a function that shows one result, and one that cleans up.
 func (a *app) frames(asJSON bool, v view) (frame func(*admin.Status, error) error, end func()) {
 	trouble := func(err error) error {
 		a.notice("geomq: %s", explain(err))
@@ -152,14 +149,14 @@ func (a *app) frames(asJSON bool, v view) (frame func(*admin.Status, error) erro
 	return a.screen(v)
 }
 
-// screen keeps the last answer on the terminal while there is no newer one.
+// screen keeps the last result on the terminal until there is a newer one.
 func (a *app) screen(v view) (frame func(*admin.Status, error) error, end func()) {
 	screen := term.NewScreen(a.out)
 	var last []string
 	return func(st *admin.Status, err error) error {
-		head := a.now().Format(time.TimeOnly) + "  Ctrl-C ends"
+		head := a.now().Format(time.TimeOnly) + "  press Ctrl-C to stop"
 		if err != nil {
-			head = a.out.Paint(term.Bad, a.now().Format(time.TimeOnly)+"  what is below is older: "+term.Clean(err.Error()))
+			head = a.out.Paint(term.Bad, a.now().Format(time.TimeOnly)+"  showing stale data: "+term.Clean(err.Error()))
 		} else {
 			last = v.lines(a.out, st)
 		}
@@ -168,7 +165,7 @@ func (a *app) screen(v view) (frame func(*admin.Status, error) error, end func()
 	}, screen.Close
 }
 
-// orEmpty makes a nil slice an empty list, which JSON writes as [].
+// orEmpty replaces a nil slice with an empty one, which JSON encodes as [].
 func orEmpty[T any](list []T) []T {
 	if list == nil {
 		return []T{}

@@ -15,7 +15,7 @@ import (
 	"geomq/geo"
 )
 
-var update = flag.Bool("update", false, "write the golden files anew")
+var update = flag.Bool("update", false, "rewrite the golden files")
 
 // golden compares text with testdata/NAME.txt.
 func golden(t *testing.T, name, text string) {
@@ -36,9 +36,8 @@ func golden(t *testing.T, name, text string) {
 	}
 }
 
-// troubled is a status with a bit of everything: a region that does not answer,
-// one that nobody configured, a halted link, one without a fresh head, a log in
-// conflict, several queues, and a name that tries to steer the terminal.
+// unhealthyStatus returns a status with many problems: an unreachable region, an unconfigured one, a halted link, a
+// link with unknown lag, a log in conflict, several queues, and text with an escape sequence.
 func troubled() *admin.Status {
 	at := func(ago time.Duration) time.Time { return noon.Add(-ago) }
 	node := func(region geo.Region, answering bool) admin.Node {
@@ -182,8 +181,7 @@ func TestJSONHasTheFieldsOfTheAPI(t *testing.T) {
 	}
 }
 
-// A person watches; the region's node dies; the watching goes on and says so,
-// and the node's return is seen.
+// Watching continues and reports the error after the node dies.
 func TestWatchOutlivesTheNode(t *testing.T) {
 	d := newDeployment(t, 5)
 	c := newCLI(nil)
@@ -196,7 +194,7 @@ func TestWatchOutlivesTheNode(t *testing.T) {
 
 	c.outBuffer.await(t, "\n{\"logs\"")
 	d.regions["us-east"].stop()
-	c.errBuffer.await(t, "nothing answers at")
+	c.errBuffer.await(t, "connection refused at")
 	cancel()
 	if code := <-done; code != exitOK {
 		t.Errorf("Ctrl-C ends watching with exit code %d", code)
@@ -218,14 +216,14 @@ func TestWatchOnATerminalRedrawsAndGivesItBack(t *testing.T) {
 	go func() { done <- run(ctx, c.app, []string{"status", "--watch", "--admin", d.url("us-east")}) }()
 	c.outBuffer.await(t, "lines below")
 	d.regions["us-east"].stop()
-	c.outBuffer.await(t, "what is below is older: nothing answers")
+	c.outBuffer.await(t, "showing stale data: connection refused")
 	cancel()
 	if code := <-done; code != exitOK {
 		t.Errorf("exit code %d", code)
 	}
 	_, after, ok := strings.Cut(c.outBuffer.String(), "\x1b[?1049l")
 	if !ok {
-		t.Fatal("the terminal was not given back")
+		t.Fatal("the terminal was not restored")
 	}
-	contains(t, after, "what is below is older", "SAFE to lose us-east: ", "us-east-1")
+	contains(t, after, "showing stale data", "SAFE to lose us-east: ", "us-east-1")
 }

@@ -9,7 +9,7 @@ import (
 	"geomq/node/dev"
 )
 
-// serveNode is serving with a real node.
+// serveNode is the serveFunc that runs a real node.
 func serveNode(ctx context.Context, version string, cfg *configs.Config, again <-chan reading, log *slog.Logger, ready func(nats, admin string)) error {
 	return node.Run(ctx, cfg, node.Options{Version: version, Log: log}, func(ctx context.Context, n *node.Node) {
 		for up := n.Ready(); ; {

@@ -1,39 +1,38 @@
-# One region, one node: the smallest geomq there is.
+# One region, one node: the smallest deployment.
 #
-#   geomq config check one-node.yaml     # every mistake at once
+#   geomq config check one-node.yaml     # reports all errors
 #   geomq server -c one-node.yaml
 #
 # Then publish to orders.created at nats://127.0.0.1:4222 with any NATS client,
 # and read the stream ORDERS@us-east.
 #
-# What is left out has a default; `geomq config reference` lists all fields.
+# Omitted options have defaults; `geomq config reference` lists all fields.
 
-# Where this node stands. The name becomes part of stream names, so it is a DNS
+# The node's region. The name becomes part of stream names, so it is a DNS
 # label: a-z, 0-9 and the hyphen.
 region: us-east
 
-# Everything the node keeps is in this folder. A relative path counts from where
-# geomq is started.
+# The data directory. A relative path is resolved against the working directory.
 data: ./geomq-data
 
-# These are the defaults. All of them are reachable from this machine alone, which
+# These are the defaults. All of them are reachable from this machine only, which
 # is why neither a key nor `insecure: true` is needed.
 listen:
   nats: 127.0.0.1:4222      # clients
-  gossip: 127.0.0.1:7946    # nodes of other regions find this one
-  admin: 127.0.0.1:8300     # HTTP: health, metrics, what `geomq status` asks
+  gossip: 127.0.0.1:7946    # discovery by other regions
+  admin: 127.0.0.1:8300     # HTTP: health, metrics, the API behind `geomq status`
 
-# A log takes the messages on some topics and keeps them under one policy.
+# A log stores the messages of its topics under one retention policy.
 logs:
   - name: ORDERS
     # "orders.>" is every subject that begins with "orders."; one subject can't
     # belong to two logs.
     topics: [orders.>]
-    # The oldest entries go when any of the limits is reached. Sizes are written
+    # The oldest messages are removed when any of the limits is reached. Sizes are written
     # 512MiB, 10GiB or 10GB, durations 30s, 5m, 12h, 7d or 2w.
     retention:
       max_age: 7d
       max_bytes: 10GiB
-    # async answers producers once the entry is in the page cache: fast, and safe
-    # when the process dies. sync waits for the disk: safe when the power goes.
+    # async acknowledges once a message is in the page cache, which survives a crash
+    # of the process. sync waits for the disk, which also survives a power failure.
     flush: async

@@ -10,7 +10,7 @@ import (
 	"geomq/geo"
 )
 
-// The names of what each node's folder holds.
+// File names in each node's directory.
 const (
 	configFile = "geomq.yaml"
 	certFile   = "node.crt"
@@ -20,15 +20,15 @@ const (
 )
 
 const (
-	// data is where packages of geomq have the node keep everything.
+	// data is the data directory used by geomq's packages.
 	data = "/var/lib/geomq"
-	// keep is for how long logs keep entries, unless somebody writes something else.
+	// defaultRetention is the retention of generated logs.
 	keep = 7 * 24 * time.Hour
-	// mostJoined is how many members a node is told of: one that answers is enough.
+	// maxSeeds limits the seed nodes in other regions. One reachable node is enough.
 	mostJoined = 4
 )
 
-// configure writes the configurations of fresh nodes. logs are those of a deployment that has none.
+// configure generates the configurations of new nodes. logs is used if the deployment has none yet.
 func (p *Plan) configure(logs []configs.Log) {
 	if len(logs) == 0 {
 		logs = []configs.Log{Default}
@@ -48,7 +48,7 @@ func (p *Plan) configure(logs []configs.Log) {
 			c.Logs = p.logs(c, logs)
 		}
 	}
-	for _, n := range p.nodes { // whose addresses all are known
+	for _, n := range p.nodes { // all addresses are known now
 		if !n.fresh {
 			continue
 		}
@@ -56,7 +56,7 @@ func (p *Plan) configure(logs []configs.Log) {
 		text, err := n.config.MarshalBrief(p.comments(n))
 		if err != nil {
 			p.refuse("%v", err)
-			return // the others have the same mistakes
+			return // the other nodes have the same errors
 		}
 		n.text = text
 		n.config.FillDefaults()
@@ -90,12 +90,12 @@ func (p *Plan) usersModel() *configs.Config {
 	return p.existing(func(c *configs.Config) bool { return c.UsersFile != "" })
 }
 
-// addresses has the node listen, and tells others where.
+// addresses sets the node's listen and advertise addresses.
 func (p *Plan) addresses(n *node) {
 	c, host := n.config, n.host
 	on := listens(host)
 	c.Listen.NATS, c.Listen.Gossip, c.Listen.Admin = at(on, n.ports.nats), at(on, n.ports.gossip), at(on, n.ports.admin)
-	if n.ports != usual { // else it could be another one's
+	if n.ports != usual { // the default could collide with another node
 		c.Listen.Cluster = at("127.0.0.1", n.ports.cluster)
 	}
 	if on != host {
@@ -103,7 +103,7 @@ func (p *Plan) addresses(n *node) {
 	}
 }
 
-// shape makes a region's nodes one cluster, or a master and a slave.
+// setTopology makes a region's nodes a cluster, or a master and a slave.
 func (p *Plan) shape(n *node) {
 	c, here := n.config, p.in(n.config.Region)
 	if len(here) == 2 {
@@ -124,7 +124,7 @@ func (p *Plan) shape(n *node) {
 	}
 }
 
-// witnessOf is a node elsewhere that votes on a region's master: one that does nothing else, if there is one.
+// witnessOf returns a node of another site to vote on a region's master, preferring a dedicated witness.
 func (p *Plan) witnessOf(region geo.Region) (name string) {
 	for _, n := range p.nodes {
 		if n.config.Role == configs.RoleWitness {
@@ -137,7 +137,7 @@ func (p *Plan) witnessOf(region geo.Region) (name string) {
 	return name
 }
 
-// logs are those of c: as in the files that are there, else the ones asked for.
+// logs returns the logs for c: those of the existing nodes, or else the requested ones.
 func (p *Plan) logs(c *configs.Config, asked []configs.Log) (all []configs.Log) {
 	var model *configs.Config
 	for _, n := range p.nodes {
@@ -154,14 +154,14 @@ func (p *Plan) logs(c *configs.Config, asked []configs.Log) (all []configs.Log) 
 	}
 	all = model.WithRegions(p.regions, func(geo.LogName, geo.Region) bool { return false }).Logs
 	for i := range all {
-		if model.Region != c.Region { // which may have other brokers
+		if model.Region != c.Region { // its region may have a different topology
 			all[i].Mode, all[i].Copies = "", 0
 		}
 	}
 	return all
 }
 
-// join names members by which a node finds all others: of other places first, one of each.
+// join returns a node's seeds, starting with one from each other site.
 func (p *Plan) join(n *node) (members []string) {
 	var seen []geo.Region
 	var near []string
@@ -180,28 +180,28 @@ func (p *Plan) join(n *node) (members []string) {
 	return members[:min(len(members), 2*mostJoined)]
 }
 
-// comments stand in a node's configuration.
+// comments returns the comments for a node's configuration file.
 func (p *Plan) comments(n *node) map[string]string {
 	c := n.config
 	comments := map[string]string{
 		"":                 fmt.Sprintf("Node %s, for /etc/geomq/%s at %s. All fields: geomq config reference", c.Node, configFile, n.host),
 		"regions":          "The same list on every node.",
-		"data":             "Everything the node keeps. For a trial from this folder: geomq server -c geomq.yaml --data DIR",
+		"data":             "The data directory. To try the node from this directory: geomq server -c geomq.yaml --data DIR",
 		"users_file":       "The same users on every node.",
-		"tls":              "Files count from this one's folder.",
-		"advertise":        "What others dial.",
-		"gossip":           "One member that answers is enough.",
-		"logs":             "The same on every node. Each region writes its own log, and has a copy of the others'.",
-		"logs[].retention": "How long entries stay: longer than any region may be away.",
+		"tls":              "Paths are relative to this file.",
+		"advertise":        "The addresses that others dial.",
+		"gossip":           "One reachable seed node is enough.",
+		"logs":             "The same on every node. Each region writes its own log and replicates those of the others.",
+		"logs[].retention": "Keep messages longer than the longest expected region outage.",
 	}
 	switch {
 	case c.Role == configs.RoleWitness:
-		comments[""] += "\nIt keeps no messages: it votes on which region is lost."
+		comments[""] += "\nIt stores no messages and only votes on region failover."
 	case c.Broker.Clustered():
-		comments["broker"] = "One cluster: a majority of its brokers keeps each entry."
+		comments["broker"] = "One cluster: a quorum of its brokers stores each message."
 	case c.Broker.Elects():
-		comments["broker"] = "Each node has a broker of its own. The master, the first of them if it can, takes entries, and the\nothers copy them. The witness votes when they elect it."
-		comments["listen"] = "Clients connect to the gateway of any node, which takes them to the master."
+		comments["broker"] = "Each node has its own broker. The master, preferably the first node, accepts writes, and the\nothers replicate them. The witness votes in master elections."
+		comments["listen"] = "Clients connect to any node's gateway, which proxies them to the master."
 	}
 	return comments
 }

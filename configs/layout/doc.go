@@ -1,20 +1,20 @@
-// Package layout turns what somebody wants, regions with their hosts and logs with their topics,
-// into the files of a deployment: a folder for each node, which becomes /etc/geomq on its machine.
+// Package layout generates a deployment's files from a list of regions, hosts and logs. It writes one directory per
+// node, to be installed as /etc/geomq.
 //
-//	there, err := layout.Read("deployment")    // nodes of runs before; none is fine
-//	plan, err := layout.New(sheet, there)      // decides; touches nothing
+//	existing, err := layout.Read("deployment") // nodes from earlier runs, if any
+//	plan, err := layout.New(sheet, existing)   // no I/O
 //	err = plan.Write("deployment")
 //
 // # Guarantees
 //
-//   - Each configuration passes configs.Validate, and each certificate is for the hosts in it.
-//   - Nodes that are there stay as they are, with their files. New ones get the same authority,
-//     gossip key, users file, failover settings and max_payload.
-//   - All that is wrong with a Sheet is reported at once.
-//   - Keys are readable by their owner alone. That of the authority is in no node's folder.
+//   - Each configuration passes configs.Validate, and each certificate covers its hosts.
+//   - Existing nodes and their files are not changed. New nodes get the same CA, gossip key, users file, failover
+//     settings and max_payload.
+//   - All errors in a Sheet are reported at once.
+//   - Keys are readable only by their owner. The CA key is in no node's directory.
 //
 // # Failure
 //
-// Folders are written whole beside their places and then moved there. Who is broken off runs the same
-// again: what is there counts as done.
+// Directories are written in a staging area and then renamed. An interrupted run can be repeated, and keeps the
+// completed directories.
 package layout

@@ -13,7 +13,7 @@ import (
 	"geomq/geo/certs"
 )
 
-// sheetOf reads what the command line would have; a witness stands behind "witness:".
+// sheetOf parses command-line values. Witnesses have the prefix "witness:".
 func sheetOf(t *testing.T, places ...string) (s Sheet) {
 	t.Helper()
 	for _, text := range places {
@@ -31,7 +31,7 @@ func sheetOf(t *testing.T, places ...string) (s Sheet) {
 	return s
 }
 
-// written writes the deployment into folder and loads each node's file, as the node does.
+// written writes the deployment to dir and loads each node's configuration.
 func written(t *testing.T, folder string, places ...string) map[string]*configs.Config {
 	t.Helper()
 	there, err := Read(folder)
@@ -59,7 +59,6 @@ func written(t *testing.T, folder string, places ...string) map[string]*configs.
 	return nodes
 }
 
-// Each shape has what its nodes need to know of each other, and all of them agree.
 func TestEveryShapeFitsTogether(t *testing.T) {
 	t.Parallel()
 	for _, shape := range []struct {
@@ -114,7 +113,7 @@ func TestEveryShapeFitsTogether(t *testing.T) {
 	}
 }
 
-// Whoever can read the folders finds no key in them, and no node has what signs certificates.
+// Keys are readable only by their owner, and no node has the CA key.
 func TestKeysAreTheirOwnersAlone(t *testing.T) {
 	t.Parallel()
 	folder := t.TempDir()
@@ -133,7 +132,7 @@ func TestKeysAreTheirOwnersAlone(t *testing.T) {
 			t.Errorf("%s: %v", path, info.Mode())
 		}
 		if strings.HasSuffix(path, "ca.key") != (path == filepath.Join(folder, "authority", "ca.key")) {
-			t.Errorf("%s holds what lets anybody in", path)
+			t.Errorf("%s holds the CA key", path)
 		}
 		return err
 	})
@@ -142,7 +141,7 @@ func TestKeysAreTheirOwnersAlone(t *testing.T) {
 	}
 }
 
-// A region and a broker are added to files of which nothing changes.
+// Adding a region and a broker leaves the existing files unchanged.
 func TestASecondRunAddsNodes(t *testing.T) {
 	t.Parallel()
 	folder := t.TempDir()
@@ -170,7 +169,7 @@ func TestASecondRunAddsNodes(t *testing.T) {
 	}
 }
 
-// Files that name their secrets, which may be on the node's machine alone, don't stand in the way of a second run.
+// Referenced secrets may exist only on the node's machine.
 func TestASecondRunNeedsNoSecrets(t *testing.T) {
 	t.Parallel()
 	folder := t.TempDir()
@@ -195,7 +194,6 @@ func TestASecondRunNeedsNoSecrets(t *testing.T) {
 	}
 }
 
-// Who is broken off while folders are moved to their places runs the same again.
 func TestARunThatWasBrokenOffGoesOn(t *testing.T) {
 	t.Parallel()
 	for _, places := range [][]string{{"us-east=a,b,c", "eu-west=d"}, {"us-east=a,b", "eu-west=d"}} {
@@ -233,23 +231,23 @@ func contents(t *testing.T, folder string) map[string]string {
 	return all
 }
 
-// What can't be had gets a message that says what to write instead.
+// Each message must say what to write instead.
 func TestWhatMakesNoDeployment(t *testing.T) {
 	t.Parallel()
 	for places, says := range map[string]string{
-		"us-east=a,a":                  "a stands twice in us-east",
-		"us-east=A.example,a.example.": "a.example stands twice",
-		"us-east=a us-east=a":          "a stands twice",
-		"us-east=a:4222,a:4223":        "take a port for NATS that is 10 higher",
-		"us-east=a:65000":              "take one nearer",
+		"us-east=a,a":                  "a appears twice in us-east",
+		"us-east=A.example,a.example.": "a.example appears twice",
+		"us-east=a us-east=a":          "a appears twice",
+		"us-east=a:4222,a:4223":        "choose a NATS port that is 10 higher",
+		"us-east=a:65000":              "choose a closer port",
 		"us-east=a:0":                  "port 0",
-		"us-east=0.0.0.0":              "stands for all addresses",
-		"us-east=[::]:4222":            "stands for all addresses",
-		"us-east=fe80::1%eth0":         "on one link",
-		"us-east=nats://a:4222":        "write its name or address alone",
+		"us-east=0.0.0.0":              "is a wildcard address",
+		"us-east=[::]:4222":            "is a wildcard address",
+		"us-east=fe80::1%eth0":         "link-local",
+		"us-east=nats://a:4222":        "write only its name or address",
 		"us-east=a_b!":                 "neither an IP address nor a host name",
-		"us-east=10.0.0.300":           "is no IP address",
-		"us-east=a eu-west=127.0.0.1":  "can be reached on its own machine alone",
+		"us-east=10.0.0.300":           "is not a valid IP address",
+		"us-east=a eu-west=127.0.0.1":  "reachable only on its own machine",
 		"us-east=a us-east-1=b":        "us-east-1 is a region, and the name of a node of us-east",
 		"us-east=a witness:us-east=b":  "us-east is a region and a witness",
 		"witness:office=b":             "name one with its hosts",
@@ -259,7 +257,7 @@ func TestWhatMakesNoDeployment(t *testing.T) {
 			t.Errorf("%s: %v", places, err)
 		}
 	}
-	for text, says := range map[string]string{"US_East=a": "write us-east", "us-east": "names no hosts", "us-east=": "names no hosts", "all=a": "kept for merged views"} {
+	for text, says := range map[string]string{"US_East=a": "write us-east", "us-east": "names no hosts", "us-east=": "names no hosts", "all=a": "reserved for merged views"} {
 		if _, err := ParseRegion(text); !errors.Is(err, ErrSheet) || !strings.Contains(err.Error(), says) {
 			t.Errorf("%s: %v", text, err)
 		}
@@ -282,7 +280,7 @@ func TestRegionsShareAMachine(t *testing.T) {
 	}
 }
 
-// A region with one node or two keeps its shape, and nobody makes another authority by mistake.
+// A region with one or two nodes cannot grow, and a missing CA is not recreated.
 func TestWhatASecondRunRefuses(t *testing.T) {
 	t.Parallel()
 	folder := t.TempDir()
@@ -292,7 +290,7 @@ func TestWhatASecondRunRefuses(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, places := range []string{"us-east=d", "eu-west=b,c,d"} {
-		if _, err := New(sheetOf(t, places), there); !errors.Is(err, ErrSheet) || !strings.Contains(err.Error(), "three brokers or more") {
+		if _, err := New(sheetOf(t, places), there); !errors.Is(err, ErrSheet) || !strings.Contains(err.Error(), "three or more brokers") {
 			t.Errorf("%s: %v", places, err)
 		}
 	}
@@ -308,7 +306,7 @@ func TestWhatASecondRunRefuses(t *testing.T) {
 	if err := os.Rename(filepath.Join(folder, authority), filepath.Join(t.TempDir(), "safe")); err != nil {
 		t.Fatal(err)
 	}
-	if err := plan.Write(folder); err == nil || !strings.Contains(err.Error(), "bring it back") {
+	if err := plan.Write(folder); err == nil || !strings.Contains(err.Error(), "restore it") {
 		t.Errorf("without the authority: %v", err)
 	}
 	if _, err := os.Stat(filepath.Join(folder, "tokyo-1")); err == nil {
@@ -316,7 +314,7 @@ func TestWhatASecondRunRefuses(t *testing.T) {
 	}
 }
 
-// A node's certificate is good for its region alone.
+// A node's certificate is valid only for its region.
 func TestACertificateNamesItsRegion(t *testing.T) {
 	t.Parallel()
 	c := written(t, t.TempDir(), "us-east=a")["us-east-1"]

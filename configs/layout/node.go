@@ -10,31 +10,31 @@ import (
 	"geomq/geo"
 )
 
-// node is one of the deployment.
+// node is a node of the deployment.
 type node struct {
 	config *configs.Config // with its defaults
-	fresh  bool            // it wasn't there
-	text   []byte          // of a fresh one's configuration
-	host   string          // by which others reach it
+	fresh  bool            // created by this run
+	text   []byte          // a new node's configuration file
+	host   string          // its advertised host
 	ports  ports
 }
 
-// number is the one at the end of the node's name, 0 where there is none.
+// number returns the numeric suffix of the node's name, or 0.
 func (n *node) number() int {
 	last := n.config.Node[strings.LastIndex(n.config.Node, "-")+1:]
 	number, _ := strconv.Atoi(last)
 	return number
 }
 
-// old is a node of a run before.
+// existingNode returns the node for a configuration from an earlier run.
 func old(c *configs.Config) *node {
-	host, _, _ := net.SplitHostPort(c.Advertise.NATS) // Parse has seen it
+	host, _, _ := net.SplitHostPort(c.Advertise.NATS) // validated by Parse
 	return &node{config: c, host: host, ports: ports{
 		nats: portOf(c.Listen.NATS), gateway: portOf(c.Listen.Gateway), cluster: portOf(c.Listen.Cluster), gossip: portOf(c.Listen.Gossip), admin: portOf(c.Listen.Admin),
 	}}
 }
 
-// same tells whether two hosts are surely one machine.
+// same reports whether two hosts are certainly the same machine.
 func same(a, b string) bool { return addressOf(a) == addressOf(b) }
 
 func addressOf(host string) string {
@@ -49,8 +49,8 @@ func loopback(host string) bool {
 	return err == nil && ip.IsLoopback()
 }
 
-// listens is where a node that others reach at host listens: behind a name or address there may be
-// another one, so that it is all of the machine.
+// listenHost returns the listen address for an advertised host. It is a wildcard unless host is loopback, because the
+// advertised address may not be local.
 func listens(host string) string {
 	ip, err := netip.ParseAddr(host)
 	switch {
@@ -62,8 +62,7 @@ func listens(host string) string {
 	return "0.0.0.0"
 }
 
-// hosts are those that the node's certificate is for: others reach it by the first, and commands on its
-// own machine by the rest.
+// hosts returns the names for the node's certificate: its advertised host, then loopback names for local commands.
 func (n *node) hosts() []string {
 	hosts := []string{n.host}
 	for _, own := range []string{"localhost", "127.0.0.1"} {

@@ -9,16 +9,16 @@ import (
 	"geomq/geo"
 )
 
-// Node is one of a Plan, for people.
+// Node summarizes a node of a Plan.
 type Node struct {
 	Name   string     `json:"name"`
 	Region geo.Region `json:"region"`
 	Host   string     `json:"host"`
-	// New tells whether Write makes its folder, which has its name.
+	// New reports whether Write creates its directory, which is named after the node.
 	New bool `json:"new"`
 }
 
-// Nodes are all, region by region.
+// Nodes returns all nodes, by region.
 func (p *Plan) Nodes() (all []Node) {
 	for _, n := range p.nodes {
 		all = append(all, Node{Name: n.config.Node, Region: n.config.Region, Host: n.host, New: n.fresh})
@@ -26,8 +26,7 @@ func (p *Plan) Nodes() (all []Node) {
 	return all
 }
 
-// Advice is what somebody should know who has the files: what is left to do beside starting nodes, and
-// what the deployment can't do.
+// Advice returns the remaining manual steps and the deployment's limitations.
 func (p *Plan) Advice() (all []string) {
 	say := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
 	grown := slices.ContainsFunc(p.nodes, func(n *node) bool { return !n.fresh })
@@ -52,11 +51,11 @@ func (p *Plan) Advice() (all []string) {
 			say("Start the new broker of %s, then run for each log: geomq log even LOG --region %s", region, region)
 			say("Write brokers: %d and its address into the files of the region's other brokers, for their next start.", len(here))
 		case c.Broker.Elects() && c.Broker.Witness == "":
-			say("Nobody votes on the master of %s beside its two nodes: when one is lost, the other stops too, and a person decides. A --witness on a third machine changes that.", region)
+			say("%s has two nodes and no witness: if one fails, the other stops too until an operator intervenes. A --witness on a third machine avoids that.", region)
 		}
 	}
 	if len(p.regions) == 2 && len(p.witnesses) == 0 {
-		say("Two regions can't tell which of them is cut off, so that a person decides when one is lost. A --witness at a third place changes that.")
+		say("Two regions cannot tell a failure from a partition, so failover needs an operator. A --witness at a third site avoids that.")
 	}
 	return all
 }

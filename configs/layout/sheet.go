@@ -12,11 +12,10 @@ import (
 	"geomq/geo"
 )
 
-// ErrSheet goes to who wants what can't be had: the text says why, and what to write instead.
-var ErrSheet = errors.New("this makes no deployment")
+// ErrSheet means that a Sheet is invalid. The message says what to change.
+var ErrSheet = errors.New("invalid deployment")
 
-// refusal is one thing that is wrong with a Sheet. It matches ErrSheet, and says nothing of it: there may
-// be many.
+// sheetError is one error in a Sheet. It matches ErrSheet but omits its text, because there may be many.
 type refusal string
 
 func refused(format string, args ...any) error { return refusal(fmt.Sprintf(format, args...)) }
@@ -26,26 +25,26 @@ func (r refusal) Error() string { return string(r) }
 // Is matches ErrSheet.
 func (r refusal) Is(target error) bool { return target == ErrSheet }
 
-// Sheet is what somebody wants.
+// Sheet is the requested deployment.
 type Sheet struct {
 	Regions []Place
-	// Witnesses are places of one node that only votes.
+	// Witnesses are sites with one node that only votes.
 	Witnesses []Place
-	// Logs have a name and topics. None are those that are there, or else Default.
+	// Logs need only a name and topics. If empty, the existing logs or Default are used.
 	Logs []configs.Log
 }
 
 // Place is a region or a witness with its machines.
 type Place struct {
 	Name geo.Region
-	// Hosts are names or addresses, with the port for NATS where it isn't the usual one.
+	// Hosts are names or addresses, with an optional NATS port.
 	Hosts []string
 }
 
-// Default is the log that a deployment has if nobody names one.
+// Default is the log that is created if none is specified.
 var Default = configs.Log{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}}
 
-// ParseRegion reads us-east=host1,host2.
+// ParseRegion parses us-east=host1,host2.
 func ParseRegion(text string) (Place, error) {
 	name, hosts, found := strings.Cut(text, "=")
 	if !found || strings.TrimSpace(hosts) == "" {
@@ -54,7 +53,7 @@ func ParseRegion(text string) (Place, error) {
 	return placeOf(name, hosts)
 }
 
-// ParseWitness reads office=host, or just host: the place is called witness then.
+// ParseWitness parses office=host, or a bare host for a site named witness.
 func ParseWitness(text string) (Place, error) {
 	name, host, found := strings.Cut(text, "=")
 	if !found {
@@ -85,7 +84,7 @@ func placeOf(name, hosts string) (Place, error) {
 	return p, nil
 }
 
-// ParseLog reads ORDERS=orders.>,returns.>.
+// ParseLog parses ORDERS=orders.>,returns.>.
 func ParseLog(text string) (configs.Log, error) {
 	name, topics, found := strings.Cut(text, "=")
 	log, err := geo.ParseLogName(strings.TrimSpace(name))
@@ -113,10 +112,10 @@ func because(err error) string {
 // machine is where a node runs.
 type machine struct {
 	host string
-	port int // for NATS; 0: the next free one
+	port int // for NATS; 0 picks the next free one
 }
 
-// parseMachine reads host, host:port, ::1, [::1] or [::1]:port.
+// parseMachine parses host, host:port, ::1, [::1] or [::1]:port.
 func parseMachine(text string) (machine, error) {
 	refuse := func(why string) (machine, error) { return machine{}, refused("%q %s", text, why) }
 	bare := strings.TrimSuffix(strings.TrimPrefix(text, "["), "]")
@@ -126,7 +125,7 @@ func parseMachine(text string) (machine, error) {
 		address = net.JoinHostPort(bare, strconv.Itoa(usual.nats))
 	}
 	if strings.Contains(text, "/") {
-		return refuse("is no host; write its name or address alone, e.g. us-east-1.example.com")
+		return refuse("is not a host; write only its name or address, e.g. us-east-1.example.com")
 	}
 	host, port, err := configs.ParseAddress(address)
 	ip, _ := netip.ParseAddr(host)
@@ -134,11 +133,11 @@ func parseMachine(text string) (machine, error) {
 	case err != nil:
 		return machine{}, refused("%v", err)
 	case port == 0:
-		return refuse("has port 0, which nobody can dial; write the port for NATS, or none")
+		return refuse("has port 0, which cannot be dialed; write the NATS port, or none")
 	case ip.Zone() != "":
-		return refuse("is an address on one link, which certificates can't name; use another one of that machine")
+		return refuse("is a link-local address, which certificates can't name; use another address of that machine")
 	case ip.IsValid() && ip.IsUnspecified():
-		return refuse("stands for all addresses of a machine; write the one that others dial")
+		return refuse("is a wildcard address; write the one that others dial")
 	}
 	m := machine{host: strings.TrimSuffix(host, ".")}
 	if given {

@@ -17,23 +17,23 @@ import (
 	"geomq/geo/users"
 )
 
-// Folders beside those of the nodes.
+// Directories besides those of the nodes.
 const (
-	// authority has the key that signs certificates, and the gossip key.
+	// authority holds the CA key and the gossip key.
 	authority = "authority"
-	// client has the certificate of who runs the deployment.
+	// client holds the operator's certificate.
 	client = "client"
 )
 
-// Files beside the folders, written again with each run.
+// Top-level files, rewritten on each run.
 const (
 	// PortsFile holds the table of Rules.
 	PortsFile = "ports.txt"
-	// EnvFile sets the variables by which geomq's commands find the deployment.
+	// EnvFile sets the environment variables for geomq commands.
 	EnvFile = "env"
 )
 
-// Read finds the nodes of runs before in folder, which need not be there.
+// Read returns the configurations from earlier runs in dir, which need not exist.
 func Read(folder string) (there []*configs.Config, err error) {
 	entries, err := os.ReadDir(folder)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -41,7 +41,7 @@ func Read(folder string) (there []*configs.Config, err error) {
 	}
 	for _, e := range entries {
 		if strings.HasPrefix(e.Name(), ".") {
-			continue // what a run leaves that was broken off
+			continue // left over from an interrupted run
 		}
 		file := filepath.Join(folder, e.Name(), configFile)
 		text, err := os.ReadFile(file)
@@ -53,15 +53,15 @@ func Read(folder string) (there []*configs.Config, err error) {
 		}
 		c, err := configs.Outline(text, filepath.Dir(file))
 		if err != nil {
-			return nil, fmt.Errorf("%s is no valid configuration:\n%w", file, err)
+			return nil, fmt.Errorf("%s is not a valid configuration:\n%w", file, err)
 		}
 		there = append(there, c)
 	}
 	return there, nil
 }
 
-// Write makes the folders of fresh nodes in folder, and those of the authority and of who runs the
-// deployment where they are missing. What is there is not written over, but for PortsFile and EnvFile.
+// Write creates the directories of new nodes in dir, and those of the CA and the operator if they are missing. It
+// overwrites only PortsFile and EnvFile.
 func (p *Plan) Write(folder string) error {
 	if err := os.MkdirAll(folder, 0o755); err != nil {
 		return err
@@ -77,7 +77,7 @@ func (p *Plan) Write(folder string) error {
 	}
 	for _, name := range d.made {
 		if err := os.Rename(filepath.Join(stage, name), filepath.Join(folder, name)); err != nil {
-			return fmt.Errorf("%w; run the same again to go on", err)
+			return fmt.Errorf("%w; run the same command again to continue", err)
 		}
 	}
 	env, err := p.env(folder)
@@ -85,15 +85,15 @@ func (p *Plan) Write(folder string) error {
 		return err
 	}
 	return errors.Join(
-		replace(filepath.Join(folder, PortsFile), "Connections that firewalls have to let through, from where they begin.\n\n"+Table(p.Rules())),
+		replace(filepath.Join(folder, PortsFile), "Connections that firewalls must allow, by source.\n\n"+Table(p.Rules())),
 		replace(filepath.Join(folder, EnvFile), env))
 }
 
-// draft is what a run makes before it is moved to its places.
+// staging holds a run's output before it is renamed into place.
 type draft struct {
 	folder, stage string
-	keys          string   // folder of the authority
-	made          []string // folders in stage
+	keys          string   // the CA's directory
+	made          []string // directories in stage
 }
 
 func (p *Plan) draw(d *draft) error {
@@ -124,8 +124,9 @@ func (p *Plan) draw(d *draft) error {
 	return d.bearer(client, client+".key", client+".crt", certs.Bearer{Name: "operator", Life: certs.Life})
 }
 
-// copyUsers copies the users file from the folders of existing nodes into a new node's folder. If they have no copy, the
-// new node does not start until it is given one. Copies that differ are an error, since an old one may list removed users.
+// copyUsers copies the users file from the directories of existing nodes into a new node's directory. If they have no
+// copy, the new node does not start until it is given one. Copies that differ are an error, since an old one may list
+// removed users.
 func (p *Plan) copyUsers(folder, into string) error {
 	model := p.usersModel()
 	if model == nil || !filepath.IsLocal(model.UsersFile) {
@@ -146,7 +147,7 @@ func (p *Plan) copyUsers(folder, into string) error {
 		case first == nil:
 			source, first = file, listed
 		case configs.UsersSetting(listed) != configs.UsersSetting(first):
-			return fmt.Errorf("the users files %s and %s differ; copy the current one to every node's folder and run this again", source, file)
+			return fmt.Errorf("the users files %s and %s differ; copy the current one to every node's directory and run this again", source, file)
 		}
 	}
 	if first == nil {
@@ -163,14 +164,14 @@ func (p *Plan) copyUsers(folder, into string) error {
 	return write(target, text, 0o600)
 }
 
-// authority finds it, or makes it for a deployment that has no nodes yet.
+// authority locates the CA directory, or creates it for a new deployment.
 func (p *Plan) authority(d *draft) error {
 	_, err := os.Stat(d.keys)
 	if err == nil || !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if slices.ContainsFunc(p.nodes, func(n *node) bool { return !n.fresh }) {
-		return fmt.Errorf("%s is missing, which signed the certificates of the nodes that are there: bring it back from where you keep it", d.keys)
+		return fmt.Errorf("%s is missing; it holds the CA that signed the existing nodes' certificates: restore it from where you keep it", d.keys)
 	}
 	d.keys = filepath.Join(d.stage, authority)
 	d.made = append(d.made, authority)
@@ -180,10 +181,10 @@ func (p *Plan) authority(d *draft) error {
 	return errors.Join(os.Mkdir(d.keys, 0o700), write(filepath.Join(d.keys, gossipFile), []byte(text), 0o600))
 }
 
-// bearer makes a folder with a certificate.
+// issueCertificate creates a directory with a certificate.
 func (d *draft) bearer(name, key, cert string, b certs.Bearer) error {
 	if _, err := os.Lstat(filepath.Join(d.folder, name)); err == nil {
-		return fmt.Errorf("%s is there already, without a %s: move it away", filepath.Join(d.folder, name), configFile)
+		return fmt.Errorf("%s already exists but has no %s: move it away", filepath.Join(d.folder, name), configFile)
 	}
 	into := filepath.Join(d.stage, name)
 	d.made = append(d.made, name)
@@ -193,7 +194,7 @@ func (d *draft) bearer(name, key, cert string, b certs.Bearer) error {
 	return certs.Issue(d.keys, certs.Files{Cert: filepath.Join(into, cert), Key: filepath.Join(into, key), CA: filepath.Join(into, caFile)}, b)
 }
 
-// env sets the variables of geomq's commands.
+// env returns the content of EnvFile.
 func (p *Plan) env(folder string) (string, error) {
 	folder, err := filepath.Abs(folder)
 	if err != nil {
@@ -205,7 +206,7 @@ func (p *Plan) env(folder string) (string, error) {
 			nodes = append(nodes, "https://"+here[0].config.Advertise.Admin)
 		}
 	}
-	text := "# Has geomq's commands find this deployment, once a shell has read it.\n"
+	text := "# Source this file to point geomq commands at this deployment.\n"
 	for _, v := range [][2]string{
 		{"GEOMQ_ADMIN", strings.Join(nodes, ",")},
 		{"GEOMQ_CERT", filepath.Join(folder, client, client+".crt")},
@@ -217,7 +218,7 @@ func (p *Plan) env(folder string) (string, error) {
 	return text, nil
 }
 
-// replace writes a file that a run before may have written.
+// replace atomically writes or overwrites a file.
 func replace(path, text string) error {
 	if err := os.Remove(path + ".new"); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

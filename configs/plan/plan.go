@@ -9,91 +9,88 @@ import (
 	"geomq/configs"
 )
 
-// ErrLoad goes to who asks for a plan for something that can't be: the text says what.
+// ErrLoad means that a Load is invalid.
 var ErrLoad = errors.New("no plan can be made")
 
-// Load is what a deployment is to carry and to survive.
+// Load is a deployment's workload and outage requirements.
 type Load struct {
-	// Rate is how many messages a second producers publish in each region that has some, and Size how many
-	// bytes one has on average, its own headers included.
+	// Rate is the messages per second in each writing region. Size is the mean message size, including headers.
 	Rate float64
 	Size configs.Bytes
-	// Regions is how many have the log, and Writers in how many of them producers publish.
+	// Regions is the number of regions that hold the log. Writers is the number with producers.
 	Regions, Writers int
-	// Copies is how many brokers of a region keep a message: 1, or 3 with mode sync.
+	// Copies is the replication factor within a region: 1, or 3 with mode sync.
 	Copies int
 	// RTT is the round trip between regions.
 	RTT time.Duration
-	// Outage is for how long a region may be away without missing anything, and CatchUp within which time it
-	// has it all afterwards.
+	// Outage is the longest region outage to survive without loss. CatchUp is the time allowed to catch up afterwards.
 	Outage, CatchUp time.Duration
-	// Retention is for how long messages are wanted at least; 0 is as long as an outage needs.
+	// Retention is the minimum retention. Zero means just enough for the outage.
 	Retention time.Duration
-	// Compression is by how much links shrink messages; 0 is as measured with JSON events.
+	// Compression is the link compression ratio. Zero uses the ratio measured with JSON events.
 	Compression float64
-	// Price is what a gigabyte (10^9 bytes) costs that leaves a region.
+	// Price is the egress cost per gigabyte (10^9 bytes).
 	Price float64
 }
 
-// Plan is what a Load needs. Rates are bytes a second.
+// Plan has the resources that a Load needs. Rates are bytes per second.
 type Plan struct {
-	// Link is from one region with producers to one other: while it keeps up, and while it catches up.
+	// Link is the bandwidth from one writing region to one other region.
 	Link Bandwidth
-	// Out leaves a region with producers, and In enters each region, the busiest one.
+	// Out is a writing region's egress. In is the busiest region's ingress.
 	Out, In Bandwidth
-	// Disk is what each broker's file system needs, with the room at which replicas would stop. Region is that of
-	// all brokers of a region.
+	// Disk is the file system size per broker, including the free space reserved by disk.stop_replicas. Region is the
+	// total per region.
 	Disk, Region configs.Bytes
 	// Retention is logs[].retention.max_age.
 	Retention time.Duration
-	// Credit is what a link needs under way while it catches up. Write it into link.credit where Set is true;
-	// else geomq takes it by itself.
+	// Credit is the bytes in flight that a link needs to catch up. If Set is true, it must be configured as
+	// link.credit; otherwise geomq reaches it automatically.
 	Credit configs.Bytes
 	Set    bool
-	// Lost is how many messages a region takes with it whose disks are lost for good, and LostCutOff how many
-	// if that happens at the end of an outage of its links.
+	// Lost is the number of messages lost with a region's disks. LostCutOff is the number if that happens at the end of
+	// a network outage.
 	Lost, LostCutOff float64
-	// Month is how many bytes leave all regions in 30 days, and Cost what they cost.
+	// Month is the total egress in 30 days, in bytes, and Cost is its price.
 	Month, Cost float64
-	// Steady and Behind are by how much links shrink messages while they keep up, and while they catch up.
+	// Steady and Behind are the compression ratios in steady state and during catch-up.
 	Steady, Behind float64
-	// Doubts say where the plan goes beyond what has been measured, or can't be kept.
+	// Doubts lists where the plan exceeds measured limits or cannot be met.
 	Doubts []string
 }
 
-// Bandwidth is in bytes a second.
+// Bandwidth is in bytes per second.
 type Bandwidth struct{ Steady, CatchUp float64 }
 
 const (
-	// around is what an entry has on a link besides its body, before compression: subject, id, offset, time.
-	// Measured: 480 to 510 bytes for events of 437.
+	// wireOverhead is the uncompressed size of an entry's subject, id, offset and time on a link. Measured: 480 to 510
+	// bytes for events of 437.
 	around = 60
-	// stored is what it has in a stream's file: subject, headers with the id, and 34 bytes of the file's own.
+	// storeOverhead is the overhead in a stream's file: the subject, headers with the id, and 34 bytes of framing.
 	stored = 130
-	// together is the time in which a link that keeps up gathers entries for a frame.
+	// batchDelay is how long a link in steady state collects entries for a frame.
 	together = 3 * time.Millisecond
-	// behind is by how much links shrink JSON events while they catch up: 500 bytes to 64, see docs/tuning.md.
+	// catchUpRatio is the compression of JSON events during catch-up: 500 bytes to 64. See docs/tuning.md.
 	behind = 7.8
-	// used is the part of a credit that is on its way all the time: with 4 MiB a path of 80 ms carried 65 %
-	// of what would go through at most, one of 200 ms 70 %; see docs/tuning.md.
+	// creditUtilization is the share of the credit that is in flight. With 4 MiB, a link reached 65 % of the
+	// theoretical maximum at 80 ms and 70 % at 200 ms. See docs/tuning.md.
 	used = 0.65
-	// arrives is how long after its acknowledgement an entry is in another region, besides the path:
-	// p99 4.3 ms, see docs/performance.md.
+	// replicationLatency excludes the network. Measured: p99 4.3 ms; see docs/performance.md.
 	arrives = 5 * time.Millisecond
-	// fastest is how many events a second a replica took from a link, 200 ms away; see docs/tuning.md.
+	// maxLinkRate is the measured events per second of one link at 200 ms. See docs/tuning.md.
 	fastest = 90_000
-	// acknowledged is what a region of one broker took in from one client, see docs/performance.md.
+	// maxPublishRate is the measured rate of one client at one broker. See docs/performance.md.
 	acknowledged = 55_000
 	// freePart is what disk.stop_replicas leaves free.
 	freePart = 0.10
 	month    = 30 * 24 * time.Hour
 )
 
-// alone are measured ratios of links that keep up, by how many entries a frame had: real events of 437
-// bytes, published at 200, 1,000 and 5,000 a second.
+// steadyRatios are measured compression ratios by entries per frame, for real events of 437 bytes at 200, 1,000 and
+// 5,000 per second.
 var alone = []struct{ entries, ratio float64 }{{1, 1.6}, {2.5, 2.1}, {14, 4.4}, {350, 6.7}}
 
-// keepingUp is the ratio of a link with that many entries a second.
+// steadyRatio interpolates the compression ratio for a rate in entries per second.
 func keepingUp(rate float64) float64 {
 	entries := max(1, rate*together.Seconds())
 	for i := 1; i < len(alone); i++ {
@@ -115,12 +112,12 @@ func New(l Load) (*Plan, error) {
 		p.Steady, p.Behind = keepingUp(l.Rate), behind
 	}
 	raw := float64(l.Size) + around
-	faster := 1 + l.Outage.Seconds()/l.CatchUp.Seconds() // what has been missed, and what comes meanwhile
+	faster := 1 + l.Outage.Seconds()/l.CatchUp.Seconds() // the backlog plus new messages
 	p.Link = Bandwidth{l.Rate * raw / p.Steady, l.Rate * faster * raw / p.Behind}
 	p.Link.CatchUp = max(p.Link.CatchUp, p.Link.Steady)
 	others, sources := float64(l.Regions-1), float64(l.Writers)
 	if l.Writers == l.Regions {
-		sources-- // its own log comes from nowhere
+		sources-- // its own log is not replicated to it
 	}
 	p.Out = Bandwidth{p.Link.Steady * others, p.Link.Steady*(others-1) + p.Link.CatchUp}
 	p.In = Bandwidth{p.Link.Steady * sources, p.Link.CatchUp * sources}
@@ -135,7 +132,7 @@ func New(l Load) (*Plan, error) {
 	p.Credit, p.Set = credit(l.Rate * faster * raw * l.RTT.Seconds() / used)
 	p.Lost = l.Rate * (l.RTT/2 + arrives).Seconds()
 	p.LostCutOff = l.Rate * l.Outage.Seconds()
-	if l.Regions == 1 { // there is nobody to send to, and no copy elsewhere
+	if l.Regions == 1 { // no replication and no other copy
 		p.Out, p.Link = Bandwidth{}, Bandwidth{}
 		p.Lost = l.Rate * p.Retention.Seconds()
 		p.LostCutOff = p.Lost
@@ -144,7 +141,7 @@ func New(l Load) (*Plan, error) {
 	return p, nil
 }
 
-// retentionFor is half as much again as a region may lack, in whole hours, and from two days on in whole days.
+// retentionFor returns 1.5 times the maximum lag, rounded up to hours, or to days above two days.
 func retentionFor(lacks time.Duration) time.Duration {
 	const day = 24 * time.Hour
 	wanted, unit := lacks+lacks/2, time.Hour
@@ -154,7 +151,7 @@ func retentionFor(lacks time.Duration) time.Duration {
 	return (wanted + unit - 1) / unit * unit
 }
 
-// credit is what link.credit has to be for that many bytes under way, and whether it has to be set.
+// credit returns the link.credit for that many bytes in flight, and whether it must be configured.
 func credit(needed float64) (size configs.Bytes, set bool) {
 	const mib = 1 << 20
 	usual := configs.Defaults().Link.Credit
@@ -162,7 +159,7 @@ func credit(needed float64) (size configs.Bytes, set bool) {
 	for float64(size) < needed && size < 1024*mib {
 		size *= 2
 	}
-	return size, needed > 3*float64(usual) // so much a link takes by itself
+	return size, needed > 3*float64(usual) // the default grows this far automatically
 }
 
 func (p *Plan) doubt(l Load, faster float64) {
@@ -171,24 +168,24 @@ func (p *Plan) doubt(l Load, faster float64) {
 	way := catchingUp * (float64(l.Size) + around) * l.RTT.Seconds() / used
 	switch {
 	case l.Regions == 1:
-		add("one region has no copy elsewhere: with its disks everything is lost")
+		add("a single region has no replica: losing its disks loses everything")
 	case catchingUp > fastest:
-		add("to catch up takes %.0f messages a second on each link, and %d were measured: give the log more queues, which have links of their own, or a region more time", catchingUp, fastest)
+		add("catching up needs %.0f messages per second on each link, and the measured maximum is %d: add queues, which have their own links, or allow more time", catchingUp, fastest)
 	case way > float64(p.Credit):
 		add("no credit is large enough for one link on this path: give the log more queues, which have links of their own")
 	}
 	if l.Regions > 1 && l.Retention > 0 && p.Retention > l.Retention {
-		add("a retention of %s is too short for this outage: a region that is away would miss what has been removed meanwhile", configs.Duration(l.Retention))
+		add("a retention of %s is too short for this outage: messages would be removed before the region returns", configs.Duration(l.Retention))
 	}
 	if l.Rate > acknowledged {
-		add("%.0f messages a second were not reached on one broker of two cores (%d were): spread the log over several brokers, and measure with geomq bench publish", l.Rate, acknowledged)
+		add("%.0f messages per second exceeds what one broker reached on two cores (%d): spread the log over several brokers, and measure with geomq bench publish", l.Rate, acknowledged)
 	}
 	if limit := configs.Defaults().Broker.MaxPayload; l.Size > limit {
 		add("messages of more than %s need a larger broker.max_payload on all nodes", limit)
 	}
 }
 
-// problems names all that can't be.
+// problems returns all invalid fields as one error.
 func (l Load) problems() error {
 	var all []error
 	check := func(ok bool, format string, args ...any) {
@@ -197,16 +194,16 @@ func (l Load) problems() error {
 		}
 	}
 	const longest = 10 * 365 * 24 * time.Hour
-	check(l.Rate > 0 && l.Rate <= 1e9, "the rate is %g messages a second; it is more than 0, and 1,000,000,000 at most", l.Rate)
-	check(l.Size > 0 && l.Size <= configs.LargestPayload, "a message has %s; it has 1 B at least, and %s at most", l.Size, configs.LargestPayload)
+	check(l.Rate > 0 && l.Rate <= 1e9, "the rate is %g messages per second; it must be above 0 and at most 1,000,000,000", l.Rate)
+	check(l.Size > 0 && l.Size <= configs.LargestPayload, "the message size is %s; it must be from 1 B to %s", l.Size, configs.LargestPayload)
 	check(l.Regions >= 1 && l.Regions <= 64, "there are %d regions; 1 to 64 are possible", l.Regions)
-	check(l.Writers >= 1 && l.Writers <= l.Regions, "producers publish in %d of %d regions; they do in 1 at least, and in all at most", l.Writers, l.Regions)
-	check(l.Copies >= 1 && l.Copies <= 7, "%d brokers of a region keep a message; 1 to 7 can", l.Copies)
-	check(l.RTT >= 0 && l.RTT <= 10*time.Second, "the round trip takes %s; it takes 0 to 10s", l.RTT)
-	check(l.Outage >= 0 && l.Outage <= longest, "the outage takes %s; it takes 0 to 10 years", configs.Duration(l.Outage))
-	check(l.CatchUp >= time.Second && l.CatchUp <= longest, "%s to catch up; it takes a second at least", configs.Duration(l.CatchUp))
-	check(l.Retention >= 0 && l.Retention <= longest, "messages are kept for %s; they are for 10 years at most", configs.Duration(l.Retention))
-	check(l.Compression == 0 || l.Compression >= 1 && l.Compression <= 1000, "links shrink messages by %g; 1 is not at all", l.Compression)
-	check(l.Price >= 0 && l.Price <= 1e6, "a gigabyte costs %g; that is 0 at least", l.Price)
+	check(l.Writers >= 1 && l.Writers <= l.Regions, "producers publish in %d of %d regions; it must be from 1 to all of them", l.Writers, l.Regions)
+	check(l.Copies >= 1 && l.Copies <= 7, "the number of copies per region is %d; it must be from 1 to 7", l.Copies)
+	check(l.RTT >= 0 && l.RTT <= 10*time.Second, "the round trip is %s; it must be from 0 to 10s", l.RTT)
+	check(l.Outage >= 0 && l.Outage <= longest, "the outage is %s; it must be from 0 to 10 years", configs.Duration(l.Outage))
+	check(l.CatchUp >= time.Second && l.CatchUp <= longest, "the time to catch up is %s; it must be at least a second", configs.Duration(l.CatchUp))
+	check(l.Retention >= 0 && l.Retention <= longest, "the retention is %s; it must be at most 10 years", configs.Duration(l.Retention))
+	check(l.Compression == 0 || l.Compression >= 1 && l.Compression <= 1000, "the compression ratio is %g; it must be from 1 (none) to 1,000", l.Compression)
+	check(l.Price >= 0 && l.Price <= 1e6, "the price per gigabyte is %g; it must be from 0 to 1,000,000", l.Price)
 	return errors.Join(all...)
 }

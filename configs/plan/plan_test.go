@@ -14,7 +14,7 @@ import (
 
 const day = 24 * time.Hour
 
-// usual is a load whose figures can be checked by hand.
+// sampleLoad returns a load whose results are easy to check.
 func usual() Load {
 	return Load{
 		Rate: 1000, Size: 940, Regions: 3, Writers: 2, Copies: 3, RTT: 90 * time.Millisecond,
@@ -85,8 +85,8 @@ func TestTheLargestMessages(t *testing.T) {
 func TestDoubts(t *testing.T) {
 	for says, change := range map[string]func(*Load){
 		"too short for this outage": func(l *Load) { l.Retention = time.Hour },
-		"more queues":               func(l *Load) { l.Rate = 20_000 },
-		"no copy elsewhere":         func(l *Load) { l.Regions, l.Writers = 1, 1 },
+		"add queues":                func(l *Load) { l.Rate = 20_000 },
+		"has no replica":            func(l *Load) { l.Regions, l.Writers = 1, 1 },
 		"several brokers":           func(l *Load) { l.Rate = 80_000 },
 		"no credit is large enough": func(l *Load) { l.Size, l.RTT = 1<<20, 2*time.Second },
 	} {
@@ -119,7 +119,6 @@ func TestRates(t *testing.T) {
 	}
 }
 
-// TestMoreTakesMore: no figure falls when the load grows, and all are numbers.
 func TestMoreTakesMore(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := usual()

@@ -7,7 +7,7 @@ import (
 	"geomq/configs"
 )
 
-// YAML has the lines of a configuration that the plan differs in from what is there without them.
+// YAML returns the configuration lines in which the plan differs from the defaults.
 func (p *Plan) YAML(l Load, log string) string {
 	var b strings.Builder
 	if p.Set {
@@ -15,7 +15,7 @@ func (p *Plan) YAML(l Load, log string) string {
 	}
 	if limit := configs.Defaults().Broker.MaxPayload; l.Size > limit {
 		size := limit
-		for size < 2*l.Size && size < configs.LargestPayload { // an average has larger ones above it
+		for size < 2*l.Size && size < configs.LargestPayload { // leave room for messages above the mean
 			size *= 2
 		}
 		fmt.Fprintf(&b, "broker: {max_payload: %s}\n", size)

@@ -16,11 +16,11 @@ import (
 //	subject | header: 0 for none, else length + 1, bytes | body | digest 16 bytes |
 //	found | reason | at varint | CRC-32C of all that, little-endian
 //
-// and a mark that it was published again as
+// and a republication mark as
 //
 //	version 1 | at varint | as | CRC-32C
 //
-// where texts have their length as uvarint in front, and times are nanoseconds
+// where strings are prefixed with their uvarint length, and times are nanoseconds
 // since 1970, the zero time being 0.
 const (
 	codecVersion = 1
@@ -49,8 +49,8 @@ func encode(r *Record) []byte {
 	return sealed(appendTime(b, r.At))
 }
 
-// decode reads what encode wrote; the record shares b's memory. ID and what is
-// known of a republication are left empty. The error wraps ErrRecord.
+// decode is the inverse of encode. The record shares b's memory, and its ID and republication fields are empty. The
+// error wraps ErrRecord.
 func decode(b []byte) (Record, error) {
 	var r Record
 	d, err := open(b)
@@ -77,7 +77,7 @@ func decode(b []byte) (Record, error) {
 	return r, r.understood(stream, found)
 }
 
-// understood completes r by what has rules of its own.
+// validate parses r's log and region and verifies its digest.
 func (r *Record) understood(stream, found string) (err error) {
 	if r.Log, err = geo.ParseCommitLog(stream); err != nil {
 		return fmt.Errorf("%w: %w", ErrRecord, err)
@@ -89,12 +89,12 @@ func (r *Record) understood(stream, found string) (err error) {
 	}
 	var h entry.Hasher
 	if h.Entry(&r.Entry) != r.Digest {
-		return fmt.Errorf("%w: the entry at offset %d of %s has another digest", ErrRecord, r.Entry.Offset, stream)
+		return fmt.Errorf("%w: the entry at offset %d of %s has the wrong digest", ErrRecord, r.Entry.Offset, stream)
 	}
 	return nil
 }
 
-// mark says that a record was published again.
+// mark records that a record was republished.
 type mark struct {
 	at time.Time
 	as string
@@ -128,14 +128,13 @@ func sealed(b []byte) []byte {
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-// decoder takes parts from the front; after the first that isn't whole, there is
-// nothing but zeros.
+// decoder consumes fields from the front. After the first truncated field it returns only zeros.
 type decoder struct {
 	rest   []byte
 	failed bool
 }
 
-// open checks what stands around the parts.
+// open verifies the checksum and version.
 func open(b []byte) (*decoder, error) {
 	if len(b) < 1+sumSize {
 		return nil, fmt.Errorf("%w: %d bytes are too few", ErrRecord, len(b))
@@ -190,7 +189,7 @@ func (d *decoder) time() time.Time {
 
 func (d *decoder) end() error {
 	if d.failed {
-		return fmt.Errorf("%w: it is cut off", ErrRecord)
+		return fmt.Errorf("%w: it is truncated", ErrRecord)
 	}
 	if len(d.rest) > 0 {
 		return fmt.Errorf("%w: %d bytes follow it", ErrRecord, len(d.rest))

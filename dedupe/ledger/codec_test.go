@@ -13,7 +13,7 @@ func TestDamageIsNoticed(t *testing.T) {
 	damageIsNoticed(t, "mark", mark{at: noon, as: "ORDERS@us-east/2/9"}.encode(), func(b []byte) error { _, err := decodeMark(b); return err })
 }
 
-// damageIsNoticed also cuts off what then gets a right checksum.
+// checkCorruptionDetected also tries truncated data with a valid checksum.
 func damageIsNoticed(t *testing.T, name string, whole []byte, decode func([]byte) error) {
 	if err := decode(whole); err != nil {
 		t.Errorf("%s: %v", name, err)
@@ -33,8 +33,7 @@ func damageIsNoticed(t *testing.T, name string, whole []byte, decode func([]byte
 	}
 }
 
-// FuzzDecode feeds bytes that nothing of ours wrote, with a right checksum and
-// with a wrong one.
+// FuzzDecode tries arbitrary bytes with and without a valid checksum.
 func FuzzDecode(f *testing.F) {
 	r := lost(orders, 1, 7, "a body").ready()
 	f.Add(encode(&r))

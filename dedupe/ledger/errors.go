@@ -3,10 +3,8 @@ package ledger
 import "errors"
 
 var (
-	// ErrUnknown goes to who names a record that isn't in the ledger. List tells
-	// what is.
+	// ErrUnknown means that the ledger has no record with that ID.
 	ErrUnknown = errors.New("no such record in the ledger")
-	// ErrRecord says that what the store holds is not a record: it is damaged.
-	// The other records can still be read one by one.
-	ErrRecord = errors.New("damaged record of the ledger")
+	// ErrRecord means that a stored record is corrupt. Other records remain readable.
+	ErrRecord = errors.New("corrupt ledger record")
 )

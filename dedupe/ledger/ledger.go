@@ -9,46 +9,41 @@ import (
 	"time"
 )
 
-// Stored is what a Store keeps under a key, Seq being its place in the order of
-// writing, from 1.
+// Stored is a value in a Store. Seq is its 1-based position in write order.
 type Stored struct {
 	Seq  uint64
 	Key  string
 	Data []byte
 }
 
-// Store is where a ledger is kept: a journal, in which the first record of a key
-// stays.
+// Store is a journal in which the first write to a key wins.
 type Store interface {
-	// PutAll writes records under keys of at most 256 bytes. Where a key has other
-	// bytes, taken is called with those and with what was to be put; the first
-	// stays, and what taken returns ends PutAll unless it is nil. taken may use the
-	// Store. On return without error all records are durable.
+	// PutAll writes records with keys of at most 256 bytes. If a key already has different data, PutAll keeps that and
+	// calls taken with both; an error from taken ends PutAll. taken may use the Store. On success all records are
+	// durable.
 	PutAll(ctx context.Context, records iter.Seq2[string, []byte], taken func(there Stored, data []byte) error) error
-	// RecordOf returns what a key has; false if nothing.
+	// RecordOf returns the value of a key, and whether it exists.
 	RecordOf(ctx context.Context, key string) (Stored, bool, error)
-	// Each calls each with what is stored from sequence from on, in order, and
-	// ends with each's error as it is.
+	// Each calls each for every value from sequence from, in order. It returns an error from each unchanged.
 	Each(ctx context.Context, from uint64, each func(Stored) error) error
-	// Delete removes what has a sequence, if it is there.
+	// Delete removes the value with that sequence, if it exists.
 	Delete(ctx context.Context, seq uint64) error
 }
 
 // Ledger keeps records in a Store.
 type Ledger struct{ store Store }
 
-// New returns the ledger that store holds. There is nothing to close.
+// New returns a Ledger backed by store. It does not need to be closed.
 func New(store Store) *Ledger { return &Ledger{store: store} }
 
-// Put keeps one record; see PutAll.
+// Put stores one record. See PutAll.
 func (l *Ledger) Put(ctx context.Context, r Record) error {
 	return l.PutAll(ctx, func(yield func(Record) bool) { yield(r) })
 }
 
-// PutAll keeps records, as many as one likes, without holding all of them at
-// once; their bytes may be used again as soon as the sequence goes on. An entry
-// that is kept already stays as it is. After an error any of the records may be
-// kept or not: the same PutAll again is always right.
+// PutAll stores any number of records without holding them all in memory. A record's bytes may be reused once the
+// sequence advances. Existing entries are unchanged. After an error, some records may be stored, and it is safe to
+// retry.
 func (l *Ledger) PutAll(ctx context.Context, records iter.Seq[Record]) error {
 	encoded := func(yield func(string, []byte) bool) {
 		for r := range records {
@@ -65,9 +60,8 @@ func (l *Ledger) PutAll(ctx context.Context, records iter.Seq[Record]) error {
 	return nil
 }
 
-// taken decides about a record whose place has one. The same entry for another
-// reason needs no second one; another entry does, and so does any whose place is
-// held by a damaged record.
+// taken handles a record whose position is occupied. The same entry is ignored. A different entry, or one that collides
+// with a corrupt record, is stored under a second ID.
 func (l *Ledger) taken(ctx context.Context, there Stored, data []byte) error {
 	first, damaged := decode(there.Data)
 	r, err := decode(data)
@@ -78,8 +72,7 @@ func (l *Ledger) taken(ctx context.Context, there Stored, data []byte) error {
 	return l.store.PutAll(ctx, second, func(Stored, []byte) error { return nil })
 }
 
-// Show returns the record of that ID; ErrUnknown if there is none, ErrRecord if
-// it is damaged.
+// Show returns the record with that ID. The error wraps ErrUnknown if there is none, or ErrRecord if it is corrupt.
 func (l *Ledger) Show(ctx context.Context, id string) (Record, error) {
 	r, err := l.show(ctx, id)
 	if err != nil {
@@ -117,8 +110,8 @@ func record(stored Stored) (Record, error) {
 	return r.named(stored.Key)
 }
 
-// MarkRepublished records that an entry was published again, and where it stands
-// since. The first mark stays. ErrUnknown if there is no such record.
+// MarkRepublished records an entry's new position. The first mark wins. The error wraps ErrUnknown if there is no such
+// record.
 func (l *Ledger) MarkRepublished(ctx context.Context, id, as string, at time.Time) error {
 	_, err := l.show(ctx, id)
 	if err == nil {
@@ -131,7 +124,7 @@ func (l *Ledger) MarkRepublished(ctx context.Context, id, as string, at time.Tim
 	return nil
 }
 
-// Forget removes the records whose entries are too old, and tells how many there were.
+// Forget removes the records for which old returns true, and returns their number.
 func (l *Ledger) Forget(ctx context.Context, old func(*Record) bool) (forgotten int, err error) {
 	var gone []string
 	if err := l.Each(ctx, Filter{}, func(r Record) error {
@@ -143,7 +136,7 @@ func (l *Ledger) Forget(ctx context.Context, old func(*Record) bool) (forgotten 
 		return 0, err
 	}
 	for _, id := range gone {
-		for _, key := range []string{markKey(id), id} { // else a mark might stay
+		for _, key := range []string{markKey(id), id} { // mark first, so that none is orphaned
 			stored, any, err := l.store.RecordOf(ctx, key)
 			if err == nil && any {
 				err = l.store.Delete(ctx, stored.Seq)
@@ -157,7 +150,7 @@ func (l *Ledger) Forget(ctx context.Context, old func(*Record) bool) (forgotten 
 	return forgotten, nil
 }
 
-// markSuffix makes a record's key that of its mark; no ID ends so.
+// markSuffix forms the key of a record's mark. No ID has this suffix.
 const markSuffix = "/republished"
 
 func markKey(id string) string { return id + markSuffix }

@@ -64,7 +64,6 @@ func same(t testing.TB, what string, got any, want any) {
 	}
 }
 
-// TestAnEntryIsKeptAsItWas, with everything that can be odd about one.
 func TestAnEntryIsKeptAsItWas(t *testing.T) {
 	for name, change := range map[string]func(*Record){
 		"plain":             func(*Record) {},
@@ -97,8 +96,7 @@ func TestIDsAndKeys(t *testing.T) {
 	same(t, "the producer's key", r.Key(), "order-4711")
 }
 
-// TestARetirementMadeAgain: the first attempt was killed, and the second one
-// gives another reason at another time. No entry may be missing or doubled.
+// The first attempt crashes, and the retry has a different reason and time. No entry may be missing or duplicated.
 func TestARetirementMadeAgain(t *testing.T) {
 	store := newMemory()
 	l, records := New(store), tail(orders, 1, 101, 150)
@@ -120,7 +118,7 @@ func TestARetirementMadeAgain(t *testing.T) {
 	}
 }
 
-// TestTwoEntriesOfOnePlace: rule 2 was broken, and both sides' entries end here.
+// This happens if offset uniqueness was violated and both entries are orphaned.
 func TestTwoEntriesOfOnePlace(t *testing.T) {
 	l := New(newMemory())
 	ours, theirs := lost(orders, 1, 7, "ours"), lost(orders, 1, 7, "theirs")
@@ -150,7 +148,7 @@ func TestWhatWasPublishedAgainIsKnown(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	keep(t, l, tail(orders, 1, 1, 4)...) // retired again: the mark stays too
+	keep(t, l, tail(orders, 1, 1, 4)...) // storing again keeps the mark
 	got, err := l.Show(t.Context(), "ORDERS@us-east/1/2")
 	if err != nil || got.RepublishedAs != "ORDERS@us-east/2/20000" || !got.RepublishedAt.Equal(noon.Add(time.Minute)) {
 		t.Errorf("got %+v, %v", got, err)
@@ -181,7 +179,7 @@ func TestListsAreCutAndGoOn(t *testing.T) {
 	}
 }
 
-// TestWhatIsTooOldIsForgotten, with the note that it was published again.
+// The republication mark is removed too.
 func TestWhatIsTooOldIsForgotten(t *testing.T) {
 	l := New(newMemory())
 	keep(t, l, slices.Concat(tail(orders, 1, 1, 3), tail(events, 1, 1, 1))...)
@@ -227,8 +225,7 @@ func TestSummary(t *testing.T) {
 	})
 }
 
-// TestADamagedRecordHidesNoOther: it is told, never returned, and its entry can
-// be kept again.
+// A corrupt record is reported and never returned, and its entry can be stored again.
 func TestADamagedRecordHidesNoOther(t *testing.T) {
 	store := newMemory()
 	l := New(store)
@@ -247,7 +244,6 @@ func TestADamagedRecordHidesNoOther(t *testing.T) {
 	}
 }
 
-// TestARecordUnderAnothersKey: bytes that were copied by hand.
 func TestARecordUnderAnothersKey(t *testing.T) {
 	store := newMemory()
 	r := lost(orders, 1, 7, "x").ready()
@@ -260,7 +256,7 @@ func TestARecordUnderAnothersKey(t *testing.T) {
 	}
 }
 
-// TestBuffersMayBeUsedAgain: entries come from a Reader that reuses its memory.
+// Entries come from a Reader that reuses its buffers.
 func TestBuffersMayBeUsedAgain(t *testing.T) {
 	l, buffer := New(newMemory()), make([]byte, 8)
 	var records iter.Seq[Record] = func(yield func(Record) bool) {

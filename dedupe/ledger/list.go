@@ -12,27 +12,27 @@ import (
 	"geomq/geo"
 )
 
-// Filter says which records are meant; the zero Filter means all.
+// Filter selects records. The zero Filter selects all.
 type Filter struct {
-	// Log is the one whose entries are meant; the zero one means every log's.
+	// Log selects one log's entries, if set.
 	Log geo.CommitLog
-	// Pending leaves out what was published again.
+	// Pending excludes republished entries.
 	Pending bool
-	// After begins behind the record of that ID, in the order of keeping.
+	// After starts after the record with this ID, in write order.
 	After string
-	// Limit is how many List returns at most; default DefaultLimit.
+	// Limit is the maximum that List returns. The default is DefaultLimit.
 	Limit int
 }
 
-// DefaultLimit is how many records List returns where Filter doesn't say.
+// DefaultLimit is the default of Filter.Limit.
 const DefaultLimit = 100
 
 func (f *Filter) matches(r *Record) bool {
 	return (f.Log == geo.CommitLog{} || f.Log == r.Log) && !(f.Pending && r.Republished())
 }
 
-// List returns the records that are meant, in the order of keeping. Each of them
-// is in memory as a whole: for many, see Each. ErrUnknown says that After is none.
+// List returns the matching records in write order. It holds them in memory, so use Each for many. The error wraps
+// ErrUnknown if After does not exist.
 func (l *Ledger) List(ctx context.Context, f Filter) ([]Record, error) {
 	if f.Limit <= 0 {
 		f.Limit = DefaultLimit
@@ -52,10 +52,8 @@ func (l *Ledger) List(ctx context.Context, f Filter) ([]Record, error) {
 
 var errEnough = errors.New("enough")
 
-// Each calls each with the records that are meant, in the order of keeping,
-// whatever Filter.Limit says, and ends with each's error as it is. A damaged
-// record is passed over, and ErrRecord told about the first at the end. It reads
-// the ledger twice.
+// Each calls each for the matching records in write order, ignoring Filter.Limit. It returns an error from each
+// unchanged. Corrupt records are skipped, and the first is reported as ErrRecord at the end. It reads the ledger twice.
 func (l *Ledger) Each(ctx context.Context, f Filter, each func(Record) error) error {
 	var stopped error
 	err := l.each(ctx, f, func(r Record) error {
@@ -96,7 +94,7 @@ func (l *Ledger) each(ctx context.Context, f Filter, each func(Record) error) er
 	return cmp.Or(err, damaged)
 }
 
-// behind is the sequence that follows a record's.
+// seqAfter returns the sequence that follows a record.
 func (l *Ledger) behind(ctx context.Context, id string) (uint64, error) {
 	if id == "" {
 		return 1, nil
@@ -108,8 +106,7 @@ func (l *Ledger) behind(ctx context.Context, id string) (uint64, error) {
 	return stored.Seq + 1, err
 }
 
-// marks collects what is known of republications; a mark is written behind its
-// record.
+// marks collects the republication marks. A mark is always written after its record.
 func (l *Ledger) marks(ctx context.Context, from uint64) (marks map[string]mark, damaged, err error) {
 	marks = map[string]mark{}
 	err = l.store.Each(ctx, from, func(stored Stored) error {
@@ -128,11 +125,10 @@ func (l *Ledger) marks(ctx context.Context, from uint64) (marks map[string]mark,
 	return marks, damaged, err
 }
 
-// Sum is what the ledger keeps of one log.
+// Sum summarizes the ledger's entries of one log.
 type Sum struct {
 	Log geo.CommitLog
-	// Entries is how many there are, Republished how many of them were published
-	// again.
+	// Entries is the total count and Republished the number that were republished.
 	Entries, Republished uint64
 	// First and Last are the lowest and the highest offset.
 	First, Last geo.Offset
@@ -140,13 +136,12 @@ type Sum struct {
 	Epochs []uint64
 	// Bytes is the size of subjects, headers and bodies.
 	Bytes uint64
-	// Newest is when the last of them was taken out of the log.
+	// Newest is when the last of them was removed from the log.
 	Newest time.Time
 }
 
-// Summary returns a Sum for each log that has something in the ledger, in the
-// order of their names. With ErrRecord, which tells about the first damaged
-// record, it returns what could be read.
+// Summary returns a Sum for each log in the ledger, sorted by name. If a record is corrupt, it returns the readable
+// part and ErrRecord.
 func (l *Ledger) Summary(ctx context.Context) ([]Sum, error) {
 	sums := map[geo.CommitLog]*Sum{}
 	err := l.Each(ctx, Filter{}, func(r Record) error {

@@ -71,5 +71,5 @@ func (m *memory) Delete(_ context.Context, seq uint64) error {
 	return nil
 }
 
-// damage flips a bit of what stands under a key.
+// damage flips a bit in a key's value.
 func (m *memory) damage(key string) { m.records[m.keys[key]].Data[20] ^= 1 }

@@ -14,27 +14,24 @@ import (
 
 // Record is one entry in the ledger.
 type Record struct {
-	// ID names the record: "<stream>/<epoch>/<offset>", and for a second, other
-	// entry of the same place "/" and 16 hexadecimal digits of its digest. Put
-	// makes it; what stands here before doesn't count.
+	// ID is "<stream>/<epoch>/<offset>", followed by "/" and 16 hexadecimal digits of the digest for a second entry at
+	// the same position. Put sets it.
 	ID string
-	// Log and Entry.Offset are where the entry stood, Epoch is that place's, 0
-	// where it belongs to none.
+	// Log, Epoch and Entry.Offset are the entry's former position. Epoch is 0 if it belonged to none.
 	Log   geo.CommitLog
 	Epoch uint64
 	// Entry is the canonical entry.
 	Entry entry.Entry
-	// Digest is Entry's. Put makes it.
+	// Digest is Entry's digest. Put sets it.
 	Digest entry.Digest
 	// Found is the region whose copy held the entry.
 	Found geo.Region
-	// Reason says why it is not part of the log, for people; at most MaxReason
-	// bytes are kept.
+	// Reason explains why it is not in the log. It is truncated to MaxReason bytes.
 	Reason string
-	// At is when the entry was taken out of the log.
+	// At is when the entry was removed from the log.
 	At time.Time
-	// RepublishedAt is when the entry was published again, zero if it wasn't, and
-	// RepublishedAs where it stands since, e.g. "ORDERS@us-east/2/10500".
+	// RepublishedAt is when the entry was republished, or zero. RepublishedAs is its new position, such as
+	// "ORDERS@us-east/2/10500".
 	RepublishedAt time.Time
 	RepublishedAs string
 }
@@ -42,23 +39,23 @@ type Record struct {
 // MaxReason is how many bytes of a reason are kept.
 const MaxReason = 512
 
-// Republished tells whether the entry was published again.
+// Republished reports whether the entry was republished.
 func (r *Record) Republished() bool { return !r.RepublishedAt.IsZero() }
 
-// Key is the entry's idempotency key: what its producer gave it, else its place.
+// Key returns the entry's idempotency key: its message id, or else its position.
 func (r *Record) Key() string { return dedupe.Key(r.Log, r.Epoch, &r.Entry) }
 
-// place is the ID of the first record of a place.
+// firstID returns the ID of the first record at a position.
 func place(log geo.CommitLog, epoch uint64, offset geo.Offset) string {
 	return log.Stream() + "/" + strconv.FormatUint(epoch, 10) + "/" + strconv.FormatUint(uint64(offset), 10)
 }
 
-// secondID is the ID of a record whose place has another one.
+// secondID returns the ID of a further record at a position.
 func secondID(place string, digest entry.Digest) string {
 	return place + "/" + hex.EncodeToString(digest[:8])
 }
 
-// ready is r as it is kept first at its place.
+// normalized returns r as it is stored.
 func (r Record) ready() Record {
 	var h entry.Hasher
 	r.Digest = h.Entry(&r.Entry)
@@ -70,11 +67,11 @@ func (r Record) ready() Record {
 	return r
 }
 
-// named is a decoded record under the key at which it lay, which has to be its.
+// named sets a decoded record's ID to key, which must match its position.
 func (r Record) named(key string) (Record, error) {
 	r.ID = key
 	if first := place(r.Log, r.Epoch, r.Entry.Offset); key != first && key != secondID(first, r.Digest) {
-		return Record{}, fmt.Errorf("%w: %s lies at %s", ErrRecord, first, key)
+		return Record{}, fmt.Errorf("%w: %s is stored under %s", ErrRecord, first, key)
 	}
 	return r, nil
 }

@@ -3,13 +3,13 @@
 #   docker compose up -d --wait
 #   docker compose exec us-east-1 geomq status
 #
-# Applications connect with TLS to localhost:4222 (us-east), 4223 (eu-west) or 4224 (ap-south), and show the certificate
-# that this brings:
+# Applications connect with TLS to localhost:4222 (us-east), 4223 (eu-west) or 4224 (ap-south), and present the certificate
+# that this command copies:
 #
 #   docker compose cp us-east-1:/etc/geomq/client .
 #
 # deploy/release builds the image; GEOMQ_IMAGE names another one. For regions on several machines run `geomq init`
-# yourself: the volume "deployment" also has the authority's key, which belongs on none of them.
+# yourself: the volume "deployment" also has the CA's key, which must not be on any of them.
 name: geomq
 
 x-geomq: &geomq
@@ -24,10 +24,10 @@ x-geomq: &geomq
 x-node: &node
   <<: *geomq
   environment: {<<: *environment, GEOMQ_ADMIN: "https://localhost:8300"}
-  healthcheck: # the node answers
+  healthcheck: # the node responds
     test: [CMD, /usr/bin/geomq, region, ls]
     start_period: 1m
-  # An orderly stop hands over to other brokers and brings everything to the disk.
+  # A graceful shutdown transfers leadership and flushes all data.
   stop_grace_period: 2m
 
 x-gateway: &gateway
@@ -66,7 +66,7 @@ services:
     command: [server, -c, /etc/geomq/ap-south-1/geomq.yaml, --data, /data]
     volumes: ["deployment:/etc/geomq:ro,nocopy", "ap-south-1:/data"]
 
-  # They take applications to their region, and to another one while it is lost. TLS goes through them.
+  # Gateways connect applications to their region, and fail them over while it is down. They pass TLS through.
   us-east:
     <<: *gateway
     command: [gateway, --region, us-east, --listen, "0.0.0.0:4222", --insecure, --admin, "localhost:8310", --join, "https://us-east-1:8300", --join, "https://eu-west-1:8300"]

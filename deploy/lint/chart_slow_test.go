@@ -25,14 +25,14 @@ import (
 
 const chart = "../helm/geomq"
 
-// object is one of Kubernetes.
+// object is a Kubernetes object.
 type object map[string]any
 
 func (o object) String() string { return fmt.Sprint(o["kind"], " ", o.metadata()["name"]) }
 
 func (o object) metadata() map[string]any { return o["metadata"].(map[string]any) }
 
-// rendered is what `helm template` makes of the chart.
+// rendered returns the output of `helm template`.
 func rendered(values map[string]any) (all []object, err error) {
 	c, err := loader.LoadDir(chart)
 	if err != nil {
@@ -74,7 +74,7 @@ func parsed(t *testing.T, text string) (values map[string]any) {
 	return values
 }
 
-// releases are values as people write them.
+// releases are realistic chart values.
 var releases = map[string]string{
 	"a region": `{regions: [us-east], run: {us-east: {brokers: 1}}, certificate: {secret: cert}, gossip: {secret: key}}`,
 	"a region of three that others reach": `
@@ -111,7 +111,7 @@ certificate: {crt: "", key: "", ca: ""}
 monitoring: {enabled: true}`,
 }
 
-// certified are values with a certificate and a gossip key, and the folder that has both as a pod sees them.
+// certified adds a certificate and a gossip key to values, and returns a directory that has both as a pod sees them.
 func certified(t *testing.T, values map[string]any) (folder string) {
 	t.Helper()
 	folder = t.TempDir()
@@ -131,7 +131,7 @@ func certified(t *testing.T, values map[string]any) (folder string) {
 	return folder
 }
 
-// TestSlowTheChart: whatever somebody wants of the chart, Kubernetes takes it, and nodes take their configurations.
+// Every release must be valid for Kubernetes and produce valid node configurations.
 func TestSlowTheChart(t *testing.T) {
 	t.Setenv("POD_IP", "10.0.0.7")
 	for name, text := range releases {
@@ -192,7 +192,7 @@ func TestSlowPodsStayReachable(t *testing.T) {
 	}
 }
 
-// TestSlowTheChartHasTheAlerts: those of deploy/prometheus, as they are.
+// The alerts must equal those in deploy/prometheus.
 func TestSlowTheChartHasTheAlerts(t *testing.T) {
 	values := parsed(t, releases["a region of three that others reach"])
 	certified(t, values)
@@ -214,7 +214,7 @@ func TestSlowTheChartHasTheAlerts(t *testing.T) {
 	}
 }
 
-// TestSlowTheImageIsThisVersion: the chart and the Compose file start what deploy/release builds.
+// The chart and the Compose file must use the image that deploy/release builds.
 func TestSlowTheImageIsThisVersion(t *testing.T) {
 	version := strings.TrimSpace(read(t, "../../VERSION"))
 	about := parsed(t, read(t, chart+"/Chart.yaml"))
@@ -228,7 +228,7 @@ func TestSlowTheImageIsThisVersion(t *testing.T) {
 	}
 }
 
-// TestSlowTheChartRefuses what would start and not work.
+// These values would start but not work.
 func TestSlowTheChartRefuses(t *testing.T) {
 	const one, secrets = "regions: [us-east], run: {us-east: {brokers: 3}}, ", "certificate: {secret: a}, gossip: {secret: b}, "
 	for text, says := range map[string]string{

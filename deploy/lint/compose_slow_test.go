@@ -21,7 +21,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// project reads the Compose file as Compose does, against its schema.
+// project loads and validates the Compose file as Compose does.
 func project(t *testing.T) *types.Project {
 	t.Helper()
 	options, err := cli.NewProjectOptions([]string{"../compose/compose.yaml"}, cli.WithInterpolation(true))
@@ -35,12 +35,12 @@ func project(t *testing.T) *types.Project {
 	return p
 }
 
-// machine plays the engine: a process for each container, with the very commands of the file. Hosts are
-// addresses of loopback, and volumes are folders.
+// machine simulates the container engine. It runs each service's command as a process, with loopback addresses as hosts
+// and directories as volumes.
 type machine struct {
 	project *types.Project
 	hosts   map[string]string // by service
-	volumes string            // folder
+	volumes string            // directory
 	port    map[string]string // of gateways, which are all published on localhost
 }
 
@@ -62,7 +62,7 @@ func newMachine(t *testing.T) *machine {
 
 var host = regexp.MustCompile(`(^|[/,=@])([a-z]+-[a-z]+-\d)\b`)
 
-// here is what a text of a service stands for on this machine.
+// here rewrites a service's paths and hosts for this machine.
 func (m *machine) here(s types.ServiceConfig, text string) string {
 	for _, v := range s.Volumes {
 		if rest, in := strings.CutPrefix(text, v.Target); in && (rest == "" || rest[0] == '/') {
@@ -79,7 +79,7 @@ func (m *machine) here(s types.ServiceConfig, text string) string {
 	})
 }
 
-// command is what a service runs, or asks itself.
+// command returns a command that runs as if in the service's container.
 func (m *machine) command(ctx context.Context, s types.ServiceConfig, args []string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, program)
 	for _, arg := range args {
@@ -116,11 +116,11 @@ func TestSlowGossipPortIsPublishedForUDP(t *testing.T) {
 	}
 }
 
-// TestSlowComposeStarts: what the Compose file runs is one deployment, whose gateways take applications in.
+// The services must form one deployment whose gateways accept clients.
 func TestSlowComposeStarts(t *testing.T) {
 	m := newMachine(t)
 	first := m.project.Services["init"]
-	for range 2 { // each start begins with it
+	for range 2 { // init runs on every start
 		if out, err := m.command(t.Context(), first, first.Command).CombinedOutput(); err != nil {
 			t.Fatalf("init: %v\n%s", err, out)
 		}
@@ -132,10 +132,10 @@ func TestSlowComposeStarts(t *testing.T) {
 	}
 	for _, s := range m.project.Services {
 		if s.HealthCheck != nil {
-			m.until(t, s.Name, "", s.HealthCheck.Test[2:]) // behind CMD and the program
+			m.until(t, s.Name, "", s.HealthCheck.Test[2:]) // after CMD and the program
 		}
 	}
-	for name, at := range m.port { // while a region starts, its gateway takes clients to another one
+	for name, at := range m.port { // a gateway fails over while its region is starting
 		m.until(t, name, "ORDERS@"+name, []string{"pub", "orders.created." + name, "from " + name, "--nats", "nats://" + at})
 	}
 	for name := range m.port {
@@ -166,7 +166,7 @@ func (m *machine) start(t *testing.T, s types.ServiceConfig) {
 	})
 }
 
-// until runs a command of geomq in a service's container until it ends well, and has said want.
+// until retries a geomq command in a service until it succeeds and prints want.
 func (m *machine) until(t *testing.T, name, want string, args []string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)

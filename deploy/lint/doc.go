@@ -1,7 +1,7 @@
-// Package lint holds the files for containers and Kubernetes against what these read: Helm's own
-// engine, the schemas of Kubernetes, Prometheus's operator and Compose, and `geomq config check`.
+// Package lint validates the container and Kubernetes files with Helm's engine, the schemas of Kubernetes, the
+// Prometheus operator and Compose, and `geomq config check`.
 //
 //	go test -modfile deploy/lint/lint.mod -tags slow,lint ./deploy/lint
 //
-// What the tests need is in lint.mod, so that geomq's own go.mod stays short.
+// Its dependencies are in lint.mod, to keep geomq's go.mod short.
 package lint

@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// geomq runs the program to its end.
+// geomq runs the program to completion.
 func geomq(t *testing.T, args ...string) (string, error) {
 	t.Helper()
 	out, err := exec.Command(program, args...).CombinedOutput()

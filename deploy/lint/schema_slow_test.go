@@ -23,17 +23,17 @@ const (
 	version   = "1.30"
 )
 
-// schemas is the folder of Kubernetes' schemas.
+// schemas returns the directory of the Kubernetes schemas.
 var schemas = sync.OnceValues(func() (string, error) {
 	out, err := exec.Command("go", "mod", "download", "-json", validator).Output()
 	var module struct{ Dir, Sum, Error string }
 	if err := errors.Join(err, json.Unmarshal(out, &module)); err != nil || module.Sum != sum {
-		return "", fmt.Errorf("%s can't be had, or is another one: %w\n%s", validator, err, out)
+		return "", fmt.Errorf("cannot download %s, or its checksum differs: %w\n%s", validator, err, out)
 	}
 	return filepath.Join(module.Dir, "pkg/openapiclient/builtins", version), nil
 })
 
-// fits says what Kubernetes would refuse in an object, fields that it doesn't know included.
+// validate checks an object against the Kubernetes schema, rejecting unknown fields.
 func fits(o object) error {
 	api, kind := o["apiVersion"].(string), o["kind"].(string)
 	if strings.HasPrefix(api, "monitoring.coreos.com/") {
@@ -67,7 +67,7 @@ func compiled(file, kind string) (*jsonschema.Schema, error) {
 	return compiler.Compile("file://" + file + "#/components/schemas/" + kind)
 }
 
-// closed has each type refuse fields that it doesn't name.
+// disallowUnknownFields makes every object type in a schema strict.
 func closed(schema any) {
 	switch s := schema.(type) {
 	case map[string]any:
@@ -84,7 +84,7 @@ func closed(schema any) {
 	}
 }
 
-// fitsOperator reads what is Prometheus's operator's as that does.
+// validateOperator strictly decodes a resource of the Prometheus operator.
 func fitsOperator(o object, kind string) error {
 	into, known := map[string]any{"ServiceMonitor": &monitoring.ServiceMonitor{}, "PrometheusRule": &monitoring.PrometheusRule{}}[kind]
 	if !known {

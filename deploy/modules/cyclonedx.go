@@ -1,6 +1,6 @@
 package main
 
-// bom is a document in CycloneDX's JSON, as far as it is needed.
+// bom is the subset of a CycloneDX JSON document that is needed.
 type bom struct {
 	Format     string      `json:"bomFormat"`
 	Spec       string      `json:"specVersion"`

@@ -1,9 +1,7 @@
-// Command modules lists what is inside geomq's binaries, for deploy/release: the modules and
-// their versions as a CycloneDX document, and the text of all their licenses, which has to go
-// wherever the binaries go.
+// Command modules generates the CycloneDX SBOM and the third-party license text for geomq's binaries. deploy/release
+// runs it.
 //
 //	go run ./deploy/modules sbom.json licenses.txt BINARY...
 //
-// What a module's license is it tells by the words in it. It fails at words that it doesn't
-// know: somebody has to read them before a binary with them is given away.
+// It identifies licenses by key phrases, and fails on an unknown license so that it is reviewed before a release.
 package main

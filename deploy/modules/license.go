@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// known are the words by which licenses are told apart.
+// known lists the phrases that identify licenses.
 var known = []struct{ id, words string }{
 	{"Apache-2.0", "apache license"},
 	{"BSD-3-Clause", "redistribution and use in source and binary forms"},
@@ -18,13 +18,13 @@ var known = []struct{ id, words string }{
 	{"MPL-2.0", "mozilla public license"},
 }
 
-// legal are the files that licenses ask to hand on.
+// legal matches the files that licenses require to be redistributed.
 var legal = regexp.MustCompile(`(?i)^(licen[sc]e|copying|notice|patents)([-_.].*)?$`)
 
-// read finds the licenses of a module: in its folder, and in folders with the work of others.
+// read collects a module's licenses, including those of vendored code.
 func (m *module) read() error {
 	if m.dir == "" {
-		return fmt.Errorf("the source of %s %s is not here: go mod download", m.path, m.version)
+		return fmt.Errorf("the source of %s %s is missing: run go mod download", m.path, m.version)
 	}
 	err := filepath.WalkDir(m.dir, func(path string, d fs.DirEntry, err error) error {
 		switch {
@@ -51,17 +51,16 @@ func (m *module) read() error {
 		}
 	}
 	if len(m.ids) == 0 {
-		return fmt.Errorf("%s %s has no license that is known here: read %s", m.path, m.version, m.dir)
+		return fmt.Errorf("%s %s has no known license: review %s", m.path, m.version, m.dir)
 	}
 	return nil
 }
 
-// texts are the licenses of geomq and of all that is inside. Some want users told where the
-// source is.
+// texts returns the license notice. Some licenses require saying where the source is.
 func texts(found []module) string {
 	var b strings.Builder
 	b.WriteString("geomq is under the Apache License 2.0. Its binaries contain the modules below, each\n" +
-		"unchanged and under its own license. The source of one is what this command fetches:\n\n" +
+		"unchanged and under its own license. To fetch the source of a module, run:\n\n" +
 		"    go mod download MODULE@VERSION\n")
 	for _, m := range found {
 		fmt.Fprintf(&b, "\n%s\n%s %s (%s)\n%s\n\n%s\n", strings.Repeat("=", 80), m.path, m.version, strings.Join(m.ids, ", "), strings.Repeat("=", 80), strings.Join(m.licenses, "\n\n"))

@@ -40,17 +40,17 @@ func run(sbom, licenses string, binaries []string) error {
 	return errors.Join(os.WriteFile(sbom, append(list, '\n'), 0o644), os.WriteFile(licenses, []byte(texts(found)), 0o644))
 }
 
-// module is one that is in a binary.
+// module is a module linked into a binary.
 type module struct {
 	path, version string
 	// dir holds its source.
 	dir string
-	// licenses are its license files' texts, ids what SPDX calls them.
+	// licenses are the texts of its license files, and ids are their SPDX identifiers.
 	licenses []string
 	ids      []string
 }
 
-// inside are the modules in binaries, each once, and Go itself.
+// linkedModules returns the distinct modules in the binaries, including the standard library.
 func inside(binaries []string) ([]module, error) {
 	dirs, err := sources()
 	if err != nil {
@@ -76,7 +76,7 @@ func inside(binaries []string) ([]module, error) {
 	return slices.CompactFunc(found, func(a, b module) bool { return a.path == b.path && a.version == b.version }), nil
 }
 
-// sources are the folders of all modules that this one needs, and of Go.
+// sources returns the source directories of all dependencies and of Go.
 func sources() (map[string]string, error) {
 	root, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil {

@@ -1,20 +1,20 @@
-# This node of geomq. What is left out has a default: geomq config reference
+# Configuration of this geomq node. For omitted options and their defaults: geomq config reference
 #
-#   geomq config check /etc/geomq/geomq.yaml    # every mistake at once
+#   geomq config check /etc/geomq/geomq.yaml    # reports all errors
 #   systemctl enable --now geomq
 #
-# Region names are part of what is stored: choose them before the first start.
+# Region names are part of the stored data: choose them before the first start.
 region: us-east
 data: /var/lib/geomq
 
-# Only this machine reaches the node like this. Before others may, it needs certificates:
+# These addresses are local only. Listening on others requires certificates:
 # geomq cert --help
 listen:
   nats: 127.0.0.1:4222      # clients
   gossip: 127.0.0.1:7946    # nodes of other regions
-  admin: 127.0.0.1:8300     # geomq status, metrics, the page for browsers
+  admin: 127.0.0.1:8300     # geomq status, metrics, the dashboard
 
-# A log keeps the messages on its topics.
+# A log stores the messages published to its topics.
 logs:
   - name: ORDERS
     topics: [orders.>]

@@ -1,4 +1,4 @@
-# The .deb and the .rpm. deploy/release sets the variables; $FILES is what it has gathered.
+# The .deb and the .rpm. deploy/release sets the variables; $FILES is its staging directory.
 name: geomq
 version: $VERSION
 arch: $ARCH

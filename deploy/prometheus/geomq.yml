@@ -1,5 +1,5 @@
 # Alerts for geomq. One Prometheus has to scrape the nodes of all regions (/metrics at their admin
-# addresses): a region that is lost can't tell. `runbook` is the paragraph for whoever is woken.
+# addresses): a failed region cannot report its own failure. `runbook` links to the on-call procedure.
 groups:
   - name: geomq
     rules:
@@ -11,16 +11,16 @@ groups:
         keep_firing_for: 5m
         labels: {severity: page}
         annotations:
-          summary: "No other region has the last {{ $value | humanizeDuration }} of {{ $labels.origin }}: they would be lost with it"
-          runbook: docs/on-call.md#links-are-behind
+          summary: "No other region has the last {{ $value | humanizeDuration }} of {{ $labels.origin }}: these messages are at risk"
+          runbook: docs/on-call.md#replication-lag
       - alert: GeomqRegionLost
         expr: max by (region) (geomq_region_state{state=~"suspect|down"}) == 1
         for: 30s
         keep_firing_for: 5m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.region }} does not answer the other regions"
-          runbook: docs/on-call.md#a-region-is-lost
+          summary: "{{ $labels.region }} is unreachable from the other regions"
+          runbook: docs/on-call.md#a-region-is-down
       - alert: GeomqNoNodeAnswers
         expr: absent(geomq_build_info)
         for: 2m
@@ -37,7 +37,7 @@ groups:
         annotations:
           summary: "Prometheus cannot scrape the node {{ $labels.instance }}"
           runbook: docs/on-call.md#a-node-is-down
-      - alert: GeomqRegionDegraded # each lost region also counts as one trouble, and has its own alert
+      - alert: GeomqRegionDegraded # each failed region also counts as one problem, but has its own alert
         expr: >
           max by (instance) (geomq_troubles{kind="region"}) > 0
           unless max by (instance) (geomq_troubles{kind="region"}) <= sum by (instance) (geomq_region_state{state=~"suspect|down"})
@@ -54,30 +54,30 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} reports a problem with its {{ $labels.kind }}; see geomq status"
-          runbook: docs/on-call.md#what-geomq-status-says
+          runbook: docs/on-call.md#status-messages
       - alert: GeomqLogClosed
         expr: max by (instance) (geomq_troubles{kind="log"}) > 0
         for: 2m
         keep_firing_for: 5m
         labels: {severity: page}
         annotations:
-          summary: "{{ $value }} logs at {{ $labels.instance }} take no messages; geomq status says why"
-          runbook: docs/on-call.md#a-log-is-opening
+          summary: "{{ $value }} logs at {{ $labels.instance }} do not accept messages; see geomq status"
+          runbook: docs/on-call.md#log-recovery
       - alert: GeomqLinkHalted
         expr: max by (log, queue, origin, region) (geomq_link_halted) == 1
         for: 1m
         keep_firing_for: 5m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.region }} gets no more of {{ $labels.log }} from {{ $labels.origin }} until somebody decides"
+          summary: "Replication of {{ $labels.log }} from {{ $labels.origin }} to {{ $labels.region }} has halted and needs an operator"
           runbook: docs/on-call.md#causes-that-halt-a-link
-      - alert: GeomqSlaveStopped # of other halted links their own metric tells
+      - alert: GeomqSlaveStopped # other halted links have their own metric
         expr: max by (instance) (geomq_troubles{kind="link"}) > 0 unless on (instance) geomq_link_halted == 1
         for: 1m
         keep_firing_for: 5m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} copies no more of its master's logs until somebody decides; geomq status says why"
+          summary: "{{ $labels.instance }} has stopped replicating its master's logs and needs an operator; see geomq status"
           runbook: docs/operating.md#replacing-a-disk
       - alert: GeomqDamage
         expr: max by (log, queue, origin, region) (geomq_log_damaged_offsets + geomq_log_lacking_offsets) > 0
@@ -85,24 +85,24 @@ groups:
         keep_firing_for: 5m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.region }} has not repaired {{ $value }} messages of {{ $labels.log }} from {{ $labels.origin }} by itself"
-          runbook: docs/on-call.md#damaged-or-lacking-entries
+          summary: "{{ $labels.region }} has not repaired {{ $value }} messages of {{ $labels.log }} from {{ $labels.origin }} automatically"
+          runbook: docs/on-call.md#corrupt-or-missing-messages
       - alert: GeomqMessagesLate
         expr: max by (log, origin) (geomq_later_late_seconds) > 60
         for: 1m
         keep_firing_for: 5m
         labels: {severity: page}
         annotations:
-          summary: "Messages that wait in {{ $labels.log }} of {{ $labels.origin }} are {{ $value | humanizeDuration }} late"
-          runbook: docs/on-call.md#what-geomq-status-says
+          summary: "Delayed messages in {{ $labels.log }} of {{ $labels.origin }} are {{ $value | humanizeDuration }} late"
+          runbook: docs/on-call.md#status-messages
       - alert: GeomqGroupStuck
         expr: max by (group, log) (geomq_group_stuck) == 1
         for: 1m
         keep_firing_for: 5m
         labels: {severity: page}
         annotations:
-          summary: "The group {{ $labels.group }} is stuck on {{ $labels.log }}; geomq group show says why"
-          runbook: docs/on-call.md#a-consumer-group-is-behind
+          summary: "The group {{ $labels.group }} is stuck on {{ $labels.log }}; see geomq group show"
+          runbook: docs/on-call.md#consumer-group-lag
       - alert: GeomqGroupLostMessages # every node of a region reports the same count
         expr: sum by (group, log) (max by (group, log, queue, origin, region) (geomq_group_expired_entries)) > 0
         for: 1m
@@ -110,14 +110,14 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "Retention removed at least {{ $value }} messages of {{ $labels.log }} before the group {{ $labels.group }} acknowledged them"
-          runbook: docs/on-call.md#a-consumer-group-is-behind
+          runbook: docs/on-call.md#consumer-group-lag
       - alert: GeomqDisk
         expr: max by (region, node) (geomq_disk_state{state=~"low|full|failing"}) == 1
         for: 1m
         keep_firing_for: 5m
         labels: {severity: page}
         annotations:
-          summary: "The disk of {{ $labels.node }} in {{ $labels.region }} is nearly full, or fails"
+          summary: "The disk of {{ $labels.node }} in {{ $labels.region }} is nearly full or failing"
           runbook: docs/on-call.md#a-disk-is-full
       - alert: GeomqCopyBehind
         expr: max by (origin, region) (geomq_link_lag_seconds{log!="GEOMQ"} unless on (log, queue, origin, region) geomq_link_paused == 1) > 60
@@ -126,23 +126,23 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.region }} is {{ $value | humanizeDuration }} behind {{ $labels.origin }}"
-          runbook: docs/on-call.md#links-are-behind
-      - alert: GeomqLagUnknown # a lag that is not known is not zero
+          runbook: docs/on-call.md#replication-lag
+      - alert: GeomqLagUnknown # an unknown lag is not zero
         expr: max by (origin, region) (geomq_link_up{log!="GEOMQ"} unless on (log, queue, origin, region) geomq_link_lag_seconds) >= 0
         for: 5m
         keep_firing_for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "It is not known how far {{ $labels.region }} is behind {{ $labels.origin }}"
-          runbook: docs/on-call.md#links-are-behind
+          summary: "The replication lag from {{ $labels.origin }} to {{ $labels.region }} is unknown"
+          runbook: docs/on-call.md#replication-lag
       - alert: GeomqGroupIdle
         expr: max by (group) (geomq_group_left_entries) > 0 and max by (group) (geomq_group_members) == 0
         for: 10m
         keep_firing_for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "Nobody works on the {{ $value }} messages that are left for the group {{ $labels.group }}"
-          runbook: docs/on-call.md#a-consumer-group-is-behind
+          summary: "The group {{ $labels.group }} has a backlog of {{ $value }} messages and no members"
+          runbook: docs/on-call.md#consumer-group-lag
       - alert: GeomqCertificateExpires
         expr: geomq_certificate_expiration_timestamp_seconds - time() < 30 * 86400
         for: 1h

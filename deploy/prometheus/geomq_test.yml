@@ -15,7 +15,7 @@ tests:
         alertname: GeomqCopyBehind
         exp_alerts:
           - exp_labels: {severity: ticket, origin: us-east, region: ap-south}
-            exp_annotations: {summary: ap-south is 15m 0s behind us-east, runbook: "docs/on-call.md#links-are-behind"}
+            exp_annotations: {summary: ap-south is 15m 0s behind us-east, runbook: "docs/on-call.md#replication-lag"}
   - name: nobody has the end of one log of two
     interval: 30s
     input_series:
@@ -30,7 +30,7 @@ tests:
         alertname: GeomqRegionAtRisk
         exp_alerts:
           - exp_labels: {severity: page, origin: us-east}
-            exp_annotations: {summary: "No other region has the last 1m 30s of us-east: they would be lost with it", runbook: "docs/on-call.md#links-are-behind"}
+            exp_annotations: {summary: "No other region has the last 1m 30s of us-east: these messages are at risk", runbook: "docs/on-call.md#replication-lag"}
   - name: a slave has stopped, and a link into another region
     interval: 30s
     input_series:
@@ -43,7 +43,7 @@ tests:
         alertname: GeomqSlaveStopped
         exp_alerts:
           - exp_labels: {severity: page, instance: slave}
-            exp_annotations: {summary: slave copies no more of its master's logs until somebody decides; geomq status says why, runbook: "docs/operating.md#replacing-a-disk"}
+            exp_annotations: {summary: slave has stopped replicating its master's logs and needs an operator; see geomq status, runbook: "docs/operating.md#replacing-a-disk"}
   - name: a region is gone, a link has never heard of its origin, a log is closed, a group has no members
     interval: 30s
     input_series:
@@ -59,22 +59,22 @@ tests:
         alertname: GeomqRegionLost
         exp_alerts:
           - exp_labels: {severity: page, region: us-east}
-            exp_annotations: {summary: us-east does not answer the other regions, runbook: "docs/on-call.md#a-region-is-lost"}
+            exp_annotations: {summary: us-east is unreachable from the other regions, runbook: "docs/on-call.md#a-region-is-down"}
       - eval_time: 15m
         alertname: GeomqLagUnknown
         exp_alerts:
           - exp_labels: {severity: ticket, origin: us-east, region: eu-west}
-            exp_annotations: {summary: It is not known how far eu-west is behind us-east, runbook: "docs/on-call.md#links-are-behind"}
+            exp_annotations: {summary: The replication lag from us-east to eu-west is unknown, runbook: "docs/on-call.md#replication-lag"}
       - eval_time: 15m
         alertname: GeomqLogClosed
         exp_alerts:
           - exp_labels: {severity: page, instance: a}
-            exp_annotations: {summary: 2 logs at a take no messages; geomq status says why, runbook: "docs/on-call.md#a-log-is-opening"}
+            exp_annotations: {summary: 2 logs at a do not accept messages; see geomq status, runbook: "docs/on-call.md#log-recovery"}
       - eval_time: 15m
         alertname: GeomqGroupIdle
         exp_alerts:
           - exp_labels: {severity: ticket, group: BILLING}
-            exp_annotations: {summary: Nobody works on the 7 messages that are left for the group BILLING, runbook: "docs/on-call.md#a-consumer-group-is-behind"}
+            exp_annotations: {summary: The group BILLING has a backlog of 7 messages and no members, runbook: "docs/on-call.md#consumer-group-lag"}
   - name: one group is stuck, and retention overtakes another
     interval: 30s
     input_series:
@@ -89,12 +89,12 @@ tests:
         alertname: GeomqGroupStuck
         exp_alerts:
           - exp_labels: {severity: page, group: BILLING, log: ORDERS}
-            exp_annotations: {summary: The group BILLING is stuck on ORDERS; geomq group show says why, runbook: "docs/on-call.md#a-consumer-group-is-behind"}
+            exp_annotations: {summary: The group BILLING is stuck on ORDERS; see geomq group show, runbook: "docs/on-call.md#consumer-group-lag"}
       - eval_time: 5m
         alertname: GeomqGroupLostMessages
         exp_alerts:
           - exp_labels: {severity: page, group: AUDIT, log: ORDERS}
-            exp_annotations: {summary: Retention removed at least 9 messages of ORDERS before the group AUDIT acknowledged them, runbook: "docs/on-call.md#a-consumer-group-is-behind"}
+            exp_annotations: {summary: Retention removed at least 9 messages of ORDERS before the group AUDIT acknowledged them, runbook: "docs/on-call.md#consumer-group-lag"}
   - name: messages that waited are not sent
     interval: 30s
     input_series:
@@ -107,7 +107,7 @@ tests:
         alertname: GeomqMessagesLate
         exp_alerts:
           - exp_labels: {severity: page, log: ORDERS-LATER, origin: us-east}
-            exp_annotations: {summary: Messages that wait in ORDERS-LATER of us-east are 5m 0s late, runbook: "docs/on-call.md#what-geomq-status-says"}
+            exp_annotations: {summary: Delayed messages in ORDERS-LATER of us-east are 5m 0s late, runbook: "docs/on-call.md#status-messages"}
   - name: a broker dies and stays dead, another restarts, and a target of another program is down
     interval: 30s
     input_series:
@@ -164,6 +164,6 @@ tests:
         alertname: GeomqMisconfigured
         exp_alerts:
           - exp_labels: {severity: page, instance: a, kind: configuration}
-            exp_annotations: {summary: a reports a problem with its configuration; see geomq status, runbook: "docs/on-call.md#what-geomq-status-says"}
+            exp_annotations: {summary: a reports a problem with its configuration; see geomq status, runbook: "docs/on-call.md#status-messages"}
           - exp_labels: {severity: page, instance: b, kind: certificate}
-            exp_annotations: {summary: b reports a problem with its certificate; see geomq status, runbook: "docs/on-call.md#what-geomq-status-says"}
+            exp_annotations: {summary: b reports a problem with its certificate; see geomq status, runbook: "docs/on-call.md#status-messages"}

@@ -13,8 +13,8 @@ import (
 	"geomq/client"
 )
 
-// bill creates and joins the group BILLING, as any number of programs in any region may. Members may get an entry twice when a
-// region is lost, so a bill has its order's id as its key.
+// bill creates and joins the group BILLING. Any number of instances may do so, in any region. A message can be
+// delivered twice during a failover, so bills are keyed by order ID.
 func (s *shop) bill(ctx context.Context) error {
 	cfg := client.WorkConfig{URL: s.url, Group: "BILLING", Logger: slog.Default(), Hooks: s.hooks}
 	cfg.Create = &client.GroupConfig{Topics: []string{"orders.created.*"}, MaxDeliver: 10}
@@ -26,7 +26,7 @@ func (s *shop) bill(ctx context.Context) error {
 			for _, r := range batch {
 				var o order
 				if err := json.Unmarshal(r.Body, &o); err != nil || o.Cents <= 0 {
-					return client.DeadLetter(fmt.Errorf("nothing can be billed for %q", r.Body)) // the others come again at once, one by one
+					return client.DeadLetter(fmt.Errorf("nothing can be billed for %q", r.Body)) // the rest of the batch is retried one by one
 				}
 				if _, err := tx.Exec("INSERT OR IGNORE INTO bills VALUES (?, ?, ?)", o.ID, o.Cents, r.Deliveries); err != nil {
 					return err
@@ -37,7 +37,7 @@ func (s *shop) bill(ctx context.Context) error {
 	})
 }
 
-// askBank plays a bank that has no time for one call of ten.
+// callBank simulates a bank that rejects one call in ten.
 func askBank() error {
 	if rand.IntN(10) == 0 {
 		return errors.New("the bank is busy")

@@ -1,9 +1,9 @@
-// Orders is a shop's way from an order to its bill, through the loss of a region. Against geomq dev:
+// Orders is an order-processing example that survives the loss of a region. To run it against geomq dev:
 //
 //	orders nats://127.0.0.1:4222,nats://127.0.0.1:4223 orders.db 30000
 //
-// It places 30,000 orders (place.go), takes all orders of all regions into SQLite, each once (store.go), and bills them at a bank
-// that is often busy (bill.go). It says each second how far it is, until it is ended.
+// It places 30,000 orders (place.go), stores the orders of all regions in SQLite exactly once (store.go), and bills
+// them at an unreliable bank (bill.go). It prints its progress every second until it is stopped.
 package main
 
 import (
@@ -25,7 +25,7 @@ import (
 	"geomq/client"
 )
 
-// Nothing in the table orders keeps one out that comes twice: that none does is geomq's work.
+// The orders table has no unique constraint, to show that geomq delivers no duplicates.
 const tables = `
 PRAGMA journal_mode = WAL;
 CREATE TABLE IF NOT EXISTS orders (id TEXT NOT NULL, cents INTEGER NOT NULL, region TEXT NOT NULL);
@@ -78,7 +78,7 @@ func run(ctx context.Context, url, file string, count int) error {
 	return all.Wait()
 }
 
-// transaction does all of change, or nothing.
+// transaction runs change in a database transaction.
 func (s *shop) transaction(ctx context.Context, change func(*sql.Tx) error) error {
 	tx, err := s.db.BeginTx(ctx, nil)
 	if err != nil {

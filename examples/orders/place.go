@@ -11,7 +11,7 @@ import (
 	"geomq/client"
 )
 
-// place has customers order, 50 each tenth of a second. Each thousandth order comes to nothing, which no bank takes.
+// place produces 50 orders every 100 ms. Every thousandth order has a total of zero and cannot be billed.
 func (s *shop) place(ctx context.Context, count int) error {
 	producer, err := client.NewProducer(ctx, client.ProducerConfig{URL: s.url, Logger: slog.Default(), Hooks: s.hooks})
 	if err != nil {
@@ -37,8 +37,9 @@ func (s *shop) place(ctx context.Context, count int) error {
 	return nil
 }
 
-// keepSafe returns when two regions have the messages: then a customer may be told. What a region has acknowledged, and taken
-// with it when it was lost, is produced again under the same ids.
+// produceReplicated returns when two regions have the messages, at which point an order can be confirmed to the
+// customer. If a region fails after acknowledging messages but before replicating them, they are produced again with
+// the same IDs.
 func keepSafe(ctx context.Context, producer *client.Producer, batch []client.Message) error {
 	for {
 		acks, err := producer.ProduceAll(ctx, batch)

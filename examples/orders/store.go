@@ -10,8 +10,8 @@ import (
 	"geomq/client"
 )
 
-// store takes each order into the database once. The cursor is written in the transaction of its orders, so that this holds
-// through kills of the program and of regions.
+// store inserts each order into the database exactly once. The cursor is written in the same transaction as the orders,
+// so this holds even if the program or a region crashes.
 func (s *shop) store(ctx context.Context) error {
 	cfg := client.FollowConfig{URL: s.url, Log: "ORDERS", Filter: "orders.created.*", Logger: slog.Default(), Hooks: s.hooks}
 	var saved []byte
@@ -37,7 +37,7 @@ func insert(tx *sql.Tx, batch []client.Received) error {
 	for _, r := range batch {
 		var o order
 		if json.Unmarshal(r.Body, &o) != nil {
-			continue // billing makes a dead letter of it
+			continue // bill dead-letters it
 		}
 		if _, err := tx.Exec("INSERT INTO orders VALUES (?, ?, ?)", o.ID, o.Cents, r.Origin); err != nil {
 			return err

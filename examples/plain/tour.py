@@ -43,7 +43,7 @@ async def work(nc, stream):
             for m in await consumer.fetch(100, timeout=2):
                 await bill(nc, m)
         except LOST:
-            await asyncio.sleep(0.2)  # there was none, or the connection is on its way to another region
+            await asyncio.sleep(0.2)  # there was none, or the connection is failing over
 
 
 async def bill(nc, m):
@@ -53,7 +53,7 @@ async def bill(nc, m):
         dead = {"offset": at.sequence.stream, "deliveries": at.num_delivered, "reason": "nothing can be billed"}
         refusal = await nc.request(f"GEOMQ.API.GIVEUP.{at.stream}.BILLING", json.dumps(dead).encode(), timeout=5)
         if refusal.data:
-            return print(refusal.data.decode(), file=sys.stderr)  # it comes again
+            return print(refusal.data.decode(), file=sys.stderr)  # it is redelivered
         print("given up", order["id"])
     elif random.random() < 0.1:
         return await m.nak(delay=0.1 * at.num_delivered)  # the bank is busy
@@ -63,7 +63,7 @@ async def bill(nc, m):
 
 
 async def main(servers, count):
-    # 1. Connect: to the regions in their order, leaving a silent one within 15 s, and never giving up.
+    # 1. Connect: to the regions in their order, leaving an unreachable one within 15 s, and retrying forever.
     nc = await nats.connect(servers.split(","), dont_randomize=True, max_reconnect_attempts=-1, ping_interval=5, max_outstanding_pings=2)
     streams = json.loads((await nc.request("$JS.API.STREAM.NAMES", b"", timeout=5)).data)["streams"]
     members = [asyncio.create_task(work(nc, s)) for s in streams if re.match(r"ORDERS(-\d+)?@(?!all$)", s)]

@@ -1,9 +1,9 @@
-// Shop takes orders. Each is a row in SQLite and a message to orders.paid, and neither is there without the other, whenever
-// the program or its region is killed:
+// Shop demonstrates transactional messages. Each order is a row in SQLite and a message to orders.paid. Either both
+// exist or neither does, even if the program or its region is killed:
 //
 //	shop nats://127.0.0.1:4222,nats://127.0.0.1:4223 shop.db 100
 //
-// takes 100 orders, and answers questions about earlier ones until it is ended.
+// This takes 100 orders, and then answers transaction checks until it is stopped.
 package main
 
 import (
@@ -23,7 +23,7 @@ import (
 	_ "modernc.org/sqlite"
 )
 
-// What is decided about an order, and what geomq is told of its message.
+// The outcomes of an order, which are also the replies to a transaction check.
 const (
 	paid    = "commit"
 	dropped = "drop"
@@ -70,17 +70,17 @@ func run(urls, file string, orders int) error {
 	for n := range orders {
 		decision := paid
 		if n%5 == 4 {
-			decision = dropped // the card was refused
+			decision = dropped // the card was declined
 		}
 		if err := s.order(nuid.Next(), decision); err != nil {
-			log.Print(err) // geomq asks what is to become of the message, if it has one
+			log.Print(err) // if the message was stored, geomq will send a transaction check
 			time.Sleep(100 * time.Millisecond)
 		}
 	}
 	select {}
 }
 
-// order has the message wait, writes the row, and then says what is to become of the message.
+// order publishes a pending message, writes the row, and then commits or drops the message.
 func (s *shop) order(id, decision string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
@@ -99,8 +99,8 @@ func (s *shop) order(id, decision string) error {
 	return err
 }
 
-// decide writes down what becomes of an order, and returns what counts: that is what was written first. A real shop writes
-// all that belongs to an order in the same transaction.
+// decide records the outcome of an order and returns the effective one: the first write wins. A real shop would write
+// the rest of the order in the same transaction.
 func (s *shop) decide(ctx context.Context, id, decision string) (counts string, err error) {
 	if _, err = s.db.ExecContext(ctx, "INSERT INTO orders VALUES (?, ?) ON CONFLICT DO NOTHING", id, decision); err == nil {
 		err = s.db.QueryRowContext(ctx, "SELECT decided FROM orders WHERE id = ?", id).Scan(&counts)
@@ -108,19 +108,19 @@ func (s *shop) decide(ctx context.Context, id, decision string) (counts string, 
 	return counts, err
 }
 
-// answer says what is to become of a message of which geomq has heard nothing. If there is no row, there never will be: an
-// order that is still being written finds that it was dropped.
+// answer replies to a transaction check. If the order has no row yet, it records a drop, so that a concurrent write of
+// the order sees that it was dropped.
 func (s *shop) answer(m *nats.Msg) {
 	var question struct{ ID string }
 	if json.Unmarshal(m.Data, &question) != nil {
 		return
 	}
-	if decision, err := s.decide(context.Background(), question.ID, dropped); err == nil { // else it is asked again
+	if decision, err := s.decide(context.Background(), question.ID, dropped); err == nil { // on error, geomq repeats the check
 		_ = m.Respond([]byte(decision))
 	}
 }
 
-// list answers with the ids of all orders that were paid.
+// list replies with the IDs of all paid orders.
 func (s *shop) list(m *nats.Msg) {
 	var ids sql.NullString
 	if s.db.QueryRow("SELECT group_concat(id, ' ') FROM orders WHERE decided = ?", paid).Scan(&ids) == nil {

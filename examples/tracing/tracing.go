@@ -1,10 +1,10 @@
-// Package tracing has package client tell OpenTelemetry what it does. Copy it, and give its Hooks to every configuration:
+// Package tracing instruments package client with OpenTelemetry. Copy it, and pass its Hooks to every configuration:
 //
 //	hooks, err := tracing.Hooks(otel.GetTracerProvider(), otel.GetMeterProvider())
 //	producer, err := client.NewProducer(ctx, client.ProducerConfig{URL: urls, Hooks: hooks})
 //
-// A message carries its W3C trace context in the headers traceparent and tracestate, so that the work on it is part of its
-// producer's trace, in whatever region and language.
+// A message carries its W3C trace context in the headers traceparent and tracestate, so its processing is part of the
+// producer's trace in any region and language.
 package tracing
 
 import (
@@ -22,7 +22,7 @@ import (
 	"geomq/client"
 )
 
-// Hooks make a span of each message that is sent or worked on, measure how long that takes, and count changes of region.
+// Hooks returns hooks that create a span for each message sent or processed, record its duration, and count failovers.
 func Hooks(traces trace.TracerProvider, meters metric.MeterProvider) (client.Hooks, error) {
 	tracer, meter, w3c := traces.Tracer("geomq"), meters.Meter("geomq"), propagation.TraceContext{}
 	took, errTook := meter.Float64Histogram("geomq.client.duration", metric.WithUnit("s"))
@@ -55,7 +55,7 @@ func Hooks(traces trace.TracerProvider, meters metric.MeterProvider) (client.Hoo
 	}, errors.Join(errTook, errMoves)
 }
 
-// carrier keeps names in small letters, as other languages look for them: in NATS their case counts.
+// carrier keeps header names in lower case, as other languages expect. NATS headers are case-sensitive.
 type carrier struct{ nats.Header }
 
 func (c carrier) Keys() (names []string) {

@@ -17,7 +17,8 @@ import (
 	"geomq/client/clienttest"
 )
 
-// An order is sent after its region was lost, and read in a third one: all of that is one trace, and the move is counted.
+// An order is produced after a failover and consumed in a third region. Both spans belong to one trace, and the
+// failover is counted.
 func TestOneTraceThroughALostRegion(t *testing.T) {
 	d := clienttest.Start(t, clienttest.Config{})
 	spans, meters := tracetest.NewSpanRecorder(), metric.NewManualReader()

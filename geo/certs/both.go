@@ -11,14 +11,14 @@ import (
 	"time"
 )
 
-// beginPatience is how long who connects may take for the first byte.
+// firstByteTimeout bounds the wait for a client's first byte.
 const beginPatience = 10 * time.Second
 
-// handshake is the first byte of every connection that begins with TLS.
+// handshake is the first byte of a TLS connection.
 const handshake = 0x16
 
-// Peek waits for the first byte of conn and tells whether it begins TLS. What it returns
-// still has that byte.
+// Peek waits for the first byte of conn and reports whether it starts a TLS handshake. The returned connection replays
+// that byte.
 func Peek(conn net.Conn) (whole *Peeked, speaksTLS bool, err error) {
 	first := make([]byte, 1)
 	if _, err := conn.Read(first); err != nil {
@@ -27,8 +27,8 @@ func Peek(conn net.Conn) (whole *Peeked, speaksTLS bool, err error) {
 	return &Peeked{Conn: conn, first: first}, first[0] == handshake, nil
 }
 
-// Peeked is a connection of which something has been read that Read gives once more. Conn is
-// an interface so that nobody finds a shortcut past Read.
+// Peeked is a connection that replays bytes already read. Conn is embedded as an interface so that methods such as
+// WriteTo cannot bypass Read.
 type Peeked struct {
 	net.Conn
 	first []byte
@@ -44,7 +44,7 @@ func (p *Peeked) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// CloseWrite ends one direction, as connections over TCP do.
+// CloseWrite shuts down the writing side, like net.TCPConn.CloseWrite.
 func (p *Peeked) CloseWrite() error {
 	if half, ok := p.Conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()
@@ -52,8 +52,8 @@ func (p *Peeked) CloseWrite() error {
 	return errors.ErrUnsupported
 }
 
-// Both accepts who speaks TLS and who doesn't: of the first, Accept returns a *tls.Conn. It
-// takes over listener. Close ends connections that have said nothing yet.
+// Both returns a listener that accepts both TLS and plaintext clients; for the former, Accept returns a *tls.Conn. It
+// takes ownership of listener. Close also closes connections that have not sent anything yet.
 func Both(listener net.Listener, secure *tls.Config) net.Listener {
 	b := &both{Listener: listener, secure: secure, accepted: make(chan accepted)}
 	b.ctx, b.cancel = context.WithCancel(context.Background())
@@ -65,7 +65,7 @@ type both struct {
 	net.Listener
 	secure   *tls.Config
 	accepted chan accepted
-	ctx      context.Context // until Close
+	ctx      context.Context // cancelled by Close
 	cancel   context.CancelFunc
 	group    sync.WaitGroup
 }
@@ -79,18 +79,18 @@ func (b *both) run() {
 	for b.ctx.Err() == nil {
 		conn, err := b.Listener.Accept()
 		if err != nil {
-			b.give(accepted{err: err}) // who accepts knows which errors pass
+			b.give(accepted{err: err}) // the caller decides which errors are temporary
 			continue
 		}
 		b.group.Go(func() { b.sort(conn) })
 	}
 }
 
-// sort finds out what conn speaks.
+// detect determines whether conn uses TLS, and passes it to Accept.
 func (b *both) sort(conn net.Conn) {
 	release := context.AfterFunc(b.ctx, func() { conn.Close() })
 	defer release()
-	_ = conn.SetReadDeadline(time.Now().Add(beginPatience)) // fails on a connection that is gone
+	_ = conn.SetReadDeadline(time.Now().Add(beginPatience)) // fails only on a closed connection
 	whole, speaksTLS, err := Peek(conn)
 	if err != nil {
 		conn.Close()
@@ -133,12 +133,12 @@ func (b *both) Close() error {
 	return err
 }
 
-// Refused tells whether err came from certificates, or from a side that speaks no TLS, and
-// not from the network. Libraries hand on no more than the text.
+// Refused reports whether err is a TLS or certificate error rather than a network error. It matches the text, because
+// libraries do not wrap these errors.
 func Refused(err error) bool {
 	return err != nil && slices.ContainsFunc([]string{"tls: ", "x509: ", ErrRegion.Error(), hungUp}, func(part string) bool { return strings.Contains(err.Error(), part) })
 }
 
-// hungUp is what nats.go says where a broker's reason comes too late: since TLS 1.3 a server looks at the
-// client's certificate when the client has begun to speak.
+// hungUp is the nats.go error for a rejected client certificate whose alert arrives too late: in TLS 1.3, the client
+// starts to send before the server has verified it.
 const hungUp = "connection closed by remote after TLS handshake"

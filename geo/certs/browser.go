@@ -12,8 +12,8 @@ import (
 	"software.sslmate.com/src/go-pkcs12"
 )
 
-// ForBrowser writes the certificate and key of f, with their authority, into a file that browsers
-// and systems import, and returns its password. A file that exists is not written over.
+// ForBrowser writes the certificate, key and CA of f to a PKCS #12 file, and returns its password. It does not
+// overwrite an existing file.
 func ForBrowser(f Files, path string) (password string, err error) {
 	pair, err := tls.LoadX509KeyPair(f.Cert, f.Key)
 	if err != nil {
@@ -25,13 +25,13 @@ func ForBrowser(f Files, path string) (password string, err error) {
 	}
 	block, _ := pem.Decode(text)
 	if block == nil {
-		return "", fmt.Errorf("%w: %s holds no certificate", ErrFiles, f.CA)
+		return "", fmt.Errorf("%w: %s contains no certificate", ErrFiles, f.CA)
 	}
 	authority, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
 		return "", fmt.Errorf("%w: %s: %w", ErrFiles, f.CA, err)
 	}
-	// Apple's systems take the old algorithms only, which hold with a password that nobody guesses.
+	// Apple systems accept only the legacy algorithms, which are safe with a random password.
 	password = rand.Text()
 	data, err := pkcs12.LegacyDES.Encode(pair.PrivateKey, pair.Leaf, []*x509.Certificate{authority}, password)
 	if err != nil {

@@ -1,8 +1,7 @@
-// Package certs holds what nodes, gateways and tools show each other to prove who they
-// are, and whose word they trust.
+// Package certs creates and loads the TLS certificates of nodes, gateways and tools.
 //
-// Certificates are read from PEM files, and again when these change, so that one can be
-// replaced while the process runs. The list of authorities is read once.
+// Certificates are read from PEM files and reloaded when the files change, so they can be rotated without a restart.
+// The CA file is read only once.
 package certs
 
 import (
@@ -17,33 +16,29 @@ import (
 	"time"
 )
 
-// ErrFiles goes to who names files that don't hold what they should: the text says which,
-// and what is wrong with it.
-var ErrFiles = errors.New("the certificate can't be used")
+// ErrFiles means that a certificate, key or CA file is unusable. The wrapping error names the file and the reason.
+var ErrFiles = errors.New("the certificate cannot be used")
 
-// ErrHost goes to who wants a certificate for a host that no client would find in it.
-var ErrHost = errors.New("no host has this name")
+// ErrHost means that a host name is not valid in a certificate.
+var ErrHost = errors.New("invalid host name")
 
-// Files name PEM files.
+// Files holds the paths of PEM files.
 type Files struct {
-	// Cert is a certificate, followed by those between it and its authority, and Key its
-	// key. Both or none.
+	// Cert is the certificate followed by its intermediates, and Key its private key. Set both or neither.
 	Cert, Key string
-	// CA holds the certificates of the authorities that are trusted; the system's where it
-	// is empty.
+	// CA holds the trusted CA certificates. If empty, the system roots are used.
 	CA string
 }
 
-// Identity is a certificate and a list of authorities. Its methods may be called from any
-// number of goroutines.
+// Identity is a certificate and a set of trusted CAs. It is safe for concurrent use.
 type Identity struct {
 	files Files
-	roots *x509.CertPool // nil: the system's
+	roots *x509.CertPool // nil means the system roots
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	pair    *tls.Certificate
-	changed time.Time // when the file of pair had been written
-	refused error     // why what is in the files now isn't used
+	changed time.Time // modification time of the loaded certificate file
+	refused error     // why the current files were rejected
 
 	strangers strangers
 }
@@ -69,8 +64,7 @@ func Load(files Files) (*Identity, error) {
 	return id, nil
 }
 
-// read takes the certificate from its files, unless it is worse than the one in use. Who
-// calls it has the lock, or is alone.
+// read loads the certificate, unless checkReplacement rejects it. The caller must hold id.mu or have exclusive access.
 func (id *Identity) read() error {
 	info, err := os.Stat(id.files.Cert)
 	if err != nil {
@@ -78,7 +72,7 @@ func (id *Identity) read() error {
 	}
 	pair, err := readPair(id.files)
 	if errors.Is(err, fs.ErrPermission) {
-		return fmt.Errorf("%w: %w; give the file to the user who runs geomq, e.g. chown geomq %s", ErrFiles, err, id.files.Key)
+		return fmt.Errorf("%w: %w; make the file readable by the user that runs geomq, e.g. chown geomq %s", ErrFiles, err, id.files.Key)
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %s with %s: %w", ErrFiles, id.files.Cert, id.files.Key, err)
@@ -92,7 +86,6 @@ func (id *Identity) read() error {
 	return nil
 }
 
-// readPair reads a certificate and its key.
 func readPair(files Files) (tls.Certificate, error) {
 	cert, err := readPEM(files.Cert)
 	if err != nil {
@@ -105,15 +98,15 @@ func readPair(files Files) (tls.Certificate, error) {
 	return tls.X509KeyPair(cert, key)
 }
 
-// readPEM leaves out byte order marks, behind which package pem finds no block. Files that were put together
-// have one for each part.
+// readPEM reads a file and strips byte order marks, which hide blocks from package pem. Concatenated files may contain
+// several.
 func readPEM(file string) ([]byte, error) {
 	text, err := os.ReadFile(file)
 	return bytes.ReplaceAll(text, []byte("\ufeff"), nil), err
 }
 
-// certificate is the newest one that can be used. While its files are being replaced they
-// may not fit each other: then it is the one of before.
+// certificate returns the newest usable certificate. During a rotation the certificate and key may not match; it then
+// returns the previous one.
 func (id *Identity) certificate() *tls.Certificate {
 	id.mu.Lock()
 	defer id.mu.Unlock()
@@ -127,7 +120,7 @@ func (id *Identity) certificate() *tls.Certificate {
 	return id.pair
 }
 
-// Host is the first host that the certificate is for; empty where there is none.
+// Host returns the first host in the certificate, or "" if there is none.
 func (id *Identity) Host() string {
 	pair := id.certificate()
 	if pair == nil {
@@ -142,19 +135,19 @@ func (id *Identity) Host() string {
 	return ""
 }
 
-// Clients says of whom a server wants a certificate.
+// Clients is a server's policy for client certificates.
 type Clients int
 
 const (
-	// Anybody need show none.
+	// Anybody requests no client certificate.
 	Anybody Clients = iota
-	// Known ones may show one, and what they show is checked: see Proven.
+	// Known verifies a client certificate if one is presented.
 	Known
-	// Proven ones alone are let in.
+	// Proven requires a valid client certificate.
 	Proven
 )
 
-// Clientele is Proven where clients have to show a certificate, else Anybody.
+// Clientele returns Proven if verify is set, and Anybody otherwise.
 func Clientele(verify bool) Clients {
 	if verify {
 		return Proven
@@ -162,8 +155,8 @@ func Clientele(verify bool) Clients {
 	return Anybody
 }
 
-// Server is how to accept connections. The Identity needs a certificate, and authorities
-// where clients are to show theirs.
+// Server returns a TLS configuration for accepting connections. The Identity needs a certificate, and CAs if clients
+// are verified.
 func (id *Identity) Server(clients Clients) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12, ClientCAs: id.roots,
@@ -172,8 +165,8 @@ func (id *Identity) Server(clients Clients) *tls.Config {
 	}
 }
 
-// Client is how to connect to others. Who dials gives the host that they must prove to be,
-// as crypto/tls, nats.go and net/http do by themselves.
+// Client returns a TLS configuration for outgoing connections. The dialer must set ServerName, as crypto/tls, nats.go
+// and net/http do automatically.
 func (id *Identity) Client() *tls.Config {
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: id.roots}
 	if id.files.Cert != "" {
@@ -182,14 +175,14 @@ func (id *Identity) Client() *tls.Config {
 	return cfg
 }
 
-// Self is how to connect to a server that shows this same certificate, at whatever address.
+// Self returns a client configuration for a server that presents this same certificate, at any address.
 func (id *Identity) Self() *tls.Config {
 	cfg := id.Client()
 	cfg.ServerName = id.Host()
 	return cfg
 }
 
-// Peers is for those who are servers and clients of each other over one configuration.
+// Peers returns a mutual TLS configuration that serves for both accepting and dialing.
 func (id *Identity) Peers() *tls.Config {
 	cfg := id.Server(Proven)
 	cfg.RootCAs, cfg.GetClientCertificate = id.roots, id.Client().GetClientCertificate

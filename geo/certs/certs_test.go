@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// create makes an identity for hosts, signed by the authority of folder.
+// create returns an identity for hosts, signed by the CA in dir.
 func create(t *testing.T, folder, name string, hosts ...string) (*Identity, Files) {
 	t.Helper()
 	files, err := Create(folder, name, hosts)
@@ -26,8 +26,7 @@ func create(t *testing.T, folder, name string, hosts ...string) (*Identity, File
 	return id, files
 }
 
-// meet has a client connect to a server on loopback. What the server says of the client is
-// in denied.
+// connect performs a TLS handshake on loopback. denied is the server's error.
 func meet(t *testing.T, server, client *tls.Config) (state tls.ConnectionState, err, denied error) {
 	t.Helper()
 	listener, err := tls.Listen("tcp", "127.0.0.1:0", server)
@@ -52,7 +51,7 @@ func meet(t *testing.T, server, client *tls.Config) (state tls.ConnectionState, 
 	return conn.ConnectionState(), nil, <-judged
 }
 
-// Editors on Windows put a byte order mark in front of what is pasted into them.
+// Windows editors add a byte order mark.
 func TestFilesAsWindowsSavesThem(t *testing.T) {
 	_, files := create(t, t.TempDir(), "node", "127.0.0.1")
 	for _, file := range []string{files.Cert, files.Key, files.CA} {
@@ -91,11 +90,11 @@ func TestWhoMayConnect(t *testing.T) {
 	}{
 		{"a known client", node.Server(Proven), app.Client(), false, false},
 		{"a client without a certificate", node.Server(Proven), nobody.Client(), false, true},
-		{"the same, where anybody may", node.Server(Anybody), nobody.Client(), false, false},
-		{"the same, where some are known", node.Server(Known), nobody.Client(), false, false},
-		{"a server of another authority", stranger.Server(Anybody), app.Client(), true, true},
+		{"no certificate, none requested", node.Server(Anybody), nobody.Client(), false, false},
+		{"no certificate, optional", node.Server(Known), nobody.Client(), false, false},
+		{"a server with another CA", stranger.Server(Anybody), app.Client(), true, true},
 		{"a server at another host", elsewhere.Server(Proven), app.Client(), true, true},
-		{"oneself, whatever the address", elsewhere.Server(Proven), elsewhere.Self(), false, false},
+		{"itself, at any address", elsewhere.Server(Proven), elsewhere.Self(), false, false},
 		{"another node", node.Peers(), node.Peers(), false, false},
 	} {
 		_, err, denied := meet(t, one.server, one.client)
@@ -105,7 +104,7 @@ func TestWhoMayConnect(t *testing.T) {
 	}
 }
 
-// While the files of a certificate are replaced they don't fit each other for a moment.
+// During a rotation, the certificate and key briefly do not match.
 func TestANewCertificateIsReadWhileConnectionsAreMade(t *testing.T) {
 	folder := t.TempDir()
 	node, files := create(t, folder, "node", "127.0.0.1")
@@ -123,17 +122,17 @@ func TestANewCertificateIsReadWhileConnectionsAreMade(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	later := time.Now().Add(time.Hour) // file systems may count in seconds
+	later := time.Now().Add(time.Hour) // mtime may have one-second resolution
 	if err := os.Chtimes(next.Cert, later, later); err != nil {
 		t.Fatal(err)
 	}
 	replace(next.Cert, files.Cert)
 	if serial() != before {
-		t.Error("a certificate is shown without its key")
+		t.Error("a certificate is presented without its key")
 	}
 	replace(next.Key, files.Key)
 	if serial() == before {
-		t.Error("the new certificate isn't shown")
+		t.Error("the new certificate is not presented")
 	}
 }
 

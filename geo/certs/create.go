@@ -28,51 +28,48 @@ const (
 	authorityName = "ca"
 )
 
-// Life is the longest for which all systems accept a certificate; Apple's count it from
-// its first second to its last one.
+// Life is the longest validity period that all systems accept. Apple counts both the first and the last second.
 const Life = 825 * 24 * time.Hour
 
-// early is how long before its making a certificate is good, for clocks that are behind.
+// backdate is subtracted from NotBefore to tolerate slow clocks.
 const early = time.Hour
 
-// In is where Create writes.
+// In returns the paths that Create writes.
 func In(folder, name string) Files {
 	return Files{Cert: filepath.Join(folder, name+".crt"), Key: filepath.Join(folder, name+".key"), CA: filepath.Join(folder, authorityName+".crt")}
 }
 
-// Bearer is who a certificate is for.
+// Bearer describes the subject of a certificate.
 type Bearer struct {
 	// Name is the certificate's common name.
 	Name string
-	// Hosts are names and IP addresses by which others reach the bearer; a client has none.
+	// Hosts are the subject's DNS names and IP addresses. A client has none.
 	Hosts []string
-	// Region is the only one for whose nodes the certificate is good; empty: for any, and for clients.
+	// Region restricts the certificate to the nodes of one region. It is empty for any region, and for clients.
 	Region geo.Region
-	// Life is for how long it is good at most.
+	// Life is the maximum validity period.
 	Life time.Duration
 }
 
-// Create writes NAME.crt and NAME.key into folder: a certificate for these hosts (names
-// and IP addresses), with which a node accepts and opens connections. It is signed by the
-// authority in ca.crt and ca.key there, which is made if there is none. A file that exists
-// is not written over: that is an error that matches fs.ErrExist.
+// Create writes NAME.crt and NAME.key to dir: a server and client certificate for the given DNS names and IP addresses.
+// It is signed by the CA in ca.crt and ca.key, which is created if necessary. If a file already exists, the error
+// matches fs.ErrExist.
 func Create(folder, name string, hosts []string) (Files, error) {
 	return CreateFor(folder, name, hosts, Life)
 }
 
-// CreateFor is Create with a certificate that expires after life, or with its authority.
+// CreateFor is like Create, but the certificate expires after life, or with its CA if that is earlier.
 func CreateFor(folder, name string, hosts []string, life time.Duration) (Files, error) {
 	files := In(folder, name)
 	return files, Issue(folder, files, Bearer{Name: name, Hosts: hosts, Life: life})
 }
 
-// Issue writes a certificate for b and its key, signed by the authority in folder from, which is
-// made if there is none, and a copy of the authority's certificate. The folder of files is there.
-// Only that copy is written over.
+// Issue writes a certificate and key for b, signed by the CA in the directory from, which is created if necessary. It
+// also copies the CA certificate to files.CA, the only file that it overwrites. The directory of files must exist.
 func Issue(from string, files Files, b Bearer) error {
 	for _, host := range b.Hosts {
 		if !isHost(host) {
-			return fmt.Errorf("%w: %q; give a name or an IP address alone, letters beyond ASCII as xn--", ErrHost, host)
+			return fmt.Errorf("%w: %q; specify only a DNS name or an IP address, with non-ASCII names in xn-- form", ErrHost, host)
 		}
 	}
 	if err := os.MkdirAll(from, 0o755); err != nil {
@@ -83,7 +80,7 @@ func Issue(from string, files Files, b Bearer) error {
 	if err != nil {
 		return err
 	}
-	called := []rune(b.Name) // of which X.509 takes 64
+	called := []rune(b.Name) // X.509 allows 64 characters
 	cert := &x509.Certificate{
 		Subject: pkix.Name{CommonName: string(called[:min(len(called), 64)])}, KeyUsage: x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
@@ -110,7 +107,7 @@ func Issue(from string, files Files, b Bearer) error {
 	return write(files, cert, b.Life, signer)
 }
 
-// isHost tells whether clients can find host in a certificate.
+// isHost reports whether host is valid in a certificate.
 func isHost(host string) bool {
 	if net.ParseIP(host) != nil {
 		return true
@@ -123,7 +120,7 @@ func isHost(host string) bool {
 	return len(host) <= 253
 }
 
-// authority reads the one in folder, or makes it.
+// loadOrCreateCA returns the CA in dir, creating it if necessary.
 func authority(folder, cert string) (*tls.Certificate, error) {
 	files := Files{Cert: cert, Key: filepath.Join(folder, authorityName+".key")}
 	if _, err := os.Stat(cert); errors.Is(err, fs.ErrNotExist) {
@@ -142,8 +139,8 @@ func authority(folder, cert string) (*tls.Certificate, error) {
 	return &pair, nil
 }
 
-// write signs cert, by itself where signer is nil, and writes it behind its key: a broken
-// off attempt leaves no certificate without one.
+// write signs cert, or self-signs it if signer is nil. The key is written first, so that an interruption never leaves a
+// certificate without a key.
 func write(files Files, cert *x509.Certificate, life time.Duration, signer *tls.Certificate) error {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -161,7 +158,7 @@ func write(files Files, cert *x509.Certificate, life time.Duration, signer *tls.
 	if signer != nil {
 		parent, by = signer.Leaf, signer.PrivateKey
 		if now.After(parent.NotAfter) {
-			return fmt.Errorf("%w: the authority expired on %s; make certificates in a new folder, and give all nodes its %s.crt as well", ErrFiles, parent.NotAfter.Format(time.DateOnly), authorityName)
+			return fmt.Errorf("%w: the CA expired on %s; create certificates in a new directory, and add its %s.crt to the CA file of all nodes", ErrFiles, parent.NotAfter.Format(time.DateOnly), authorityName)
 		}
 		if cert.NotAfter.After(parent.NotAfter) {
 			cert.NotAfter = parent.NotAfter

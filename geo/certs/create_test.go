@@ -31,7 +31,7 @@ func leaf(t *testing.T, folder, name string, life time.Duration, hosts ...string
 	return pair.Leaf
 }
 
-// Apple's systems count the first and the last second, and refuse what is longer.
+// Apple systems count both the first and the last second, and reject longer periods.
 func TestEverySystemAcceptsACertificate(t *testing.T) {
 	folder := t.TempDir()
 	for name, life := range map[string]time.Duration{"longest": Life, "a-day-less": Life - 24*time.Hour, strings.Repeat("n", 100): time.Hour} {
@@ -52,7 +52,7 @@ func TestEverySystemAcceptsACertificate(t *testing.T) {
 func TestACertificateEndsWithItsAuthority(t *testing.T) {
 	folder := t.TempDir()
 	if c := leaf(t, folder, "node", 2*authorityLife); time.Until(c.NotAfter) > authorityLife {
-		t.Errorf("it is good until %s, its authority is not", c.NotAfter)
+		t.Errorf("it is valid until %s, after its CA expires", c.NotAfter)
 	}
 }
 
@@ -76,7 +76,7 @@ func TestABrowserGetsTheCertificateWithItsAuthority(t *testing.T) {
 		t.Errorf("%v: %v of %v", err, cert, authorities)
 	}
 	if _, err := ForBrowser(files, path); !errors.Is(err, fs.ErrExist) {
-		t.Errorf("it is written over: %v", err)
+		t.Errorf("the file was overwritten: %v", err)
 	}
 }
 

@@ -9,16 +9,16 @@ import (
 	"geomq/geo"
 )
 
-// ErrRegion goes to who reaches a node whose certificate is for another region than the one it is
-// taken for: it has the wrong files, or says to be what it isn't.
+// ErrRegion means that a node's certificate names a different region than expected. The node has the wrong files, or is
+// an impostor.
 var ErrRegion = errors.New("the certificate is for another region")
 
-// regionScheme begins the URI (subject alternative name) by which a certificate names its region:
+// regionScheme is the scheme of the URI subject alternative name that holds a certificate's region, as in
 // geomq://us-east.
 const regionScheme = "geomq"
 
-// RegionOf is the region for whose nodes alone cert is good; empty where it names none, as those
-// of other authorities do.
+// RegionOf returns the region to which cert is restricted, or "" if it names none, as is usual for certificates from
+// external CAs.
 func RegionOf(cert *x509.Certificate) geo.Region {
 	for _, uri := range cert.URIs {
 		if uri.Scheme == regionScheme {
@@ -28,15 +28,15 @@ func RegionOf(cert *x509.Certificate) geo.Region {
 	return ""
 }
 
-// Speaks says why who shows cert can't speak for a node of region; nil where it can.
+// Speaks returns an error if cert is not valid for a node of region.
 func Speaks(cert *x509.Certificate, region geo.Region) error {
 	if named := RegionOf(cert); named != "" && named != region {
-		return fmt.Errorf("%w: %s has that of a node of %s, not of %s", ErrRegion, cert.Subject, named, region)
+		return fmt.Errorf("%w: %s is issued for a node of %s, not of %s", ErrRegion, cert.Subject, named, region)
 	}
 	return nil
 }
 
-// Speaks says why the certificate is not for a node of region; nil where it is, or where there is none.
+// Speaks returns an error if the Identity has a certificate that is not valid for a node of region.
 func (id *Identity) Speaks(region geo.Region) error {
 	pair := id.certificate()
 	if pair == nil {
@@ -45,7 +45,8 @@ func (id *Identity) Speaks(region geo.Region) error {
 	return Speaks(pair.Leaf, region)
 }
 
-// Towards is cfg for connections to nodes of region; nil where cfg is. An empty region is any.
+// Towards returns a copy of cfg that verifies that the server belongs to region. It returns cfg itself if cfg is nil or
+// region is empty.
 func Towards(cfg *tls.Config, region geo.Region) *tls.Config {
 	if cfg == nil || region == "" {
 		return cfg

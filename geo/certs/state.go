@@ -10,17 +10,17 @@ import (
 	"time"
 )
 
-// State is how an Identity's certificate stands.
+// State describes the certificate that an Identity uses.
 type State struct {
-	// File holds it, and Until is when it expires, or before it an authority that it needs.
+	// File is the certificate's path. Until is when it or its CA chain expires.
 	File  string
 	Until time.Time
-	// Refused says why a newer one in the files is not used; nil where there is none.
+	// Refused is the reason why a newer certificate on disk was rejected, or nil.
 	Refused error
 }
 
-// State reads a newer certificate before, as connections do. It is the zero State where
-// there is no certificate.
+// State reloads the certificate if it has changed, and returns its state. It returns the zero State if there is no
+// certificate.
 func (id *Identity) State() State {
 	pair := id.certificate()
 	if pair == nil {
@@ -31,8 +31,7 @@ func (id *Identity) State() State {
 	return State{File: id.files.Cert, Until: id.until(pair), Refused: id.refused}
 }
 
-// Faults are what keeps others from believing that the certificate is that of hosts. Each
-// wraps ErrFiles.
+// Faults returns the reasons why peers would reject the certificate for the given hosts. Each wraps ErrFiles.
 func (id *Identity) Faults(hosts ...string) []error {
 	pair := id.certificate()
 	if pair == nil {
@@ -40,7 +39,7 @@ func (id *Identity) Faults(hosts ...string) []error {
 	}
 	faults := append(timely(pair.Leaf), lacking(pair.Leaf, hosts)...)
 	if !id.signed(pair) {
-		faults = append(faults, fmt.Errorf("none of the authorities in %s has signed it", filepath.Base(id.files.CA)))
+		faults = append(faults, fmt.Errorf("it is not signed by any CA in %s", filepath.Base(id.files.CA)))
 	}
 	return id.wrapped(faults)
 }
@@ -52,12 +51,11 @@ func (id *Identity) wrapped(faults []error) []error {
 	return faults
 }
 
-// worse says why next must not take the place of pair: others would refuse it who take that
-// one.
+// checkReplacement returns an error if peers that accept pair would reject next.
 func (id *Identity) worse(next, pair *tls.Certificate) error {
 	faults := append(timely(next.Leaf), lacking(next.Leaf, hostsOf(pair.Leaf))...)
 	if id.signed(pair) && !id.signed(next) {
-		faults = append(faults, fmt.Errorf("none of the authorities in %s has signed it: add its own one there, and start again", filepath.Base(id.files.CA)))
+		faults = append(faults, fmt.Errorf("it is not signed by any CA in %s: add its CA to that file, and restart", filepath.Base(id.files.CA)))
 	}
 	return errors.Join(id.wrapped(faults)...)
 }
@@ -65,18 +63,18 @@ func (id *Identity) worse(next, pair *tls.Certificate) error {
 func timely(cert *x509.Certificate) []error {
 	switch now := time.Now(); {
 	case now.After(cert.NotAfter):
-		return []error{fmt.Errorf("it has expired on %s", cert.NotAfter.UTC().Format(time.DateOnly))}
+		return []error{fmt.Errorf("it expired on %s", cert.NotAfter.UTC().Format(time.DateOnly))}
 	case now.Before(cert.NotBefore):
 		return []error{fmt.Errorf("it is not valid before %s", cert.NotBefore.UTC().Format(time.RFC3339))}
 	}
 	return nil
 }
 
-// lacking has a fault for each of hosts that cert isn't for.
+// checkHosts returns an error for each host that cert does not cover.
 func lacking(cert *x509.Certificate, hosts []string) (faults []error) {
 	for _, host := range hosts {
 		if !slices.Contains(cert.DNSNames, host) && cert.VerifyHostname(host) != nil {
-			faults = append(faults, fmt.Errorf("it is not for %s", host))
+			faults = append(faults, fmt.Errorf("it is not valid for %s", host))
 		}
 	}
 	return faults
@@ -90,7 +88,7 @@ func hostsOf(cert *x509.Certificate) []string {
 	return hosts
 }
 
-// signed tells whether a trusted authority has signed pair, whatever the date.
+// signed reports whether pair chains to a trusted CA, ignoring the current date.
 func (id *Identity) signed(pair *tls.Certificate) bool { return len(id.chains(pair)) > 0 }
 
 func (id *Identity) chains(pair *tls.Certificate) [][]*x509.Certificate {
@@ -106,7 +104,7 @@ func (id *Identity) chains(pair *tls.Certificate) [][]*x509.Certificate {
 	return chains
 }
 
-// until is when the last way from pair to an authority ends.
+// until returns when the longest-lived chain from pair to a CA expires.
 func (id *Identity) until(pair *tls.Certificate) time.Time {
 	var latest time.Time
 	for _, chain := range id.chains(pair) {

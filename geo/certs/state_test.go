@@ -10,10 +10,10 @@ import (
 	"time"
 )
 
-// replace puts one certificate with its key into another one's place.
+// replace overwrites a certificate and key with another pair.
 func replace(t *testing.T, with, files Files) {
 	t.Helper()
-	later := time.Now().Add(time.Hour) // file systems may count in seconds
+	later := time.Now().Add(time.Hour) // mtime may have one-second resolution
 	for from, to := range map[string]string{with.Key: files.Key, with.Cert: files.Cert} {
 		text, err := os.ReadFile(from)
 		if err == nil {
@@ -28,7 +28,7 @@ func replace(t *testing.T, with, files Files) {
 	}
 }
 
-// The one in use stays until a better one is in its place.
+// The current certificate stays in use until a valid replacement appears.
 func TestAWorseCertificateIsNotTaken(t *testing.T) {
 	folder := t.TempDir()
 	node, files := create(t, folder, "node", "127.0.0.1", "node.example.com")
@@ -45,14 +45,14 @@ func TestAWorseCertificateIsNotTaken(t *testing.T) {
 		files Files
 		why   string
 	}{
-		"expired":            {expired, "it has expired on"},
-		"for another host":   {elsewhere, "it is not for node.example.com"},
-		"another authority":  {foreign, "none of the authorities in ca.crt has signed it"},
-		"not that key's own": {torn, "private key does not match"},
+		"expired":          {expired, "it expired on"},
+		"for another host": {elsewhere, "it is not valid for node.example.com"},
+		"another CA":       {foreign, "it is not signed by any CA in ca.crt"},
+		"mismatched key":   {torn, "private key does not match"},
 	} {
 		replace(t, one.files, files)
 		if node.certificate() != in {
-			t.Errorf("%s: it is shown", name)
+			t.Errorf("%s: it is presented", name)
 		}
 		if state := node.State(); state.Refused == nil || !strings.Contains(state.Refused.Error(), one.why) || !state.Until.Equal(in.Leaf.NotAfter) {
 			t.Errorf("%s: %+v", name, state)
@@ -60,7 +60,7 @@ func TestAWorseCertificateIsNotTaken(t *testing.T) {
 	}
 	replace(t, better, files)
 	if node.certificate() == in || node.State().Refused != nil {
-		t.Errorf("a good one is not taken: %+v", node.State())
+		t.Errorf("a valid replacement is not loaded: %+v", node.State())
 	}
 }
 
@@ -95,7 +95,7 @@ func TestWhatIsWrongWithACertificate(t *testing.T) {
 	}
 }
 
-// A listener for both takes each as it comes, also while somebody says nothing.
+// The listener serves TLS and plaintext clients, even while another client is idle.
 func TestOneListenerForBoth(t *testing.T) {
 	node, _ := create(t, t.TempDir(), "node", "127.0.0.1")
 	plain, err := net.Listen("tcp", "127.0.0.1:0")
@@ -111,7 +111,7 @@ func TestOneListenerForBoth(t *testing.T) {
 			if err != nil {
 				return
 			}
-			_, _ = io.CopyN(conn, conn, 5) // who is refused is told by the handshake
+			_, _ = io.CopyN(conn, conn, 5) // a rejected client fails in the handshake
 			conn.Close()
 		}
 	}()
@@ -121,8 +121,8 @@ func TestOneListenerForBoth(t *testing.T) {
 	}
 	defer silent.Close()
 	for name, dial := range map[string]func() (net.Conn, error){
-		"in clear": func() (net.Conn, error) { return net.Dial("tcp", plain.Addr().String()) },
-		"over TLS": func() (net.Conn, error) { return tls.Dial("tcp", plain.Addr().String(), node.Client()) },
+		"plaintext": func() (net.Conn, error) { return net.Dial("tcp", plain.Addr().String()) },
+		"over TLS":  func() (net.Conn, error) { return tls.Dial("tcp", plain.Addr().String(), node.Client()) },
 	} {
 		conn, err := dial()
 		if err != nil {

@@ -8,25 +8,25 @@ import (
 	"sync"
 )
 
-// Stranger is somebody who was refused on account of a certificate.
+// Stranger is a peer that was rejected because of its certificate.
 type Stranger struct {
-	// Host is where it came from, or was reached.
+	// Host is the peer's address.
 	Host string
-	// Why is a sentence part about it, the same each time.
+	// Why is the reason, as a clause. It is stable across repeated rejections.
 	Why string
 }
 
-// mostStrangers bounds how many are noted between two calls of Strangers.
+// maxRejections limits the rejections recorded between two calls of Strangers.
 const mostStrangers = 100
 
-// strangers are those whom nobody has asked for yet. The zero strangers is ready.
+// rejections holds the rejected peers that have not been reported yet. The zero value is ready to use.
 type strangers struct {
-	mu   sync.Mutex // guards what follows
+	mu   sync.Mutex // guards peers
 	came []Stranger
 }
 
-// Refused notes somebody at an address, who was refused for err. It tells whether that is about a
-// certificate: else nothing is noted.
+// Refused records that the peer at address was rejected with err. If err is not a certificate error, it records nothing
+// and returns false.
 func (id *Identity) Refused(address string, err error) bool {
 	why := reason(err.Error())
 	if why == "" {
@@ -44,7 +44,7 @@ func (id *Identity) Refused(address string, err error) bool {
 	return true
 }
 
-// Strangers are those who were refused since the last call.
+// Strangers returns the peers rejected since the last call.
 func (id *Identity) Strangers() []Stranger {
 	id.strangers.mu.Lock()
 	defer id.strangers.mu.Unlock()
@@ -53,11 +53,11 @@ func (id *Identity) Strangers() []Stranger {
 	return came
 }
 
-// peer finds who was refused in a line of a server's log.
+// peerAddress matches the peer's address in a server log line.
 var peer = regexp.MustCompile(`(\[[0-9a-fA-F:.%\w]+\]|\d+\.\d+\.\d+\.\d+):\d+`)
 
-// Hears takes a line of the log of a server that id is for: servers tell by no other way whom they refused.
-// It tells whether the line was about that.
+// Hears records a rejected peer from a server log line, and reports whether the line was about one. Servers expose
+// handshake failures only in their logs.
 func (id *Identity) Hears(line string) bool {
 	_, text, found := strings.Cut(line, "handshake error")
 	return found && id != nil && id.Refused(peer.FindString(line), refusal(text))
@@ -67,20 +67,20 @@ type refusal string
 
 func (r refusal) Error() string { return string(r) }
 
-// reasons are what is wrong with a certificate, by a part of what crypto/tls says.
+// reasons maps substrings of crypto/tls errors to explanations.
 var reasons = []struct{ part, why string }{
-	{ErrRegion.Error(), ""}, // which says it all
-	{"signed by unknown authority", "its certificate is of another authority than those in tls.ca"},
+	{ErrRegion.Error(), ""}, // self-explanatory
+	{"signed by unknown authority", "its certificate is not signed by a CA in tls.ca"},
 	{"is before ", "its certificate is not valid yet, or the clock of one side is wrong"},
 	{"certificate has expired", "its certificate has expired"},
-	{"didn't provide a certificate", "it shows no certificate"},
+	{"didn't provide a certificate", "it presented no certificate"},
 	{"certificate is valid for ", "its certificate is not for this host"},
 	{"doesn't contain any IP SANs", "its certificate is not for this host"},
 	{"is not valid for any names", "its certificate is not for this host"},
 }
 
-// reason is what text says of a certificate, empty where it is about something else, or what the other side
-// says of ours.
+// reason explains the certificate error in text. It returns "" for other errors, and for the peer's rejection of our
+// certificate.
 func reason(text string) string {
 	if strings.Contains(text, "remote error: ") {
 		return ""
@@ -96,7 +96,7 @@ func reason(text string) string {
 	return ""
 }
 
-// subject is whose certificate it was, where the server's line ends with that.
+// subject returns the certificate subject at the end of a server log line, if present.
 func subject(text string) string {
 	_, rest, found := strings.Cut(text, " (")
 	name, _, whole := strings.Cut(rest, " SHA-256: ")

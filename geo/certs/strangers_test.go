@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// What servers log of handshakes says who was refused and why, once; all else is left to them.
+// Each certificate error in a server's log is recorded once. Other lines are ignored.
 func TestLinesAboutStrangers(t *testing.T) {
 	const unknown = "TLS handshake error: tls: failed to verify certificate: x509: certificate signed by unknown authority (CN=app SHA-256: 00ff)"
 	var id Identity
@@ -22,20 +22,20 @@ func TestLinesAboutStrangers(t *testing.T) {
 	} {
 		for range 2 {
 			if id.Hears(line) != heard {
-				t.Errorf("heard %v: %s", !heard, line)
+				t.Errorf("Hears returned %v: %s", !heard, line)
 			}
 		}
 	}
 	if id.Refused("10.0.0.7:4222", errors.New("dial tcp: connection refused")) {
-		t.Error("who isn't there is taken for a stranger")
+		t.Error("a network error is recorded as a rejected certificate")
 	}
 	came := id.Strangers()
 	for _, s := range []Stranger{
-		{"127.0.0.1", "its certificate is of another authority than those in tls.ca (CN=app)"},
-		{"2001:db8::1", "its certificate is of another authority than those in tls.ca (CN=app)"},
+		{"127.0.0.1", "its certificate is not signed by a CA in tls.ca (CN=app)"},
+		{"2001:db8::1", "its certificate is not signed by a CA in tls.ca (CN=app)"},
 		{"10.0.0.7", "its certificate has expired"},
 		{"10.0.0.8", "its certificate is not valid yet, or the clock of one side is wrong"},
-		{"10.0.0.9", "it shows no certificate"},
+		{"10.0.0.9", "it presented no certificate"},
 	} {
 		if !slices.Contains(came, s) {
 			t.Errorf("%+v is missing in %+v", s, came)

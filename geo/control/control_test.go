@@ -48,13 +48,12 @@ func TestWhatIsNoRecordIsRefused(t *testing.T) {
 	}
 }
 
-// TestARecordWaitsForTheLogItNames: the word that an epoch began at offset 50
-// must not be seen where the log has come to 49.
+// TestGateHoldsRecordUntilLogCatchesUp checks that a record about offset 50 is not visible while the log ends at 49.
 func TestARecordWaitsForTheLogItNames(t *testing.T) {
 	var g Gate
 	g.Add(Placed{Record: record("a", "ORDERS@us-east", 50)})
 	g.Add(Placed{Record: record("b", "", 0)})
-	g.Add(Placed{Record: record("c", "ORDERS@us-east", 10)}) // behind a held one of the same log
+	g.Add(Placed{Record: record("c", "ORDERS@us-east", 10)}) // after a held record of the same log
 	g.Add(Placed{Record: record("d", "ELSEWHERE@us-east", 99)})
 	at := geo.Offset(49)
 	standing := func(log string) Standing {

@@ -1,12 +1,9 @@
-// Package control defines what a region writes into its control log,
-// GEOMQ@REGION, and how the other regions read it.
+// Package control defines the records of a region's control log, GEOMQ@REGION, and how other regions read them.
 //
-// A control log is a CommitLog like any other: it has one writer region, its
-// replicas hold the same records at the same offsets, and relays carry it while
-// its origin is dead. It differs in three things. A record is on disk before it
-// counts as written. Of each key only the last record is kept, so that offsets
-// without an entry mean nothing. And whoever reads a replica gets a record only
-// when the logs that it speaks of have come as far: a Gate holds it until then.
+// A control log is an ordinary CommitLog: one region writes it, replicas hold the same records at the same offsets, and
+// other regions relay it while its origin is down. It differs in three ways. A record is fsynced before it is
+// acknowledged. The log is compacted by key, so gaps are normal. And a reader of a replica sees a record only after the
+// log that it refers to has been replicated far enough; a Gate holds it back until then.
 //
-// Everything here is pure: no clock, no I/O. A Gate belongs to one goroutine.
+// The package uses no clock and does no I/O. A Gate is not safe for concurrent use.
 package control

@@ -2,6 +2,5 @@ package control
 
 import "errors"
 
-// ErrRecord goes to readers of what is not a record; the text says why. The
-// reader counts it and goes on with the next one.
+// ErrRecord means that a record is malformed. Readers count and skip such records.
 var ErrRecord = errors.New("not a control record")

@@ -2,23 +2,21 @@ package control
 
 import "geomq/geo"
 
-// Standing is how far this region holds a log.
+// Standing is this region's position in a log.
 type Standing struct {
-	// Held is false for a log that this region does not keep: nothing of it is
-	// waited for.
+	// Held is false if this region does not store the log. Records about it are then released at once.
 	Held   bool
 	Last   geo.Offset
 	Epochs geo.Epochs
 }
 
-// reached tells whether a log that stands so has come to where r speaks of. An
-// epoch that is not known yet has not begun here, whatever the offsets say.
+// reached reports whether the log has reached both the offset and the epoch of r.
 func (s Standing) reached(r Record) bool {
 	return !s.Held || s.Last >= r.Offset && s.Epochs.Latest().Number >= r.Epoch
 }
 
-// Gate holds the records of one control log until the logs that they name have
-// come as far. Records that name the same log keep their order; others pass by.
+// Gate holds back control records until the logs that they refer to have caught up. Records about the same log stay in
+// order; others may overtake them.
 type Gate struct {
 	held []Placed
 }
@@ -29,14 +27,14 @@ type Placed struct {
 	At geo.Offset
 }
 
-// Add takes the next record of the control log.
+// Add appends the next record of the control log.
 func (g *Gate) Add(p Placed) { g.held = append(g.held, p) }
 
-// Held is how many records wait.
+// Held returns the number of waiting records.
 func (g *Gate) Held() int { return len(g.held) }
 
-// Release returns the records that may be seen now, in order. standing tells how
-// far this region holds a log.
+// Release removes and returns the records that are now visible, in order. standing returns this region's position in a
+// log.
 func (g *Gate) Release(standing func(log string) Standing) []Placed {
 	var released, kept []Placed
 	waits := map[string]bool{}

@@ -2,8 +2,7 @@ package control
 
 import "time"
 
-// Latest keeps the last record of each key, as a control log does, and says
-// which of them must be written again so that retention does not forget them.
+// Latest holds the last record of each key, and tracks which must be rewritten before retention removes them.
 type Latest struct {
 	records map[string]kept
 }
@@ -13,8 +12,7 @@ type kept struct {
 	written time.Time
 }
 
-// Put takes a record that was written at that time and returns the one it
-// replaces.
+// Put stores a record with its write time, and returns the record that it replaces.
 func (l *Latest) Put(r Record, written time.Time) (before Record, replaced bool) {
 	if l.records == nil {
 		l.records = map[string]kept{}
@@ -41,7 +39,7 @@ func (l *Latest) All(kind Kind) []Record {
 	return all
 }
 
-// Due returns the records that were last written half a retention ago or more.
+// Due returns the records whose age is at least half the retention.
 func (l *Latest) Due(now time.Time, retention time.Duration) []Record {
 	var due []Record
 	for _, k := range l.records {

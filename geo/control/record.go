@@ -10,70 +10,68 @@ import (
 	"geomq/geo"
 )
 
-// Kind says what a record is about. Kinds are part of the wire format: none is
-// renamed, and a reader passes over those it does not know.
+// Kind is the type of a record. Kinds are part of the wire format: they are never renamed, and readers skip unknown
+// ones.
 type Kind string
 
 // The kinds of records.
 const (
 	NodeStarted Kind = "node.started"
 	NodeStopped Kind = "node.stopped"
-	NodeTwin    Kind = "node.twin" // another process runs under the node's name, or none any more
-	// NodeCertificate: a node's certificate expires soon, or a newer one can't be used; or all
-	// is well again.
+	NodeTwin    Kind = "node.twin" // a duplicate node appeared or disappeared
+	// NodeCertificate reports that a certificate expires soon or its replacement was rejected, or that the problem is
+	// resolved.
 	NodeCertificate Kind = "node.certificate"
-	// NodeConfiguration: a node has read its file again, what it took of it, and what waits for a restart.
+	// NodeConfiguration reports a configuration reload: the changes applied, and those that need a restart.
 	NodeConfiguration Kind = "node.configuration"
-	// StrangerRefused: somebody has a certificate or gossip key that isn't the deployment's, or another
-	// region's.
+	// StrangerRefused reports a peer whose certificate or gossip key belongs to another deployment or region.
 	StrangerRefused Kind = "stranger.refused"
 
-	LogOpening Kind = "log.opening" // closed to clients, and why
-	LogOpened  Kind = "log.opened"  // takes entries
-	LogEpoch   Kind = "log.epoch"   // a new epoch has begun
-	LogFenced  Kind = "log.fenced"  // takes none any more, and why
-	LogQueues  Kind = "log.queues"  // a region spreads a log over other queues than before
-	LogTaken   Kind = "log.taken"   // how far a log is with a stream of another server that it takes over
-	// LogUnreplicated: more entries than allowed are in too few other regions, or no
-	// longer.
+	LogOpening Kind = "log.opening" // in recovery and closed to clients
+	LogOpened  Kind = "log.opened"  // accepts writes
+	LogEpoch   Kind = "log.epoch"   // a new epoch started
+	LogFenced  Kind = "log.fenced"  // rejects writes
+	LogQueues  Kind = "log.queues"  // the log's queue layout changed in a region
+	LogTaken   Kind = "log.taken"   // progress of a migration from another server's stream
+	// LogUnreplicated reports that the limit on unreplicated entries is exceeded, or no longer.
 	LogUnreplicated Kind = "log.unreplicated"
 	// LaterStalled: delayed messages are late or drops cannot be confirmed, or no longer.
 	LaterStalled Kind = "later.stalled"
 
-	LogDeleted    Kind = "log.deleted"    // entries are removed on purpose
+	LogDeleted    Kind = "log.deleted"    // entries were deleted on purpose
 	LogDamaged    Kind = "log.damaged"    // a block does not match its seal
-	LogRepaired   Kind = "log.repaired"   // a replica was made anew
-	LinkHalted    Kind = "link.halted"    // waits for a person
-	LinkStreaming Kind = "link.streaming" // goes on, in place of the record that it was halted
-	LinkHolder    Kind = "link.holder"    // pulls from another holder than before
-	LinkPaused    Kind = "link.paused"    // an order has links rest for a while, or go on
-	LinkSet       Kind = "link.set"       // an order has links go on with other settings
-	GapAccepted   Kind = "gap.accepted"   // an operator gave offsets up
-	LossAccepted  Kind = "loss.accepted"  // an operator accepted that an operation loses something
-	LedgerAdded   Kind = "ledger.added"   // entries are no longer part of a log
+	LogRepaired   Kind = "log.repaired"   // a replica was rebuilt
+	LinkHalted    Kind = "link.halted"    // needs operator action
+	LinkStreaming Kind = "link.streaming" // resumed; replaces the LinkHalted record
+	LinkHolder    Kind = "link.holder"    // switched to another source
+	LinkPaused    Kind = "link.paused"    // an operator paused or resumed links
+	LinkSet       Kind = "link.set"       // an operator changed link settings
+	GapAccepted   Kind = "gap.accepted"   // an operator abandoned missing offsets
+	LossAccepted  Kind = "loss.accepted"  // an operator accepted data loss in an operation
+	LedgerAdded   Kind = "ledger.added"   // entries were orphaned
 	DiskState     Kind = "disk.state"     // a node's disk has crossed a threshold
 	EngineFailing Kind = "engine.failing" // a broker refuses writes
-	GroupDefined  Kind = "group.defined"  // a consumer group as an order left it; its Payload is a group.Definition
+	GroupDefined  Kind = "group.defined"  // a consumer group's definition; Payload is a group.Definition
 	GroupAdopted  Kind = "group.adopted"  // a consumer group took over a durable consumer; its Payload has the position
-	GroupRepeats  Kind = "group.repeats"  // a consumer group left out what it had worked on in other origins' logs
-	GroupTwice    Kind = "group.twice"    // a consumer group worked on entries in two regions, one of which was given up
+	GroupRepeats  Kind = "group.repeats"  // a consumer group skipped duplicates from other origins
+	GroupTwice    Kind = "group.twice"    // a consumer group processed messages in two regions, one of them declared down
 	GroupExpired  Kind = "group.expired"  // retention removed messages before a consumer group acknowledged them
 	GroupStuck    Kind = "group.stuck"    // a consumer group is blocked or cannot store a dead letter, or has recovered
-	RegionState   Kind = "region.state"   // what is decided about a region
-	RegionChanged Kind = "region.changed" // a region was added to the deployment or taken out
-	OwnStreams    Kind = "streams.own"    // clients have other streams of their own than before; the last one counts
-	BucketDefined Kind = "bucket.defined" // a KV bucket of all regions as an order left it; its Payload is a buckets.Definition
-	AlertTold     Kind = "alert.told"     // the webhook heard that there is trouble, or that it is over
-	RegionOrder   Kind = "region.order"   // an order about a region has ended; its Payload is an admin.OrderRecord
-	OrderGiven    Kind = "order.given"    // the same of an order about anything else; see Once
+	RegionState   Kind = "region.state"   // the state decided for a region
+	RegionChanged Kind = "region.changed" // a region was added or removed
+	OwnStreams    Kind = "streams.own"    // the set of client-created streams changed; the last record applies
+	BucketDefined Kind = "bucket.defined" // a KV bucket's definition; Payload is a buckets.Definition
+	AlertTold     Kind = "alert.told"     // the webhook was notified of a problem or its resolution
+	RegionOrder   Kind = "region.order"   // an operation on a region ended; Payload is an admin.OrderRecord
+	OrderGiven    Kind = "order.given"    // any other operation ended; see Once
 
-	// These are no news to people.
+	// These kinds are internal and not shown to operators.
 	Vote         Kind = "vote"          // a record of package vote
-	RegionJoined Kind = "region.joined" // the region takes part from now on
-	RegionPlace  Kind = "region.place"  // whether a region is part of the deployment, by order
+	RegionJoined Kind = "region.joined" // the region participates from now on
+	RegionPlace  Kind = "region.place"  // a region's membership, as set by an operator
 )
 
-// Kinds are those of this version that people are told of.
+// Kinds returns the kinds that are shown to operators.
 func Kinds() []Kind {
 	return []Kind{
 		LossAccepted, NodeStarted, NodeStopped, NodeTwin, NodeCertificate, NodeConfiguration, StrangerRefused, LogOpening, LogOpened, LogEpoch, LogFenced, LogQueues, LogTaken, LogUnreplicated, LogDeleted, LogDamaged, LogRepaired, LaterStalled,
@@ -82,8 +80,7 @@ func Kinds() []Kind {
 	}
 }
 
-// Once tells whether records of the kind stand for nothing that lasts: they go when they are old, and aren't
-// written again.
+// Once reports whether records of this kind are one-off events, which expire instead of being rewritten.
 func (k Kind) Once() bool { return k == OrderGiven || k == StrangerRefused }
 
 const (
@@ -94,35 +91,35 @@ const (
 // Record is one decision or observation of a region.
 type Record struct {
 	Kind Kind `json:"kind"`
-	// Key names what the record replaces: the last record of a key stands for it.
+	// Key is the compaction key: a record replaces earlier ones with the same key.
 	Key    string     `json:"key"`
 	Region geo.Region `json:"region"`
 	Node   string     `json:"node,omitempty"`
 	At     time.Time  `json:"at"`
-	// Log, Epoch and Offset say how far a replica of the log must have come for
-	// the record to be of use there; empty where it speaks of no log's contents.
+	// Log, Epoch and Offset are the position that a replica must reach before the record applies. They are empty if it
+	// does not refer to a log's contents.
 	Log    string     `json:"log,omitempty"`
 	Epoch  uint64     `json:"epoch,omitempty"`
 	Offset geo.Offset `json:"offset,omitempty"`
-	// Text tells a person what happened.
+	// Text is a human-readable description.
 	Text string `json:"text"`
-	// Payload is for programs; what it holds depends on the Kind.
+	// Payload is machine-readable data that depends on the Kind.
 	Payload Payload `json:"payload,omitempty"`
 }
 
 // Payload is a JSON value.
 type Payload string
 
-// MarshalJSON writes the value as it is.
+// MarshalJSON returns the value unchanged.
 func (p Payload) MarshalJSON() ([]byte, error) { return []byte(p), nil }
 
-// UnmarshalJSON keeps the value as it is.
+// UnmarshalJSON stores the value unchanged.
 func (p *Payload) UnmarshalJSON(b []byte) error {
 	*p = Payload(b)
 	return nil
 }
 
-// Subject is under which the record stands in its control log.
+// Subject returns the record's subject in the control log.
 func (r Record) Subject() string { return "geomq.control." + string(r.Kind) }
 
 // Encode writes r as JSON. The error wraps ErrRecord.
@@ -132,7 +129,7 @@ func (r Record) Encode() ([]byte, error) {
 	}
 	b, err := json.Marshal(r)
 	if err == nil && len(b) > maxRecord {
-		err = fmt.Errorf("%d bytes are more than %d", len(b), maxRecord)
+		err = fmt.Errorf("%d bytes exceed the limit of %d", len(b), maxRecord)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrRecord, err)
@@ -140,12 +137,11 @@ func (r Record) Encode() ([]byte, error) {
 	return b, nil
 }
 
-// Decode reads what Encode wrote; fields of later versions are passed over. The
-// error wraps ErrRecord.
+// Decode parses the output of Encode, ignoring unknown fields. The error wraps ErrRecord.
 func Decode(b []byte) (Record, error) {
 	var r Record
 	if len(b) > maxRecord {
-		return r, fmt.Errorf("%w: %d bytes are more than %d", ErrRecord, len(b), maxRecord)
+		return r, fmt.Errorf("%w: %d bytes exceed the limit of %d", ErrRecord, len(b), maxRecord)
 	}
 	if err := json.Unmarshal(b, &r); err != nil {
 		return r, fmt.Errorf("%w: %w", ErrRecord, err)

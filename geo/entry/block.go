@@ -7,15 +7,15 @@ import (
 	"slices"
 )
 
-// ownLines are the lines that a stored entry's header block begins with, in the order in which FromStored
-// expects them. An older form has the first one, the present one the second.
+// ownLines are the headers that start a stored entry's header block, in the order that FromStored expects. The legacy
+// form has the first, the current form the second.
 var ownLines = []string{"Nats-Expected-Last-Sequence", "Geomq-Offset", "Geomq-Time", "Geomq-Form"}
 
-// sizeLine is added by the broker where headers alone were asked for.
+// sizeLine is added by the broker in headers-only delivery.
 const sizeLine = "Nats-Msg-Size"
 
-// Block rebuilds the header block that a client library took apart: our lines in front, then the producer's,
-// sorted by name since their order is lost.
+// Block rebuilds a header block that a client library has parsed: geomq's lines first, then the producer's, sorted by
+// name because their order is lost.
 func Block(header map[string][]string) []byte {
 	var b bytes.Buffer
 	b.WriteString(HeaderStart)

@@ -1,27 +1,21 @@
-// Package entry defines the canonical entry: what a message in a CommitLog
-// means, whichever region holds it.
+// Package entry defines the canonical entry: the content of a message in a CommitLog, independent of the region that
+// stores it.
 //
-// An origin stores what its producers sent. A replica can't: JetStream would act
-// on some of a producer's headers (drop a repeated Nats-Msg-Id, refuse a
-// Nats-TTL, roll up the stream), and so it would when a reader publishes the message
-// on with its headers. So a replica stores another form of the same entry, made by
-// Entry.Stored and taken back by FromStored:
+// An origin stores messages as producers sent them. A replica cannot, because JetStream would act on some headers (drop
+// a repeated Nats-Msg-Id, reject a Nats-TTL, roll up the stream), and would do so again if a reader republished the
+// message with its headers. A replica therefore stores an escaped form, which Entry.Stored encodes and FromStored
+// decodes:
 //
-//   - each header line whose name begins with "nats-" or "geomq-", in any case,
-//     gets the prefix "Gq-". A name that already carries such prefixes in front
-//     of one of those gets one more, which makes the way back unambiguous;
-//   - two lines of ours stand in front: Geomq-Offset, and Geomq-Time, the origin's
-//     time in nanoseconds since 1970;
-//   - a header block that is too long, grows too much by escaping, or is none
-//     that NATS' own clients would write, travels in front of the body instead
-//     and a third line, Geomq-Form, says so.
+//   - Each header whose name starts with "nats-" or "geomq-", in any case, gets the prefix "Gq-". A name that is
+//     already escaped this way gets another prefix, so decoding is unambiguous.
+//   - Two headers are prepended: Geomq-Offset, and Geomq-Time, the origin's timestamp in Unix nanoseconds.
+//   - A header block that is too long, grows too much by escaping, or is malformed is moved to the front of the body. A
+//     third header, Geomq-Form, indicates this.
 //
-// Where an entry has to be published, its first line is Nats-Expected-Last-Sequence
-// instead, by which the server lets only the next offset enter (Entry.Expecting). All
-// replicas were written so once.
+// When an entry has to be written by publishing, its first header is Nats-Expected-Last-Sequence instead, so that the
+// server accepts only the next offset (see Entry.Expecting). Older versions wrote all replicas in this form.
 //
-// Header blocks are treated as bytes throughout, since order and spelling count
-// as the producer's.
+// Header blocks are handled as raw bytes to preserve the producer's order and spelling.
 //
 // All functions are pure and safe for concurrent use.
 package entry

@@ -10,33 +10,30 @@ import (
 	"geomq/geo"
 )
 
-// ErrStored says that what a replica's stream holds at an offset was not
-// written by Entry.Stored: the replica is damaged or was written by somebody
-// else. The reader stops there and reports the offset.
-var ErrStored = errors.New("not an entry as a replica stores it")
+// ErrStored means that a message in a replica's stream was not written by Entry.Stored: the replica is corrupt, or
+// another client wrote to it. Readers stop and report the offset.
+var ErrStored = errors.New("not a valid replica entry")
 
-// Entry is one canonical entry. Its byte slices may point into a shared buffer:
-// whoever keeps an Entry beyond the call that delivered it clones it first.
+// Entry is a canonical entry. Its slices may alias a shared buffer, so call Clone to retain it after the call that
+// delivered it.
 type Entry struct {
 	Offset geo.Offset
-	// Time is when the origin stored the entry, in nanoseconds since 1970 UTC.
+	// Time is when the origin stored the entry, in Unix nanoseconds.
 	Time int64
-	// Subject is what the producer published to.
+	// Subject is the subject to which the producer published.
 	Subject []byte
-	// Header is the producer's header block, from "NATS/1.0" to the blank line,
-	// nil where the message had none.
+	// Header is the producer's header block, from "NATS/1.0" to the blank line, or nil if the message had none.
 	Header []byte
 	Body   []byte
-	// Kept is when the holder that it was read from stored it, by that region's clock; 0
-	// where that isn't known. It belongs to the copy, not to the entry, and is in no digest.
+	// Kept is when the holder from which the entry was read stored it, by that region's clock, or 0 if unknown. It is
+	// specific to that copy and is not part of the digest.
 	Kept int64
 }
 
-// Size is the number of bytes that e occupies in memory, its fixed fields
-// counted as 64.
+// Size returns the memory used by e, counting 64 bytes for the fixed fields.
 func (e *Entry) Size() int { return 64 + len(e.Subject) + len(e.Header) + len(e.Body) }
 
-// When is e.Time as a time.Time.
+// When returns e.Time as a time.Time.
 func (e *Entry) When() time.Time { return time.Unix(0, e.Time) }
 
 // Clone returns an Entry that shares no memory with e.
@@ -47,17 +44,15 @@ func (e *Entry) Clone() Entry {
 	}
 }
 
-// Digest identifies the content of an entry or of a stretch of entries: the
-// first 16 bytes of a SHA-256. The zero Digest stands for a hole.
+// Digest identifies the content of an entry or a range of entries. It is the first 16 bytes of a SHA-256. The zero
+// Digest represents a hole.
 type Digest [16]byte
 
-// Hasher computes digests; it keeps a scratch buffer, so one goroutine uses it
-// at a time. The zero Hasher is ready.
+// Hasher computes digests. The zero value is ready to use. It reuses a buffer, and is not safe for concurrent use.
 type Hasher struct{ scratch []byte }
 
-// Entry is the digest of e: SHA-256 over offset, time, the lengths of subject
-// and header (each as a 64 bit little-endian number), then subject, header and
-// body. A missing header and an empty one differ.
+// Entry returns the digest of e: SHA-256 over the offset, time, subject length and header length (each a 64-bit
+// little-endian integer), followed by the subject, header and body. A nil header differs from an empty one.
 func (h *Hasher) Entry(e *Entry) Digest {
 	headerLen := uint64(len(e.Header))
 	if e.Header == nil {
@@ -75,8 +70,7 @@ func (h *Hasher) Entry(e *Entry) Digest {
 	return truncate(sha256.Sum256(b))
 }
 
-// Combine is the digest of a stretch of consecutive offsets, given the digest
-// of each (zero for a hole).
+// Combine returns the digest of consecutive offsets, given the digest of each (zero for a hole).
 func Combine(digests []Digest) Digest {
 	h := sha256.New()
 	for i := range digests {

@@ -8,8 +8,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestGeomqsOwnHeadersCanNotBeForged: a producer that sends our headers must not
-// be able to change what a replica's entry means.
+// TestGeomqHeadersCannotBeForged checks that a producer cannot change the meaning of a replica's entry by sending
+// geomq's headers.
 func TestGeomqsOwnHeadersCanNotBeForged(t *testing.T) {
 	for _, name := range []string{"Geomq-Time", "Geomq-Form", "geomq-form", "GEOMQ-X"} {
 		block := []byte("NATS/1.0\r\n" + name + ": enveloped\r\n\r\n")
@@ -20,7 +20,6 @@ func TestGeomqsOwnHeadersCanNotBeForged(t *testing.T) {
 	}
 }
 
-// TestEveryPartOfAnEntryCounts changes one thing at a time.
 func TestEveryPartOfAnEntryCounts(t *testing.T) {
 	base := Entry{Offset: 5, Time: 6, Subject: []byte("ab"), Header: []byte("cd"), Body: []byte("ef")}
 	changed := map[string]func(*Entry){
@@ -55,7 +54,7 @@ func TestCombineTellsOrderAndHoles(t *testing.T) {
 		seen[Combine(digests)] = true
 	}
 	if len(seen) != 8 {
-		t.Errorf("8 stretches have %d digests", len(seen))
+		t.Errorf("8 ranges have %d digests", len(seen))
 	}
 }
 
@@ -81,6 +80,6 @@ func TestValuesOfHeaders(t *testing.T) {
 		}
 	}
 	if Value(nil, "A") != nil || Value([]byte(strings.Repeat("A", 5)), "A") != nil {
-		t.Error("a value out of nothing")
+		t.Error("got a value for a missing header")
 	}
 }

@@ -9,17 +9,15 @@ const (
 	escape      = "Gq-"
 )
 
-// MessageID is the header by which producers name a message, and by which
-// JetStream and geomq recognise a message that is sent again.
+// MessageID is the header that JetStream and geomq use for deduplication.
 const MessageID = "Nats-Msg-Id"
 
-// ProducersID is the header with the MessageID that an entry had from its producer, before it became
-// a dead letter. It keeps it when it is published again.
+// ProducersID is the header that preserves the original MessageID of a dead letter. It is retained when the message is
+// republished.
 const ProducersID = "Dead-Letter-Message-Id"
 
-// Value returns the value of the first line of block that is named name, spelled
-// as given (the way nats-server looks headers up), without the spaces around it.
-// It is nil where there is no such line; the result points into block.
+// Value returns the trimmed value of the first header called name, or nil. The match is case-sensitive, as in
+// nats-server. The result aliases block.
 func Value(block []byte, name string) []byte {
 	for line := range bytes.SplitSeq(block, []byte(crlf)) {
 		if len(line) > len(name) && line[len(name)] == ':' && string(line[:len(name)]) == name {
@@ -29,9 +27,7 @@ func Value(block []byte, name string) []byte {
 	return nil
 }
 
-// mustEscape tells whether the line at the beginning of rest has a name that
-// the replica's stream may not show: one that begins with "nats-" or "geomq-",
-// or with escapes in front of one of those.
+// mustEscape reports whether the first line of rest starts with "nats-" or "geomq-", after any escape prefixes.
 func mustEscape(rest []byte) bool {
 	for hasPrefixFold(rest, escape) {
 		rest = rest[len(escape):]
@@ -43,9 +39,8 @@ func hasPrefixFold(b []byte, prefix string) bool {
 	return len(b) >= len(prefix) && bytes.EqualFold(b[:len(prefix)], []byte(prefix))
 }
 
-// appendEscaped appends lines to dst with every line escaped that must be. A
-// line begins behind any '\n', not just behind "\r\n": being stricter than
-// nats-server costs nothing, being laxer would let a header through.
+// appendEscaped appends lines to dst, escaping them as needed. Any '\n' starts a line, not only "\r\n": being stricter
+// than nats-server is harmless, while being laxer would let a header through.
 func appendEscaped(dst, lines []byte) []byte {
 	for len(lines) > 0 {
 		if mustEscape(lines) {
@@ -61,8 +56,7 @@ func appendEscaped(dst, lines []byte) []byte {
 	return dst
 }
 
-// appendUnescaped undoes appendEscaped. It reports false at a line that
-// appendEscaped can't have written.
+// appendUnescaped reverses appendEscaped. It reports false for a line that appendEscaped cannot have written.
 func appendUnescaped(dst, lines []byte) ([]byte, bool) {
 	for len(lines) > 0 {
 		if mustEscape(lines) {

@@ -9,8 +9,7 @@ import (
 	"geomq/geo"
 )
 
-// Lines that a replica's entries carry and that no producer's header can look
-// like, since all of those are escaped.
+// Headers that replicas add. They cannot collide with a producer's headers, which are escaped.
 const (
 	ownOffset   = "Geomq-Offset: "
 	expectedSeq = "Nats-Expected-Last-Sequence: " // in place of ownOffset, see Expecting
@@ -20,28 +19,27 @@ const (
 )
 
 const (
-	// maxHeader is the longest header block that stays one in a replica;
-	// nats-server's own limit is 65,535 bytes with our lines included.
+	// maxHeader is the longest header block that a replica stores as headers. nats-server's limit is 65,535 bytes,
+	// including geomq's lines.
 	maxHeader = 60 << 10
-	// maxGrowth is how many bytes escaping may add; an origin keeps 4 KiB of
-	// the replicas' max_payload free for everything that is added.
+	// maxGrowth limits the bytes added by escaping. An origin reserves 4 KiB of the replicas' max_payload for all
+	// additions.
 	maxGrowth = 2 << 10
 )
 
-// Stored returns the subject, the header block and the body under which a
-// replica's stream keeps e. The block is appended to dst; subject and body are
-// e's own unless the entry has to be enveloped.
+// Stored returns the subject, header block and body with which a replica stores e. The header block is appended to dst.
+// The subject and body alias e unless the entry has to be enveloped.
 func (e *Entry) Stored(dst []byte) (subject, header, body []byte) {
 	return e.behind(strconv.AppendUint(append(dst, HeaderStart+ownOffset...), uint64(e.Offset), 10))
 }
 
-// Expecting is Stored in the older form, in which a publish enters the stream at no
-// other offset than e's. Whoever publishes on what stands there so is refused.
+// Expecting is like Stored, but returns the legacy form, which the server accepts only at e's offset. Republishing such
+// a message with its headers fails.
 func (e *Entry) Expecting(dst []byte) (subject, header, body []byte) {
 	return e.behind(strconv.AppendUint(append(dst, HeaderStart+expectedSeq...), uint64(e.Offset)-1, 10))
 }
 
-// behind puts all that follows the offset behind dst.
+// appendRest appends the headers that follow the offset to dst.
 func (e *Entry) behind(dst []byte) (subject, header, body []byte) {
 	dst = append(dst, crlf+originTime...)
 	dst = strconv.AppendInt(dst, e.Time, 10)
@@ -65,8 +63,8 @@ func (e *Entry) behind(dst []byte) (subject, header, body []byte) {
 	return e.Subject, append(dst, enveloped+crlf...), body
 }
 
-// wholeBody is subject, header and body in one: each of the first two behind its
-// length, that of the header plus 1, or 0 without one.
+// wholeBody encodes the subject, header and body as one body. Subject and header are length-prefixed; the header's
+// prefix is its length plus 1, or 0 if it is nil.
 func (e *Entry) wholeBody() []byte {
 	b := make([]byte, 0, len(e.Subject)+len(e.Header)+len(e.Body)+2*binary.MaxVarintLen32)
 	b = append(binary.AppendUvarint(b, uint64(len(e.Subject))), e.Subject...)
@@ -78,27 +76,26 @@ func (e *Entry) wholeBody() []byte {
 	return append(b, e.Body...)
 }
 
-// regular returns the lines of a header block, the blank one at its end
-// included, if the block may stay one in a replica's stream.
+// regular returns the lines of a header block, including the final blank line, and reports whether a replica can store
+// them as headers.
 func regular(block []byte) (lines []byte, ok bool) {
 	lines, ok = bytes.CutPrefix(block, []byte(HeaderStart))
 	return lines, ok && len(block) <= maxHeader && len(lines) > len(crlf) && bytes.HasSuffix(lines, []byte(crlf+crlf))
 }
 
-// FromStored gives back the entry that a replica's stream keeps at offset as
-// subject, header and body. The entry's header block is new, subject and body
-// point into what was given. The error wraps ErrStored.
+// FromStored decodes the message that a replica stores at offset. The header block is newly allocated; the subject and
+// body alias the arguments. The error wraps ErrStored.
 func FromStored(offset geo.Offset, subject, header, body []byte) (Entry, error) {
 	e := Entry{Offset: offset, Subject: subject, Body: body}
 	rest, ok := cutOffset(header, offset)
 	if !ok {
-		return e, fmt.Errorf("%w: offset %d was not written for that offset", ErrStored, offset)
+		return e, fmt.Errorf("%w: the message at offset %d was written for another offset", ErrStored, offset)
 	}
 	if rest, ok = bytes.CutPrefix(rest, []byte(originTime)); !ok {
 		return e, fmt.Errorf("%w: offset %d has no origin time", ErrStored, offset)
 	}
 	if e.Time, rest, ok = cutNumber(rest); !ok {
-		return e, fmt.Errorf("%w: offset %d has a damaged origin time", ErrStored, offset)
+		return e, fmt.Errorf("%w: offset %d has a corrupt origin time", ErrStored, offset)
 	}
 	switch {
 	case string(rest) == crlf:
@@ -113,27 +110,26 @@ func FromStored(offset geo.Offset, subject, header, body []byte) (Entry, error) 
 		return e, fmt.Errorf("%w: offset %d has a header that was not escaped", ErrStored, offset)
 	}
 	if _, ok = regular(e.Header); !ok {
-		return e, fmt.Errorf("%w: offset %d has a header that is cut off", ErrStored, offset)
+		return e, fmt.Errorf("%w: offset %d has a truncated header", ErrStored, offset)
 	}
 	return e, nil
 }
 
-// MayBeStored tells whether a header block begins like one that Stored or Expecting has
-// written for an offset. What a reader of a replica has published on stands elsewhere.
+// MayBeStored reports whether a header block starts as Stored or Expecting would write it for offset. A replica's
+// message that a reader republished has a different offset, and does not match.
 func MayBeStored(header []byte, offset geo.Offset) bool {
 	_, ok := cutOffset(header, offset)
 	return ok
 }
 
-// PlainReader ends the name of a connection whose program knows both forms. An older one,
-// built with the Go package client, takes an entry in the plain form for damaged, and finds
-// no id in it.
+// PlainReader is the connection name suffix of clients that understand both stored forms. Older Go clients treat an
+// entry in the plain form as corrupt, and do not find its ID.
 const PlainReader = " (plain)"
 
-// IsPlain tells whether a replica's header block is one of Stored, not of Expecting.
+// IsPlain reports whether a replica's header block was written by Stored rather than Expecting.
 func IsPlain(header []byte) bool { return bytes.HasPrefix(header, []byte(HeaderStart+ownOffset)) }
 
-// cutOffset reads the line that names the offset, or the one before.
+// cutOffset consumes the first header line, and reports whether it matches offset in either form.
 func cutOffset(header []byte, offset geo.Offset) (rest []byte, ok bool) {
 	want := uint64(offset)
 	rest, ok = bytes.CutPrefix(header, []byte(HeaderStart+ownOffset))
@@ -150,7 +146,7 @@ func cutOffset(header []byte, offset geo.Offset) (rest []byte, ok bool) {
 func fromEnvelope(e Entry) (Entry, error) {
 	length, n := binary.Uvarint(e.Body)
 	if n <= 0 || length > uint64(len(e.Body)-n) {
-		return e, fmt.Errorf("%w: offset %d has a damaged envelope", ErrStored, e.Offset)
+		return e, fmt.Errorf("%w: offset %d has a corrupt envelope", ErrStored, e.Offset)
 	}
 	end := n + int(length)
 	e.Header, e.Body = e.Body[n:end:end], e.Body[end:]
@@ -158,7 +154,7 @@ func fromEnvelope(e Entry) (Entry, error) {
 }
 
 func fromWhole(e Entry) (Entry, error) {
-	damaged := fmt.Errorf("%w: offset %d has a damaged envelope", ErrStored, e.Offset)
+	damaged := fmt.Errorf("%w: offset %d has a corrupt envelope", ErrStored, e.Offset)
 	stored := e.Subject
 	length, n := binary.Uvarint(e.Body)
 	if n <= 0 || length > uint64(len(e.Body)-n) {
@@ -172,12 +168,12 @@ func fromWhole(e Entry) (Entry, error) {
 		e.Header, e.Body = e.Body[:length-1:length-1], e.Body[length-1:]
 	}
 	if regularSubject(e.Subject) || !bytes.Equal(stored, safeSubject(e.Subject)) {
-		return e, fmt.Errorf("%w: offset %d stands under another subject than its own", ErrStored, e.Offset)
+		return e, fmt.Errorf("%w: offset %d is stored under the wrong subject", ErrStored, e.Offset)
 	}
 	return e, nil
 }
 
-// cutNumber reads a decimal number and the line's end behind it.
+// cutNumber consumes a decimal number and the following line ending.
 func cutNumber(b []byte) (n int64, rest []byte, ok bool) {
 	digits, rest, ok := bytes.Cut(b, []byte(crlf))
 	if !ok {

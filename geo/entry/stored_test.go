@@ -19,7 +19,7 @@ func roundTrip(t *testing.T, e Entry) (header, body []byte) {
 			t.Fatalf("%q is stored under %q", e.Subject, subject)
 		}
 		if !MayBeStored(header, e.Offset) || MayBeStored(header, e.Offset+1) {
-			t.Fatalf("%q is not taken for that of offset %d, or for another's", header, e.Offset)
+			t.Fatalf("%q does not match offset %d, or also matches another", header, e.Offset)
 		}
 		got, err := FromStored(e.Offset, subject, header, body)
 		if err != nil {
@@ -37,7 +37,7 @@ func same(a, b *Entry) bool {
 		bytes.Equal(a.Header, b.Header) && (a.Header == nil) == (b.Header == nil) && bytes.Equal(a.Body, b.Body)
 }
 
-// acted lists headers that JetStream acts on, in the spelling it looks for.
+// acted lists the headers that JetStream acts on, in its exact spelling.
 var acted = []string{
 	"Nats-Msg-Id", "Nats-TTL", "Nats-Rollup", "Nats-Incr", "Nats-Schedule", "Nats-Schedule-Next", "Nats-Scheduler",
 	"Nats-Stream-Source", "Nats-Batch-Id", "Nats-Batch-Sequence", "Nats-Expected-Stream", "Nats-Expected-Last-Sequence",
@@ -156,7 +156,7 @@ func FuzzStored(f *testing.F) {
 	})
 }
 
-// FuzzFromStored feeds bytes that nothing of ours wrote.
+// FuzzFromStored decodes arbitrary bytes.
 func FuzzFromStored(f *testing.F) {
 	_, header, body := (&Entry{Offset: 3, Subject: []byte("s"), Header: []byte("NATS/1.0 1\r\n\r\n")}).Stored(nil)
 	f.Add(uint64(3), header, body)

@@ -2,14 +2,12 @@ package entry
 
 import "bytes"
 
-// An origin stores messages under subjects that nobody can publish to again as
-// they are: nats-server takes a literal "*" or ">" for a token, control
-// characters and empty tokens from a client, but maps no such subject, and its
-// own clients refuse to send it. A replica keeps such an entry under a subject
-// in which those tokens are written in hexadecimal, and the entry's own subject
-// travels in front of the body.
+// An origin may store subjects that cannot be republished. nats-server accepts literal "*" and ">" tokens, control
+// characters and empty tokens from a client, but does not map such subjects, and NATS clients refuse to send them. A
+// replica stores such an entry under a subject with those tokens hex-encoded, and puts the original subject in front of
+// the body.
 
-// regularSubject tells whether a replica can keep subject as it is.
+// regularSubject reports whether a replica can store subject unchanged.
 func regularSubject(subject []byte) bool {
 	for token := range bytes.SplitSeq(subject, []byte(".")) {
 		if !regularToken(token) {
@@ -34,8 +32,8 @@ func regularToken(token []byte) bool {
 // SafeSubject returns subject in a form that any client can publish to and the server can map.
 func SafeSubject(subject string) string { return string(safeSubject([]byte(subject))) }
 
-// safeSubject is subject with "%" and hexadecimal digits for each token that
-// can't stay. It need not be unambiguous: the subject itself is kept beside it.
+// safeSubject replaces each irregular token with "%" and its hex encoding. The result may be ambiguous, since the
+// original subject is stored as well.
 func safeSubject(subject []byte) []byte {
 	const digits = "0123456789abcdef"
 	var safe []byte

@@ -1,4 +1,4 @@
-// Package files puts whole files in the place of others: who reads one sees the old text or the new one.
+// Package files replaces files atomically: a reader sees either the old or the new contents.
 package files
 
 import (
@@ -7,11 +7,11 @@ import (
 	"path/filepath"
 )
 
-// Replace writes a file that its owner alone reads. It isn't flushed, and may be empty after a power cut: it is for
-// what can be had again.
+// Replace atomically writes a file with mode 0600. It does not fsync, so the file may be empty after a power failure.
+// Use it for data that can be recreated.
 func Replace(path string, text []byte) error { return replace(path, text, false) }
 
-// ReplaceSafely is Replace for what has to outlive a power cut, too.
+// ReplaceSafely is like Replace, but fsyncs the file and its directory.
 func ReplaceSafely(path string, text []byte) error { return replace(path, text, true) }
 
 func replace(path string, text []byte, safely bool) error {
@@ -33,7 +33,7 @@ func replace(path string, text []byte, safely bool) error {
 	return nil
 }
 
-// Sync waits until a file, or which names a folder has, is on the disk.
+// Sync fsyncs a file or directory.
 func Sync(path string) error {
 	file, err := os.Open(path)
 	if err != nil {

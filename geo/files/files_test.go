@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestReplace: a file gets its new text or keeps the old one, and nothing lies beside it.
+// TestReplace checks that a file has either the new or the old contents, and that no temporary file remains.
 func TestReplace(t *testing.T) {
 	folder := t.TempDir()
 	path := filepath.Join(folder, "notes")
@@ -24,7 +24,7 @@ func TestReplace(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := write(filepath.Dir(taken), nil); err == nil {
-			t.Error("a folder was replaced")
+			t.Error("a directory was replaced")
 		}
 		if files, err := os.ReadDir(folder); err != nil || len(files) != 2 {
 			t.Errorf("there are %v, %v", files, err)

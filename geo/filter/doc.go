@@ -1,23 +1,24 @@
-// Package filter selects messages by their headers, with conditions as in SQL92's WHERE.
+// Package filter selects messages by their headers, with expressions modelled on the SQL92 WHERE clause.
 //
 //	f, err := filter.Parse("total > 5 and region in ('eu', 'us')")
 //	if f.Matches(headers) { ... }
 //
-//	total > 5, total = other          = <> < <= > >= between numbers, texts, true and false
-//	total between 5 and 10            both included
+// The syntax is:
+//
+//	total > 5, total = other   = <> < <= > >= on numbers, strings, true and false
+//	total between 5 and 10     inclusive
 //	region in ('eu', 'us')
-//	name like 'A%'                    % is any text, _ any character; like 'A!%' escape '!'
-//	"Order-Type" is null              a header that isn't there; quotes for names with other signs
-//	not … and … or …, ( … )           in this order
+//	name like 'A%'             % is any string, _ any character; like 'A!%' escape '!'
+//	"Order-Type" is null       a missing header; quote names with special characters
+//	not … and … or …, ( … )    in order of precedence
 //
-// Words of the language may be written small or large, the names of headers count as they are.
+// Keywords are case-insensitive, and header names are case-sensitive.
 //
-// # Rules
+// # Evaluation
 //
-// A header is text. Next to a number it is read as one, and so are two headers that both are numbers. What
-// can't be compared is neither true nor false, as is everything about a header that isn't there: a message
-// matches only if the whole condition is true.
+// A header is a string. It is compared as a number if the other operand is a number, or if both operands are numeric
+// headers. A comparison of incompatible values, or with a missing header, is unknown. A message matches only if the
+// whole expression is true.
 //
-// A Filter is pure, never changes, and may be used by any number of goroutines. An *Error says
-// where a condition is wrong.
+// A Filter is immutable and safe for concurrent use. Syntax errors have the type *Error.
 package filter

@@ -8,12 +8,12 @@ import (
 	"strings"
 )
 
-// Error goes to whoever wrote a condition that can't be understood: correct it.
+// Error is a syntax error in a filter expression.
 type Error struct {
-	// At counts the characters up to the place, from 1.
+	// At is the position in characters, starting at 1.
 	At   int
-	Near string // what stands there, "" at the end
-	Text string // what is missing or wrong
+	Near string // the input at that position, or "" at the end
+	Text string // the description
 }
 
 func (e *Error) Error() string {
@@ -21,19 +21,19 @@ func (e *Error) Error() string {
 	if e.Near != "" {
 		near = fmt.Sprintf("at %q", e.Near)
 	}
-	return fmt.Sprintf("the filter is wrong at character %d, %s: %s", e.At, near, e.Text)
+	return fmt.Sprintf("invalid filter at character %d, %s: %s", e.At, near, e.Text)
 }
 
-// Headers are those of a message: the first value of a name.
+// Headers returns the first value of a message's header.
 type Headers func(name string) (value string, there bool)
 
-// Filter is a condition that messages meet or don't.
+// Filter is a parsed filter expression.
 type Filter struct{ holds condition }
 
-// Matches tells whether a message with these headers meets the condition.
+// Matches reports whether a message with these headers satisfies the filter.
 func (f *Filter) Matches(h Headers) bool { return f.holds(h) == yes }
 
-// truth has a third value, for what can't be told. And is the lower one of two, or the higher.
+// truth is a value in three-valued logic. AND is the minimum, and OR the maximum.
 type truth int8
 
 const (
@@ -55,12 +55,12 @@ func not(c condition) condition       { return func(h Headers) truth { return ye
 func both(c, d condition) condition   { return func(h Headers) truth { return min(c(h), d(h)) } }
 func either(c, d condition) condition { return func(h Headers) truth { return max(c(h), d(h)) } }
 
-// kind is what a value was written as.
+// kind is the type of a value.
 type kind int8
 
 const (
-	null   kind = iota // a header that isn't there
-	header             // text that may stand for something else
+	null   kind = iota // a missing header
+	header             // a header value, converted as needed
 	text
 	number
 	boolean
@@ -71,7 +71,7 @@ type value struct {
 	text string
 }
 
-// operand is a header by its name, or a value.
+// operand is a header name or a literal.
 type operand struct {
 	name  string
 	value value
@@ -87,7 +87,7 @@ func (o operand) of(h Headers) value {
 	return value{}
 }
 
-// compare tells which of two values is higher; false where that can't be told.
+// compare orders two values. It reports false if they are not comparable.
 func compare(a, b value) (order int, ok bool) {
 	switch {
 	case a.kind == null || b.kind == null:
@@ -116,7 +116,7 @@ func truthOf(v value) truth {
 	return unknown
 }
 
-// compareNumbers compares whole numbers exactly: ids are longer than a float is exact.
+// compareNumbers compares integers exactly, because IDs can exceed the precision of a float64.
 func compareNumbers(a, b string) (order int, ok bool) {
 	m, noA := strconv.ParseInt(a, 10, 64)
 	n, noB := strconv.ParseInt(b, 10, 64)
@@ -133,7 +133,7 @@ func float(s string) (float64, bool) {
 	return x, err == nil && !math.IsNaN(x) && !math.IsInf(x, 0) && !strings.ContainsAny(s, "xX_")
 }
 
-// comparisons are the operators, by what they want of compare.
+// comparisons maps each operator to a test on the result of compare.
 var comparisons = map[string]func(order int) bool{
 	"=":  func(o int) bool { return o == 0 },
 	"<>": func(o int) bool { return o != 0 },
@@ -155,15 +155,15 @@ func compares(a operand, operator string, b operand) condition {
 	}
 }
 
-// like is a pattern: literal signs, and wildcards.
+// like is a LIKE pattern.
 type like []sign
 
 type sign struct {
 	is        rune
-	any, many bool // one of any kind, or any number of them
+	any, many bool // the wildcards _ and %
 }
 
-// matches goes back to the last % where a sign doesn't fit, which is enough.
+// matches reports whether s matches the pattern. On a mismatch, backtracking to the last % is sufficient.
 func (l like) matches(s string) bool {
 	runes, at, i := []rune(s), 0, 0
 	back, from := -1, 0

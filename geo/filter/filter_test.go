@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// order is a message's headers.
+// order holds the headers of a test message.
 var order = map[string]string{
 	"total": "12.50", "items": "3", "limit": "10", "region": "eu", "name": "Ann O'Neil", "paid": "true", "empty": "",
 	"Order-Type": "book", "id": "9007199254740993", "other": "9007199254740992", "100%": "x",
@@ -18,7 +18,7 @@ func headers(name string) (string, bool) { v, there := order[name]; return v, th
 func TestConditions(t *testing.T) {
 	for expression, want := range map[string]bool{
 		"total > 5": true, "total > 12.5": false, "total >= 12.5": true, "total<13": true, "total = 1.25e1": true, "5 < total": true,
-		"items < limit": true, // as numbers, not as texts
+		"items < limit": true, // compared as numbers
 		"id = other":    false, "id > other": true, "id = 9007199254740993": true,
 		"region = 'eu'": true, "region <> 'us'": true, "region != 'eu'": false, "region > 'ap'": true, "region > 5": false, "NOT region > 5": false,
 		"name = 'Ann O''Neil'": true, `"Order-Type" = 'book'`: true, "ORDER = 'book'": false,
@@ -45,31 +45,31 @@ func TestConditions(t *testing.T) {
 
 func TestAnErrorSaysWhereItIs(t *testing.T) {
 	for expression, want := range map[string]string{
-		"":                           "at character 1, at the end: a header's name",
-		"total >":                    "at character 8, at the end: a header's name, a number, or a text in single quotes is missing",
-		"total > five oranges":       `at character 14, at "oranges": and, or, or the end`,
+		"":                           "at character 1, at the end: expected a header name",
+		"total >":                    "at character 8, at the end: expected a header name, a number, or a string in single quotes",
+		"total > five oranges":       `at character 14, at "oranges": expected and, or, or the end`,
 		"total > 5 and":              "at character 14, at the end",
-		"total > 5x":                 `at character 9, at "5x": this is no number`,
+		"total > 5x":                 `at character 9, at "5x": invalid number`,
 		"name = 'Ann":                `at character 8, at "'Ann": its closing quote is missing`,
 		"größe = 5 und a = 1":        `at character 11, at "und a = 1"`,
-		"Order-Type = 'book'":        `at character 6, at "-Type = 'book'": this is no number`,
-		"a = 1; b = 2":               `at character 6, at "; b = 2": this sign means nothing here`,
+		"Order-Type = 'book'":        `at character 6, at "-Type = 'book'": invalid number`,
+		"a = 1; b = 2":               `at character 6, at "; b = 2": unexpected character`,
 		"total":                      "",
 		"5":                          "a comparison is missing",
 		"(total > 5":                 ") is missing",
 		"total in 5":                 "( is missing",
 		"total in (5 6)":             ") is missing",
 		"total between 5 or 6":       "and is missing",
-		"name like Ann":              "a pattern in single quotes is missing",
-		"name like 'A!' escape '!'":  "nothing follows its last escape",
+		"name like Ann":              "expected a pattern in single quotes",
+		"name like 'A!' escape '!'":  "ends with an escape character",
 		"name like 'A' escape '!!'":  "one character",
 		"total is 5":                 "null is missing",
-		"total not 5":                "in, between or like is missing",
-		"total = in":                 "a header's name",
-		`region = "eu"`:              "texts stand in single quotes",
-		`region in ('us', "eu")`:     "texts stand in single quotes",
-		`region between "a" and "f"`: "texts stand in single quotes",
-		`"" = 1`:                     "the name of a header is missing",
+		"total not 5":                "expected in, between or like",
+		"total = in":                 "expected a header name",
+		`region = "eu"`:              "put strings in single quotes",
+		`region in ('us', "eu")`:     "put strings in single quotes",
+		`region between "a" and "f"`: "put strings in single quotes",
+		`"" = 1`:                     "empty header name",
 		strings.Repeat("a", 5000):    "it has 5000 bytes, 4096 are allowed",
 	} {
 		_, err := Parse(expression)
@@ -82,8 +82,8 @@ func TestAnErrorSaysWhereItIs(t *testing.T) {
 	}
 }
 
-// FuzzParse: whatever somebody sends is refused at a place that exists, or has one of three
-// answers, and its opposite has the opposite one.
+// FuzzParse checks that an error has a valid position, and that negating a valid expression negates its three-valued
+// result.
 func FuzzParse(f *testing.F) {
 	for _, s := range []string{"total > 5 and not (region in ('a', 'b') or name like 'A!%_%' escape '!')", `"x" is not null`, "a between -1e5 and .5", "((((", "'", "ä = 'ö'"} {
 		f.Add(s, "5", "a")

@@ -7,10 +7,10 @@ import (
 	"unicode/utf8"
 )
 
-// longest is how many bytes a condition may have.
+// maxLength is the maximum length of an expression in bytes.
 const longest = 4096
 
-// Parse reads a condition. The error is an *Error.
+// Parse parses a filter expression. The error is an *Error.
 func Parse(expression string) (*Filter, error) {
 	if len(expression) > longest {
 		return nil, &Error{At: 1, Near: cut(expression), Text: fmt.Sprintf("it has %d bytes, %d are allowed", len(expression), longest)}
@@ -19,7 +19,7 @@ func Parse(expression string) (*Filter, error) {
 	p.next()
 	holds := p.or()
 	if p.token.kind != end {
-		p.fail("and, or, or the end should follow here")
+		p.fail("expected and, or, or the end of the filter")
 	}
 	if p.err != nil {
 		return nil, p.err
@@ -27,13 +27,12 @@ func Parse(expression string) (*Filter, error) {
 	return &Filter{holds}, nil
 }
 
-// tokenKind is what a piece of the text is.
 type tokenKind int8
 
 const (
 	end    tokenKind = iota
-	word             // a word of the language, or a header's name
-	quoted           // a header's name in double quotes
+	word             // a keyword or header name
+	quoted           // a header name in double quotes
 	literal
 	digits
 	symbol
@@ -45,10 +44,10 @@ type token struct {
 	at   int // in bytes
 }
 
-// parser reads one piece ahead. Behind a first error there is nothing but the end.
+// parser has one token of lookahead. After the first error, it sees only the end of input.
 type parser struct {
 	text  string
-	at    int // behind token
+	at    int // the position after token
 	token token
 	err   error
 }
@@ -62,7 +61,7 @@ func (p *parser) failAt(at int, text string) {
 	p.at, p.token = len(p.text), token{at: len(p.text)}
 }
 
-// cut is the beginning of a text that is shown to a person.
+// excerpt shortens text for an error message.
 func cut(text string) string {
 	const shown = 20
 	if runes := []rune(text); len(runes) > shown {
@@ -71,7 +70,7 @@ func cut(text string) string {
 	return text
 }
 
-// next reads the next piece.
+// next scans the next token.
 func (p *parser) next() {
 	rest := strings.TrimLeftFunc(p.text[p.at:], unicode.IsSpace)
 	start := len(p.text) - len(rest)
@@ -94,7 +93,7 @@ func (p *parser) next() {
 				return
 			}
 		}
-		p.fail("this sign means nothing here; names of headers with such signs stand in double quotes")
+		p.fail("unexpected character; put header names with special characters in double quotes")
 	}
 }
 
@@ -109,7 +108,7 @@ func (p *parser) take(kind tokenKind, rest string, fits func(rune) bool) {
 	p.at += length
 }
 
-// digits takes a number: a sign and an exponent may be part of it.
+// digits scans a number with an optional sign and exponent.
 func (p *parser) digits(rest string) {
 	before := ' '
 	p.take(digits, rest, func(c rune) bool {
@@ -118,11 +117,11 @@ func (p *parser) digits(rest string) {
 		return fits
 	})
 	if _, ok := float(p.token.text); !ok {
-		p.fail("this is no number; texts stand in single quotes")
+		p.fail("invalid number; put strings in single quotes")
 	}
 }
 
-// quotes takes a text, in which a doubled quote is one.
+// quotes scans a quoted string, in which a doubled quote is an escaped quote.
 func (p *parser) quotes(rest string, quote rune) {
 	q := string(quote)
 	var b strings.Builder
@@ -144,23 +143,23 @@ func (p *parser) quotes(rest string, quote rune) {
 	}
 	if quote == '"' {
 		if p.token.kind = quoted; p.token.text == "" {
-			p.fail("the name of a header is missing between the quotes")
+			p.fail("empty header name")
 		}
 	}
 }
 
-// words are those of the language: as a header's name they stand in double quotes.
+// keywords must be double-quoted to be used as header names.
 var words = map[string]bool{
 	"and": true, "or": true, "not": true, "in": true, "between": true, "like": true, "escape": true, "is": true,
 	"null": true, "true": true, "false": true,
 }
 
-// sees tells whether a word of the language, or a symbol, is next.
+// peek reports whether the next token is the given keyword or symbol.
 func (p *parser) sees(text string) bool {
 	return p.token.kind == word && strings.EqualFold(p.token.text, text) || p.token.kind == symbol && p.token.text == text
 }
 
-// takes goes on behind it, if it is.
+// accept consumes the next token if it is the given keyword or symbol.
 func (p *parser) takes(text string) bool {
 	seen := p.sees(text)
 	if seen {
@@ -203,7 +202,7 @@ func (p *parser) not() condition {
 	return p.predicate()
 }
 
-// predicate is one comparison, or something that is true or false by itself.
+// predicate parses a comparison or a boolean operand.
 func (p *parser) predicate() condition {
 	a := p.operand()
 	if p.token.kind == symbol && comparisons[p.token.text] != nil {
@@ -219,7 +218,7 @@ func (p *parser) predicate() condition {
 	if p.takes("not") {
 		c := p.span(a)
 		if c == nil {
-			p.fail("in, between or like is missing behind not")
+			p.fail("expected in, between or like after not")
 			return nil
 		}
 		return not(c)
@@ -233,7 +232,7 @@ func (p *parser) predicate() condition {
 	return func(h Headers) truth { return truthOf(a.of(h)) }
 }
 
-// span is what may follow not: nil if there is none.
+// span parses BETWEEN, IN or LIKE. It returns nil if none follows.
 func (p *parser) span(a operand) condition {
 	switch {
 	case p.takes("between"):
@@ -261,12 +260,11 @@ func (p *parser) span(a operand) condition {
 	return nil
 }
 
-// operand is a header's name, or a value.
-// other is what something is compared with. Double quotes there are most likely meant as those of a text, and a condition
-// that nothing meets would finish all entries of its group.
+// rightOperand parses the right side of a comparison. It rejects double quotes, which are most likely a mistyped
+// string: a filter that never matches would make its group skip every message.
 func (p *parser) other() operand {
 	if p.token.kind == quoted {
-		p.fail("texts stand in single quotes; a header in double quotes has to stand on the left")
+		p.fail("put strings in single quotes; a header name in double quotes must be on the left")
 	}
 	return p.operand()
 }
@@ -289,22 +287,22 @@ func (p *parser) operand() operand {
 		p.next()
 		return operand{name: t.text}
 	}
-	p.fail("a header's name, a number, or a text in single quotes is missing")
+	p.fail("expected a header name, a number, or a string in single quotes")
 	return operand{}
 }
 
-// pattern is what follows like.
+// pattern parses the pattern after LIKE.
 func (p *parser) pattern() (l like) {
 	t := p.token
 	if t.kind != literal {
-		p.fail("a pattern in single quotes is missing, such as 'A%'")
+		p.fail("expected a pattern in single quotes, such as 'A%'")
 		return nil
 	}
 	p.next()
 	escape := rune(-1)
 	if p.takes("escape") {
 		if p.token.kind != literal || utf8.RuneCountInString(p.token.text) != 1 {
-			p.fail("one character in single quotes is missing")
+			p.fail("expected one character in single quotes")
 			return nil
 		}
 		escape, _ = utf8.DecodeRuneInString(p.token.text)
@@ -324,7 +322,7 @@ func (p *parser) pattern() (l like) {
 		escaped = false
 	}
 	if escaped {
-		p.failAt(t.at, "nothing follows its last escape character")
+		p.failAt(t.at, "the pattern ends with an escape character")
 	}
 	return l
 }

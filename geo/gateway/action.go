@@ -2,21 +2,20 @@ package gateway
 
 import "time"
 
-// Action is what a Machine wants done.
+// Action is an output of a Machine.
 type Action interface{ action() }
 
-// Close asks for an end of so many of the backend's connections, those that are
-// only being made included. It is not repeated: each connection that is told to
-// end counts as ending until Closed.
+// Close requests that Count of the backend's connections be closed, including those still being dialed. It is not
+// repeated: each such connection counts as closing until its Closed event.
 type Close struct {
 	Backend string
 	Count   int
 	Cause   Cause
-	// Trip is the backend's round trip, 0 where none is known.
+	// Trip is the backend's round-trip time, or 0 if unknown.
 	Trip time.Duration
 }
 
-// Changed says that a backend is judged differently; it comes once per change.
+// Changed reports a change of a backend's state, once per change.
 type Changed struct {
 	Backend  string
 	From, To State
@@ -26,41 +25,41 @@ type Changed struct {
 func (Close) action()   {}
 func (Changed) action() {}
 
-// Cause is why a connection ended. It is the value of a metric's label.
+// Cause is the reason why a connection ended. It is used as a metric label.
 type Cause string
 
 const (
-	// CauseDead: the backend was silent for too long.
+	// CauseDead means that the backend stopped responding.
 	CauseDead Cause = "dead"
-	// CauseFenced: the backend must not be reached any more.
+	// CauseFenced means that the backend was fenced.
 	CauseFenced Cause = "fenced"
-	// CauseLapsed: the backend's lease has ended.
+	// CauseLapsed means that the backend's lease expired.
 	CauseLapsed Cause = "lapsed"
-	// CauseDrained: the backend is being drained, is stopping, or is not listed any more.
+	// CauseDrained means that the backend is draining, shutting down, or no longer listed.
 	CauseDrained Cause = "drained"
-	// CauseUnready: the backend does not serve its logs.
+	// CauseUnready means that the backend is not serving its logs.
 	CauseUnready Cause = "unready"
-	// CauseHome: a more preferred region has been well for long enough.
+	// CauseHome means failback: a preferred region has been healthy for long enough.
 	CauseHome Cause = "home"
-	// CauseShutdown: the gateway stops.
+	// CauseShutdown means that the gateway is shutting down.
 	CauseShutdown Cause = "shutdown"
 
-	// CauseClient: the client left, or its machine did.
+	// CauseClient means that the client disconnected or became unreachable.
 	CauseClient Cause = "client"
-	// CauseBackend: the backend ended the connection.
+	// CauseBackend means that the backend closed the connection.
 	CauseBackend Cause = "backend"
-	// CauseStranger: the client did not speak the protocol, or not in time.
+	// CauseStranger means that the client did not complete the NATS handshake in time.
 	CauseStranger Cause = "stranger"
-	// CauseNone: no backend served in time.
+	// CauseNone means that no backend became available in time.
 	CauseNone Cause = "no-backend"
-	// CauseLimit: there were Config.MaxConnections already.
+	// CauseLimit means that Config.MaxConnections was reached.
 	CauseLimit Cause = "limit"
 )
 
-// urgent tells whether nothing that is under way counts any more.
+// urgent reports whether connections are closed without waiting for messages in flight.
 func (c Cause) urgent() bool { return c == CauseDead || c == CauseFenced || c == CauseLapsed }
 
-// Causes are all of them.
+// Causes returns all causes.
 func Causes() []Cause {
 	return []Cause{
 		CauseDead, CauseFenced, CauseLapsed, CauseDrained, CauseUnready, CauseHome, CauseShutdown,

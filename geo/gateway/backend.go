@@ -12,65 +12,61 @@ import (
 	"geomq/geo"
 )
 
-// Backend is a NATS server that clients can be taken to.
+// Backend is a NATS server to which the gateway can route clients.
 type Backend struct {
-	// Name is unique among the backends of a gateway; it stands in logs and metrics.
+	// Name is unique within a gateway. It appears in logs and metrics.
 	Name   string
 	Region geo.Region
 	// NATS is the server's address, host:port.
 	NATS string
-	// Host is whom the server's certificate is for, where it isn't the host in NATS.
+	// Host is the name in the server's certificate, if it differs from the host in NATS.
 	Host string
-	// User, Password and Token are for the gateway's own probe where the server
-	// lets nobody in without. A Token is not used beside a User.
+	// User, Password and Token authenticate the gateway's probes. Token is ignored if User is set.
 	User, Password, Token string
-	// Admin is the base URL of the node's admin API, which tells whether it is
-	// ready; empty where there is none.
+	// Admin is the base URL of the node's admin API, used for readiness checks. It is optional.
 	Admin string
-	// Preference orders the backends of one region, the least first; alike ones
-	// share the clients.
+	// Preference orders the backends of a region, lowest first. Backends with equal values share the load.
 	Preference int
 }
 
-// Standing is what a Directory knows of a backend besides what probes find.
+// Standing is a backend's status according to the Directory, independent of probes.
 type Standing int
 
 const (
-	// Serving is the normal one.
+	// Serving is the normal status.
 	Serving Standing = iota
-	// Draining gets no new clients and loses those it has gently.
+	// Draining means that the backend gets no new clients, and existing ones are moved gradually.
 	Draining
-	// Fenced must not be reached any more: all connections are closed at once.
+	// Fenced means that the backend must not be used. All connections are closed at once.
 	Fenced
-	// Returning is that of a region which is not yet as far as the others: it keeps
-	// the clients that it has, and gets new ones where nothing else serves.
+	// Returning means that the backend's region is still catching up. It keeps its clients, but gets new ones only if
+	// no other backend is available.
 	Returning
 )
 
-// Entry is a Directory's word on one backend.
+// Entry is a backend and its status in a Directory.
 type Entry struct {
 	Backend
 	Standing Standing
-	// Why says the reason of a Standing that isn't Serving, for people.
+	// Why is the human-readable reason for a Standing other than Serving.
 	Why string
-	// Until is when the backend's right to accept writes ends, unless another Entry
-	// renews it; zero where it needs none.
+	// Until is when the backend's write lease expires unless a later Entry renews it. It is zero if the backend needs
+	// no lease.
 	Until time.Time
 }
 
-// Directory tells which backends there are. A node implements it from what it
-// knows of its region's brokers and of other regions; Static serves a fixed list.
+// Directory provides backend discovery. A node implements it from its view of the deployment; Static serves a fixed
+// list.
 type Directory interface {
-	// Watch calls tell with the complete list, at the start and whenever something
-	// has changed, from one goroutine, until ctx ends; then it returns nil. An
-	// error says why there will be no more news: the last list stays in force.
+	// Watch calls tell with the complete list, initially and after every change, from one goroutine. It returns nil
+	// when ctx is cancelled. After an error, the last list remains in effect.
 	Watch(ctx context.Context, tell func([]Entry)) error
 }
 
 // Static is a Directory that never changes.
 type Static []Backend
 
-// Watch tells the list once.
+// Watch reports the list once, and blocks until ctx is cancelled.
 func (s Static) Watch(ctx context.Context, tell func([]Entry)) error {
 	entries := make([]Entry, len(s))
 	for i, b := range s {
@@ -81,14 +77,13 @@ func (s Static) Watch(ctx context.Context, tell func([]Entry)) error {
 	return nil
 }
 
-// ParseBackend reads REGION=nats://[USER:PASSWORD@]HOST:PORT[,admin=URL][,name=NAME],
-// as it is written on command lines; a user without a password is a token. The
-// name is the server's address by default. The error wraps ErrBackend.
+// ParseBackend parses the command-line form REGION=nats://[USER:PASSWORD@]HOST:PORT[,admin=URL][,name=NAME]. A user
+// without a password is a token. The name defaults to the server's address. The error wraps ErrBackend.
 func ParseBackend(text string) (Backend, error) {
 	parts := strings.Split(text, ",")
 	region, server, ok := strings.Cut(parts[0], "=")
 	if !ok {
-		return Backend{}, fmt.Errorf("%w: %q lacks its region; write REGION=nats://HOST:PORT", ErrBackend, text)
+		return Backend{}, fmt.Errorf("%w: %q has no region; use REGION=nats://HOST:PORT", ErrBackend, text)
 	}
 	b := Backend{}
 	var err error
@@ -105,15 +100,14 @@ func ParseBackend(text string) (Backend, error) {
 		case "name":
 			b.Name = value
 		default:
-			return Backend{}, fmt.Errorf("%w: %q has %q; known are admin=URL and name=NAME", ErrBackend, text, part)
+			return Backend{}, fmt.Errorf("%w: %q has the unknown option %q; use admin=URL or name=NAME", ErrBackend, text, part)
 		}
 	}
 	return b, b.check()
 }
 
-// BackendOf is the broker of a node, at nats://HOST:PORT and with its admin API. Names
-// of nodes are unique within a region only, so a backend's is REGION/NODE. The error
-// wraps ErrBackend.
+// BackendOf returns the backend for a node's broker and admin API. It is named REGION/NODE, because node names are
+// unique only within a region. The error wraps ErrBackend.
 func BackendOf(region geo.Region, node, server, admin string) (Backend, error) {
 	var b Backend
 	err := b.SetServer(server)
@@ -121,18 +115,18 @@ func BackendOf(region geo.Region, node, server, admin string) (Backend, error) {
 	return b, err
 }
 
-// SetServer takes address and credentials from nats://[USER:PASSWORD@]HOST:PORT;
-// the scheme may be missing, and so may port 4222. The name becomes the address.
+// SetServer sets the address and credentials from nats://[USER:PASSWORD@]HOST:PORT, and sets the name to the address.
+// The scheme is optional, and the port defaults to 4222.
 func (b *Backend) SetServer(text string) error {
 	if !strings.Contains(text, "://") {
 		text = "nats://" + text
 	}
 	u, err := url.Parse(text)
 	if err != nil || u.Hostname() == "" {
-		return fmt.Errorf("%w: a server is written nats://HOST:PORT", ErrBackend) // the text may hold a password
+		return fmt.Errorf("%w: expected nats://HOST:PORT", ErrBackend) // omit the input, which may contain a password
 	}
 	if u.Scheme != "nats" && u.Scheme != "tls" {
-		return fmt.Errorf("%w: %s begins with %s; a server is written nats://HOST:PORT", ErrBackend, u.Host, u.Scheme)
+		return fmt.Errorf("%w: %s has the scheme %s; expected nats://HOST:PORT", ErrBackend, u.Host, u.Scheme)
 	}
 	port := u.Port()
 	if port == "" {
@@ -150,32 +144,32 @@ func (b *Backend) SetServer(text string) error {
 	return nil
 }
 
-// host is whom the server has to prove to be.
+// host returns the name to verify in the server's certificate.
 func (b Backend) host() string {
-	host, _, _ := net.SplitHostPort(b.NATS) // which check has read
+	host, _, _ := net.SplitHostPort(b.NATS) // validated by check
 	return cmp.Or(b.Host, host)
 }
 
 func (b Backend) check() error {
 	if b.Admin != "" {
 		if u, err := url.Parse(b.Admin); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-			return fmt.Errorf("%w: %s: the admin API is written http://HOST:PORT, not %q", ErrBackend, b.Name, b.Admin)
+			return fmt.Errorf("%w: %s: the admin API must have the form http://HOST:PORT, not %q", ErrBackend, b.Name, b.Admin)
 		}
 	}
 	if _, _, err := net.SplitHostPort(b.NATS); err != nil {
 		return fmt.Errorf("%w: %s: %w", ErrBackend, b.Name, err)
 	}
 	if b.Name == "" || strings.ContainsAny(b.Name, " \t\r\n\"") {
-		return fmt.Errorf("%w: %q is no name for %s", ErrBackend, b.Name, b.NATS)
+		return fmt.Errorf("%w: %q is not a valid name for %s", ErrBackend, b.Name, b.NATS)
 	}
 	return nil
 }
 
-// CheckBackends refuses a list that holds none, or something wrong, or two of one
-// name. The error wraps ErrBackend.
+// CheckBackends returns an error wrapping ErrBackend if the list is empty, or has an invalid backend or a duplicate
+// name.
 func CheckBackends(backends []Backend) error {
 	if len(backends) == 0 {
-		return fmt.Errorf("%w: the list is empty; name at least one", ErrBackend)
+		return fmt.Errorf("%w: the list is empty; specify at least one", ErrBackend)
 	}
 	seen := map[string]bool{}
 	for _, b := range backends {
@@ -183,7 +177,7 @@ func CheckBackends(backends []Backend) error {
 			return err
 		}
 		if seen[b.Name] {
-			return fmt.Errorf("%w: %s stands there twice; keep one, or give them different names", ErrBackend, b.Name)
+			return fmt.Errorf("%w: %s is listed twice; remove one, or give them different names", ErrBackend, b.Name)
 		}
 		seen[b.Name] = true
 	}

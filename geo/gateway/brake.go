@@ -16,23 +16,23 @@ import (
 )
 
 const (
-	// BrakeHeader is where a node that says it is ready names its Brakes, a line each.
+	// BrakeHeader is the header of a readiness response in which a node lists its Brakes, one per line.
 	BrakeHeader = "Geomq-Brake"
-	// brakeFor is for how long a node's word on that counts, unless it says it again.
+	// throttleTTL is how long a node's report applies unless it is repeated.
 	brakeFor = 5 * readyEvery
 )
 
-// Brake has publishers to a topic wait: whatever they send to it is passed on only after
-// Hold, as much of it as comes at once (up to 64 KiB) together.
+// Brake applies backpressure to the publishers of a topic. Each read from such a client, of up to 64 KiB, is forwarded
+// only after Hold.
 type Brake struct {
 	Topic geo.Topic
 	Hold  time.Duration
 }
 
-// String is how it stands in BrakeHeader.
+// String formats b for BrakeHeader.
 func (b Brake) String() string { return string(b.Topic) + " " + b.Hold.String() }
 
-// brakesIn reads those of an answer, and leaves out what it doesn't understand.
+// parseBrakes parses the BrakeHeader values of a response, skipping invalid ones.
 func brakesIn(h http.Header) (brakes []Brake) {
 	for _, text := range h.Values(BrakeHeader) {
 		topic, hold, _ := strings.Cut(text, " ")
@@ -43,10 +43,10 @@ func brakesIn(h http.Header) (brakes []Brake) {
 	return brakes
 }
 
-// brakes are what all backends have said. One speaks for its region: the node that knows
-// of a log's lag is not the one that each client is connected to.
+// brakes holds the Brakes reported by all backends. A report applies to the whole region, because the node that knows a
+// log's lag need not be the one to which a client is connected.
 type brakes struct {
-	pulled atomic.Bool // by anybody; else nothing needs to be looked at
+	pulled atomic.Bool // whether there is any report; lets Write skip the lock
 	mu     sync.Mutex
 	words  map[string]brakeWord // by backend
 }
@@ -70,7 +70,7 @@ func (b *brakes) tell(from Backend, said []Brake, now time.Time) {
 	b.pulled.Store(len(b.words) > 0)
 }
 
-// hold is how long what is published to subject in a region has to wait.
+// hold returns the delay for a publish to subject in region.
 func (b *brakes) hold(region geo.Region, subject string, now time.Time) (longest time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -87,16 +87,14 @@ func (b *brakes) hold(region geo.Region, subject string, now time.Time) (longest
 	return longest
 }
 
-// braked passes on what a client sends to a region, and waits where it publishes to a
-// topic that has a Brake. Acknowledgements and requests of consumers don't wait, unless
-// they come along with publishes.
+// throttledWriter forwards a client's data, and delays publishes to topics that have a Brake. Consumer acknowledgements
+// and requests are delayed only if they are in the same read as a publish.
 type braked struct {
 	io.Writer
 	ctx    context.Context
 	brakes *brakes
 	region geo.Region
-	// subject is what the client was publishing to when its last bytes came: the next
-	// ones may begin in the midst of a message.
+	// subject is the subject of the client's last publish. The next write may start in the middle of a message.
 	subject string
 }
 
@@ -106,14 +104,14 @@ func (b *braked) Write(p []byte) (int, error) {
 			b.subject = subject
 		}
 		if hold := b.brakes.hold(b.region, b.subject, time.Now()); hold > 0 && !sleep.For(b.ctx, hold) {
-			return 0, fmt.Errorf("the connection ended while it was held back: %w", context.Cause(b.ctx))
+			return 0, fmt.Errorf("the connection ended while it was throttled: %w", context.Cause(b.ctx))
 		}
 	}
 	return b.Writer.Write(p)
 }
 
-// published is the subject that the first line of what a client sends publishes to, none
-// if it does something else. It is false where that is no line of the protocol.
+// published returns the subject if the first line of p is a publish, and "" for other operations. It reports false if
+// the line is not a protocol line.
 func published(p []byte) (subject string, ok bool) {
 	line, _, _ := bytes.Cut(p, []byte("\n"))
 	if !speaksNATS(line) {

@@ -9,8 +9,7 @@ import (
 	"time"
 )
 
-// Who publishes to a topic with a Brake waits, in the midst of a message too. Others
-// don't, nor does anybody once the node's word is old.
+// Only publishers to a throttled topic are delayed, even in the middle of a message, and only until the report expires.
 func TestPublishersAreHeldBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var b brakes
@@ -51,7 +50,7 @@ func TestPublishersAreHeldBack(t *testing.T) {
 		}
 		time.Sleep(brakeFor)
 		if hold := b.hold("us-east", "orders.created", time.Now()); hold != 0 {
-			t.Errorf("a node that says nothing any more has publishers wait for %s", hold)
+			t.Errorf("an expired report delays publishers by %s", hold)
 		}
 	})
 }

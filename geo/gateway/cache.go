@@ -10,19 +10,17 @@ import (
 )
 
 const (
-	// neighbourly is for how long a backend stays listed that gossip has lost: the
-	// gateway's own probes say sooner what became of it, and whether its clients have
-	// to leave at once.
+	// cacheTTL is how long a backend stays listed after gossip has lost it. Meanwhile the gateway's probes, which are
+	// faster, decide whether its clients must move.
 	neighbourly = time.Minute
-	// NewsEvery is how often a Directory that keeps a Cache looks at it anew.
+	// NewsEvery is how often a Directory should refresh its Cache.
 	NewsEvery = neighbourly / 4
-	// foreigners is how many backends of another region are used: enough to have one
-	// left when the other is restarted.
+	// maxRemoteBackends is the number of backends used per remote region. With two, one remains while the other
+	// restarts.
 	foreigners = 2
 )
 
-// Cache remembers the backends that a Directory hears of. The zero value is empty. It
-// is used from one goroutine.
+// Cache holds the backends that a Directory has discovered. The zero value is empty. It is not safe for concurrent use.
 type Cache struct {
 	known map[string]noted // by name
 }
@@ -32,8 +30,8 @@ type noted struct {
 	seen    time.Time
 }
 
-// Note takes in the backends that are there now, and forgets who has been away for a
-// minute. Of a region other than own it takes two, the first by name.
+// Note records the current backends, and evicts those absent for a minute. For each region other than own, it records
+// only the first two by name.
 func (c *Cache) Note(now time.Time, own geo.Region, there []Backend) {
 	if c.known == nil {
 		c.known = map[string]noted{}
@@ -53,7 +51,7 @@ func (c *Cache) Note(now time.Time, own geo.Region, there []Backend) {
 	}
 }
 
-// Entries lists them, with what is decided about their regions.
+// Entries returns the cached backends with the status decided for their regions.
 func (c *Cache) Entries(decided states.Table) []Entry {
 	all := make([]Entry, 0, len(c.known))
 	for _, n := range c.known {

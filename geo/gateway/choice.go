@@ -8,21 +8,20 @@ import (
 	"geomq/geo"
 )
 
-// A region that is ordered by its round trip overtakes another one only if it is
-// clearly nearer, so that the order doesn't follow every measurement.
+// A region moves ahead of another only if its round-trip time is clearly lower, so that jitter does not change the
+// order.
 const (
 	clearly      = 0.75
 	clearlyAtAll = 2 * time.Millisecond
 )
 
-// rank is a region's place by its round trip.
+// rank is an element of the order of regions by round-trip time.
 type rank struct {
 	region geo.Region
-	trip   time.Duration // of its nearest backend, 0 where none is known
+	trip   time.Duration // of the nearest backend, or 0 if unknown
 }
 
-// Choose returns the backends to try for a new connection, the best first. Those
-// that must not be reached are not among them.
+// Choose returns the backends to try for a new connection, best first. It omits those that must not be used.
 func (m *Machine) Choose() []Backend {
 	candidates := slices.DeleteFunc(slices.Clone(m.backends), func(h *health) bool { return h.state.tier() == never })
 	slices.SortStableFunc(candidates, m.better)
@@ -45,7 +44,7 @@ func (m *Machine) better(a, b *health) int {
 	)
 }
 
-// doubt orders the states within a tier.
+// suspicion orders the states within a tier.
 func doubt(s State) int {
 	switch s {
 	case StateUp, StateRecovering, StateReturning, StateRefusing:
@@ -56,8 +55,8 @@ func doubt(s State) int {
 	return 2
 }
 
-// place is a region's place among all: the own one, then the preferred ones, then
-// the rest by round trip.
+// position returns a region's overall rank: the local region, then the preferred ones, then the rest by round-trip
+// time.
 func (m *Machine) place(region geo.Region) int {
 	place := m.preference(region)
 	if place == len(m.terms.Prefer) {
@@ -66,8 +65,7 @@ func (m *Machine) place(region geo.Region) int {
 	return place
 }
 
-// preference is a region's place as somebody wants it: all that nobody ordered share the
-// last one.
+// preference returns a region's configured rank. Unlisted regions share the last one.
 func (m *Machine) preference(region geo.Region) int {
 	if region == m.terms.Region {
 		return -1
@@ -78,7 +76,7 @@ func (m *Machine) preference(region geo.Region) int {
 	return len(m.terms.Prefer)
 }
 
-// rank brings the regions into the order of their round trips, with reluctance.
+// rank sorts the regions by round-trip time, with hysteresis.
 func (m *Machine) rank() {
 	trips := map[geo.Region]time.Duration{}
 	for _, h := range m.backends {
@@ -100,7 +98,7 @@ func (m *Machine) rank() {
 	}
 }
 
-// nearer tells whether r is so much nearer than other that it overtakes it.
+// nearer reports whether r is sufficiently closer than other to move ahead of it.
 func (r rank) nearer(other rank) bool {
 	if r.trip == 0 || other.trip == 0 {
 		return r.trip != 0

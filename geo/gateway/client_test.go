@@ -17,21 +17,21 @@ import (
 	"geomq/geo/gateway"
 )
 
-// In a cluster every server tells clients of the others, in its first INFO and
-// again after the first PING: neither may reach a client of the gateway.
+// A clustered server advertises its peers in the first INFO and again after the first PING. Neither may reach a client
+// of the gateway.
 func TestClientsAreNotLedAroundTheGateway(t *testing.T) {
 	t.Parallel()
 	a, b := twoOfACluster(t)
 	direct := connect(t, a.Addr().String())
 	await(t, 10*time.Second, func() error {
 		if len(direct.DiscoveredServers()) == 0 {
-			return fmt.Errorf("the servers tell of nobody: the test would prove nothing")
+			return fmt.Errorf("the servers advertise no peers: the test would prove nothing")
 		}
 		return nil
 	})
 	g := startGateway(t, gateway.Config{}, backendOf("a", a), backendOf("b", b))
 	nc := connect(t, g.Addr())
-	if err := nc.Flush(); err != nil { // the answer comes behind the INFO that the first PING brings
+	if err := nc.Flush(); err != nil { // the PONG follows the INFO that the first PING triggers
 		t.Fatal(err)
 	}
 	own := strings.Replace(g.Addr(), "127.0.0.1", "localhost", 1)
@@ -41,7 +41,7 @@ func TestClientsAreNotLedAroundTheGateway(t *testing.T) {
 	third := startServer(t, clusterConf("c", a.ClusterAddr()))
 	await(t, 10*time.Second, func() error {
 		if third.NumRoutes() == 0 || len(direct.DiscoveredServers()) < 2 {
-			return fmt.Errorf("the change of the cluster has not been told")
+			return fmt.Errorf("the cluster change has not been advertised")
 		}
 		return nil
 	})
@@ -92,7 +92,7 @@ func TestWhatClientsNeedPassesUnchanged(t *testing.T) {
 		t.Errorf("the client learned headers %v, payload %d", nc.HeadersSupported(), nc.MaxPayload())
 	}
 	if _, err := nats.Connect("nats://"+g.Addr(), nats.UserInfo("u", "wrong")); err == nil {
-		t.Error("a wrong password was good enough")
+		t.Error("a wrong password was accepted")
 	}
 	await(t, 5*time.Second, func() error {
 		if row := g.row("a"); row.Received < int64(len(body)) || row.Sent < int64(len(body)) {
@@ -111,7 +111,7 @@ func TestABackendThatWantsCredentialsTheGatewayHasNotIsProbedByItsGreeting(t *te
 	await(t, 5*time.Second, func() error { return g.are(gateway.StateDead, "a") })
 }
 
-// hung accepts connections and says nothing, as a stopped process does.
+// hung accepts connections and never responds, like a stopped process.
 func hung(t *testing.T) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -128,7 +128,7 @@ func TestABackendThatSaysNothingIsPassedOverBeforeTheClientSeesAnything(t *testi
 	good := backendOf("good", s)
 	good.Preference = 1
 	g := startGateway(t, gateway.Config{Directory: gateway.Static{silent, good}, DialTimeout: 300 * time.Millisecond})
-	nc := connect(t, g.Addr()) // its own patience is 2 s
+	nc := connect(t, g.Addr()) // the client's own timeout is 2 s
 	if serverOf(nc) != s.Name() {
 		t.Errorf("the client is at %s", serverOf(nc))
 	}
@@ -149,7 +149,7 @@ func TestStrangersAreTurnedAway(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			conn, r := talk(t, g.Addr())
 			line(t, r)
-			_, _ = io.WriteString(conn, sent) // it may be cut off half way
+			_, _ = io.WriteString(conn, sent) // the gateway may close the connection first
 			ended(t, r)
 		})
 	}
@@ -208,17 +208,16 @@ func TestMoreConnectionsThanMayBeAreTurnedAway(t *testing.T) {
 	})
 }
 
-// Connections that rest cost two goroutines and no buffer, and all of that is gone
-// in the end.
+// An idle connection costs two goroutines and no buffer, and leaks nothing.
 func TestThousandsOfIdleConnectionsCostLittleAndLeaveNothing(t *testing.T) {
 	s := startServer(t, "")
 	before := runtime.NumGoroutine()
-	patient := gateway.Config{DialTimeout: 20 * time.Second, Patience: 20 * time.Second} // of a busy machine
+	patient := gateway.Config{DialTimeout: 20 * time.Second, Patience: 20 * time.Second} // for a busy machine
 	g := startGateway(t, patient, backendOf("a", s))
 	clients := 2000
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err == nil {
-		clients = min(clients, int(limit.Cur/6)) // each has four ends in this process
+		clients = min(clients, int(limit.Cur/6)) // each uses four descriptors in this process
 	}
 	connections := make([]net.Conn, clients)
 	for i := range connections {
@@ -257,12 +256,11 @@ func TestThousandsOfIdleConnectionsCostLittleAndLeaveNothing(t *testing.T) {
 	})
 }
 
-// A client that stops reading without leaving, or whose machine has forgotten it,
-// is given up, however much waits for it.
+// A client that stops reading without closing is disconnected, even while data is queued for it.
 func TestAClientThatReadsNothingAnyMoreIsGivenUp(t *testing.T) {
 	t.Parallel()
 	if runtime.GOOS != "linux" {
-		t.Skip("other systems decide themselves how long they resend")
+		t.Skip("TCP_USER_TIMEOUT needs Linux")
 	}
 	s := startServer(t, "")
 	g := startGateway(t, gateway.Config{Unacknowledged: time.Second}, backendOf("a", s))
@@ -287,7 +285,7 @@ func TestAClientThatReadsNothingAnyMoreIsGivenUp(t *testing.T) {
 	})
 }
 
-// directory is a Directory that tests write.
+// directory is a Directory that tests control.
 type directory chan []gateway.Entry
 
 func (d directory) Watch(ctx context.Context, tell func([]gateway.Entry)) error {

@@ -9,69 +9,62 @@ import (
 	"time"
 )
 
-// Config is what a Gateway needs. Listen and Directory must be given.
+// Config configures a Gateway. Listen and Directory are required.
 type Config struct {
-	// Listen is host:port for clients; port 0 takes a free one.
+	// Listen is the host:port for clients. Port 0 selects a free port.
 	Listen    string
 	Directory Directory
 	Terms     Terms
 	TLS       TLS
-	// Advertise is host:port of this and other gateways, told to clients as
-	// connect_urls. A client that knows two addresses tries the next one at once when
-	// its connection ends; one that knows a single address waits first, 2 s by
-	// default. Where Advertise is empty, clients on this machine are told two names
-	// of this gateway, all others nothing.
+	// Advertise lists the host:port of this and other gateways, sent to clients as connect_urls. A client that knows
+	// two addresses reconnects at once; with one, it first waits 2 s by default. If Advertise is empty, local clients
+	// get two names for this gateway, and other clients none.
 	Advertise []string
-	// ProbeEvery is the time between two probes of a backend; 500 ms.
+	// ProbeEvery is the probe interval. The default is 500 ms.
 	ProbeEvery time.Duration
-	// DialTimeout bounds connecting to a backend, its greeting included; 1 s. Clients
-	// give up after about 2 s by default, so that two backends can be tried.
+	// DialTimeout bounds connecting to a backend and receiving its INFO. The default of 1 s allows two attempts within
+	// the usual client timeout of 2 s.
 	DialTimeout time.Duration
-	// Patience is how long a client waits while no backend serves; 1.5 s.
+	// Patience is how long a client waits for an available backend. The default is 1.5 s.
 	Patience time.Duration
-	// HandshakeTimeout is how long a client may take for its first line; 10 s.
+	// HandshakeTimeout bounds the wait for a client's first line. The default is 10 s.
 	HandshakeTimeout time.Duration
-	// Unacknowledged is after how long without a sign of life the other machine of a
-	// connection counts as gone; 30 s.
+	// Unacknowledged is the TCP timeout after which an unresponsive peer is disconnected. The default is 30 s.
 	Unacknowledged time.Duration
-	// DrainTime is over how long connections are closed when the gateway stops; 2 s.
+	// DrainTime is the period over which connections are closed at shutdown. The default is 2 s.
 	DrainTime time.Duration
-	// MaxConnections bounds open connections; 10,000.
+	// MaxConnections limits open connections. The default is 10,000.
 	MaxConnections int
-	// Log takes what happens, slog.Default where it is nil.
+	// Log defaults to slog.Default.
 	Log *slog.Logger
 }
 
-// TLS says who speaks TLS. The zero value passes on what clients and backends
-// agree on.
+// TLS configures TLS termination. With the zero value, TLS between clients and backends is passed through.
 type TLS struct {
-	// Server makes the gateway itself speak TLS with clients; they must then. Backends
-	// learn the subject of a client's certificate from the gateway, see users.Forwarded.
+	// Server makes the gateway terminate and require TLS from clients. It forwards the subject of a client's
+	// certificate to backends; see users.Forwarded.
 	Server *tls.Config
 	// Secret returns the deployment's current secret, which signs that subject. If Secret is nil, brokers
 	// do not accept certificate logins through a gateway that has Server set.
 	Secret func() []byte
-	// HandshakeFirst is for backends and clients that speak TLS from the first byte,
-	// as NATS servers do with handshake_first: true. With Server set and Backend not,
-	// it concerns clients only.
+	// HandshakeFirst starts TLS before the INFO line, like the NATS option handshake_first. If Server is set and
+	// Backend is not, it applies only to clients.
 	HandshakeFirst bool
-	// Backend is how the gateway speaks TLS with backends: for all connections where
-	// Server is set, else for probes only.
+	// Backend configures TLS to backends: for all connections if Server is set, and otherwise only for probes.
 	Backend *tls.Config
-	// Optional has the gateway take clients in clear, too, where Server is set, and speak TLS
-	// with those backends alone that want it.
+	// Optional also accepts plaintext clients when Server is set, and uses TLS only with backends that require it.
 	Optional bool
 }
 
-// Terminates tells whether TLS of clients ends at the gateway.
+// Terminates reports whether the gateway terminates client TLS.
 func (t TLS) Terminates() bool { return t.Server != nil }
 
-// first tells whether backends speak TLS from the first byte.
+// first reports whether backends start TLS before the INFO line.
 func (t TLS) first() bool { return t.HandshakeFirst && (t.Backend != nil || !t.Terminates()) }
 
 func (c Config) withDefaults() (Config, error) {
 	if c.Listen == "" || c.Directory == nil {
-		return c, fmt.Errorf("%w: Listen and Directory must be given", ErrConfig)
+		return c, fmt.Errorf("%w: Listen and Directory are required", ErrConfig)
 	}
 	c.Terms = c.Terms.withDefaults()
 	c.ProbeEvery = cmp.Or(c.ProbeEvery, 500*time.Millisecond)
@@ -91,7 +84,7 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	switch {
 	case c.ProbeEvery < 0 || c.DialTimeout < 0 || c.Terms.DeadAfter < 0 || c.MaxConnections < 0:
-		return c, fmt.Errorf("%w: times and bounds can't be negative", ErrConfig)
+		return c, fmt.Errorf("%w: durations and limits must not be negative", ErrConfig)
 	case c.Terms.DeadAfter < 2*c.ProbeEvery:
 		return c, fmt.Errorf("%w: a backend that is dead after %s must be probed at least every %s, not %s",
 			ErrConfig, c.Terms.DeadAfter, c.Terms.DeadAfter/2, c.ProbeEvery)

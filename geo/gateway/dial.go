@@ -10,19 +10,19 @@ import (
 	"time"
 )
 
-// far is a connection to a backend that has begun to speak.
+// backendConn is an established connection to a backend.
 type far struct {
 	tcp *net.TCPConn
-	// stream is tcp, or TLS over it where the gateway speaks that.
+	// stream is tcp, or a TLS connection over it.
 	stream net.Conn
-	// greeting is the INFO line, nothing where the client's own handshake comes
-	// first; lines has what the backend has sent behind it.
+	// greeting is the INFO line. It is empty if the client's TLS handshake comes first. lines buffers the data after
+	// it.
 	greeting []byte
 	lines    lines
 	info     info
-	// mute says that the backend won't listen to the gateway itself.
+	// needsCert is set if the backend requires a client certificate that the gateway does not have.
 	mute bool
-	// took is the time from the first packet to the greeting.
+	// took is the time from the first packet to the INFO line.
 	took time.Duration
 }
 
@@ -30,12 +30,11 @@ type far struct {
 type dialer struct {
 	timeout time.Duration
 	tls     TLS
-	// probing is a connection for the gateway's own use, trusting one over which
-	// nothing goes that others may not know.
+	// probing is set for the gateway's own connections, and skipVerify for those that carry no secrets.
 	probing, trusting bool
 }
 
-// dial connects to a backend and waits for its greeting, for the timeout in all.
+// dial connects to a backend and waits for its INFO line, within d.timeout in total.
 func (d dialer) dial(ctx context.Context, b Backend) (*far, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.timeout)
 	defer cancel()
@@ -49,12 +48,12 @@ func (d dialer) dial(ctx context.Context, b Backend) (*far, error) {
 	release := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(past) })
 	err = d.greet(ctx, f, b)
 	if !release() && err == nil {
-		err = context.Cause(ctx) // the deadline in the past may be set after this
+		err = context.Cause(ctx) // the AfterFunc may still expire the deadline
 	}
 	if err != nil {
 		conn.Close()
 		if ctx.Err() != nil {
-			err = fmt.Errorf("%s accepts connections and says nothing: %w", b.NATS, context.Cause(ctx))
+			err = fmt.Errorf("%s accepts connections but does not respond: %w", b.NATS, context.Cause(ctx))
 		}
 		return nil, err
 	}
@@ -62,11 +61,10 @@ func (d dialer) dial(ctx context.Context, b Backend) (*far, error) {
 	return f, nil
 }
 
-// past is a deadline that wakes whoever waits.
+// past is an expired deadline, used to interrupt blocked I/O.
 var past = time.Unix(1, 0)
 
-// greet reads what the backend says first, and speaks TLS with it where clients
-// can't do so themselves.
+// greet reads the backend's INFO line, and starts TLS unless the client will do so itself.
 func (d dialer) greet(ctx context.Context, f *far, b Backend) error {
 	own := d.tls.Terminates() || d.probing
 	switch {
@@ -96,17 +94,17 @@ func (d dialer) greet(ctx context.Context, f *far, b Backend) error {
 	return d.secure(ctx, f, b)
 }
 
-// wants tells whether the gateway speaks TLS with a backend that says i.
+// wantsTLS reports whether the gateway uses TLS with a backend that sent i.
 func (d dialer) wants(i info) bool {
 	return i.TLSRequired || i.TLSAvailable && d.tls.Backend != nil && !d.tls.Optional
 }
 
-// certified tells whether the gateway has a certificate to show to backends.
+// hasClientCert reports whether the gateway has a certificate to present to backends.
 func (d dialer) certified() bool {
 	return d.tls.Backend != nil && (len(d.tls.Backend.Certificates) > 0 || d.tls.Backend.GetClientCertificate != nil)
 }
 
-// secure puts TLS over f.
+// secure upgrades f to TLS.
 func (d dialer) secure(ctx context.Context, f *far, b Backend) error {
 	cfg := d.backendTLS().Clone()
 	if cfg.ServerName == "" {
@@ -120,9 +118,8 @@ func (d dialer) secure(ctx context.Context, f *far, b Backend) error {
 	return nil
 }
 
-// backendTLS is how the gateway itself speaks TLS with backends. Without a
-// configuration a probe that shows no credentials takes any certificate: all that
-// it learns is that somebody answers, and clients check for themselves.
+// backendTLS returns the TLS configuration for backends. If none is configured, a probe without credentials accepts any
+// certificate: it checks only liveness, and clients do their own verification.
 func (d dialer) backendTLS() *tls.Config {
 	if d.tls.Backend != nil {
 		return d.tls.Backend
@@ -130,5 +127,5 @@ func (d dialer) backendTLS() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: d.trusting}
 }
 
-// refused tells an answer that nobody listens from silence.
+// refused reports whether the connection was refused, as opposed to timing out.
 func refused(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }

@@ -1,72 +1,53 @@
-// Package gateway is a TCP gateway for unmodified NATS clients: it takes a
-// connection to a backend that serves, and ends it when that backend stops
-// serving, so that the client's next reconnect lands right.
+// Package gateway is a TCP proxy that provides failover for unmodified NATS clients. It routes each connection to a
+// healthy backend, and closes it when that backend fails, so that the client reconnects to another one.
 //
-// # Purpose
-//
-// A client notices a dead peer that tells nobody after minutes: nats.go pings
-// every two minutes and waits for two answers. The gateway notices after
-// Terms.DeadAfter, 2 s by default, and closes the connection in the client's face,
-// who then connects anew as it does after any restart of a server.
+// A client needs minutes to detect an unresponsive server: nats.go pings every two minutes and tolerates two missed
+// replies. The gateway detects it after Terms.DeadAfter, 2 s by default, and closes the connection. The client then
+// reconnects as it would after a server restart.
 //
 // # Guarantees
 //
-//   - A client hears nothing before a backend has greeted the gateway: a backend
-//     that accepts connections and says nothing is passed over within
-//     Config.DialTimeout.
-//   - A connection to a backend that is silent for Terms.DeadAfter is closed, if
-//     another backend can take the client; else it stays until one can, for that
-//     is when a reconnect has somewhere to land. One that leaves probes unanswered
-//     while bytes for clients come from it is busy, not silent.
-//   - A connection to a backend that is fenced or whose lease has lapsed is closed
-//     at once, wherever the client may go then. Of the lease the Directory tells, or
-//     the backend's own /readyz.
-//   - Backends that are drained, less preferred, or not ready lose their clients
-//     gently, Terms.Rate a second, and only while others can take them. What such a
-//     client has sent is acknowledged first, so that it doesn't send it again
-//     elsewhere; what it sends meanwhile waits there. That another region is nearer by
-//     now moves nobody.
-//   - One lost probe moves nobody. A backend that keeps falling is used again after
-//     longer and longer stretches of health only. Time in which the gateway itself
-//     did not run is nobody's silence.
-//   - Clients are not led around the gateway: connect_urls are taken out of what
-//     the backend says about itself, see below.
-//   - Publishers to a topic whose region asks for it wait (Brake), so that they write no
-//     more than links to other regions carry; consumers don't.
-//   - A geomq broker never logs a client in by the gateway's certificate: a gateway that
-//     terminates TLS names the client's certificate in CONNECT (users.Forwarded).
-//   - What strangers send is bounded in size and time before it reaches anything.
+//   - A client receives nothing until a backend has sent its INFO. A backend that accepts connections but does not
+//     respond is skipped within Config.DialTimeout.
+//   - Connections to a backend that is unresponsive for Terms.DeadAfter are closed as soon as another backend is
+//     available. A backend that misses probes but still sends data to clients counts as busy, not dead.
+//   - Connections to a backend that is fenced or whose lease has expired are closed at once, even if no other backend
+//     is available. Leases come from the Directory or the backend's /readyz.
+//   - Clients of draining, less preferred or unready backends are moved at Terms.Rate per second, and only while
+//     another backend is available. Messages in flight are acknowledged first, so that they are not resent elsewhere;
+//     new publishes are held back. A change in round-trip times never moves clients.
+//   - One lost probe moves no clients. A flapping backend must stay healthy for increasing periods before it is used
+//     again. Time during which the gateway itself was paused does not count against backends.
+//   - Clients cannot discover addresses that bypass the gateway; see below.
+//   - Publishers are throttled when a region requests it (see Brake), so that they do not outrun replication. Consumers
+//     are not throttled.
+//   - A geomq broker never authenticates a client by the gateway's certificate: a gateway that terminates TLS names the
+//     client's certificate in CONNECT (see users.Forwarded).
+//   - Input from unauthenticated clients is bounded in size and time.
 //
-// What it does not promise: bytes under way when a connection is closed may or may
-// not have been processed; clients resend what was not acknowledged, as ever. The
-// backend sees the gateway's address instead of the client's.
+// Data in flight when a connection is closed may or may not have been processed; clients resend unacknowledged messages
+// as usual. The backend sees the gateway's address instead of the client's.
 //
-// # How connect_urls are kept away
+// # Hiding connect_urls
 //
-// The server speaks first, so the gateway reads the first INFO line and takes
-// connect_urls out. A server tells them again after the client's first PING and
-// whenever the cluster changes, but only to clients whose CONNECT says protocol 1:
-// the gateway makes it 0 and has nothing more to look at; from then on bytes are
-// passed on unseen. What that costs is the server's warning that it is about to
-// stop (lame duck mode): the gateway's own probe gets it and moves clients. Where
-// TLS is passed through, CONNECT can't be read, and servers with several brokers
-// must be told no_advertise in their cluster block.
+// The gateway removes connect_urls from the first INFO line. A server sends INFO again after the client's first PING
+// and on cluster changes, but only if CONNECT has protocol 1. The gateway rewrites that to 0, and can then forward
+// bytes without parsing them. As a result, clients do not see lame duck notifications; the gateway's probe receives
+// them and moves the clients. With TLS passthrough, CONNECT cannot be rewritten, so clustered servers must set
+// no_advertise.
 //
-// # How it is made
+// # Structure
 //
-// Machine decides everything and knows neither clock nor network: backends, events
-// (event.go), what follows (action.go). Gateway feeds it: one prober per backend
-// (probe.go), a Directory that tells which backends there are and what is known
-// about them, ticks, and the connections themselves (passage.go).
+// Machine is a pure state machine that turns events (event.go) into actions (action.go). Gateway drives it with one
+// prober per backend (probe.go), a Directory, ticks, and client connections (session.go).
 //
 // # Concurrency and failure
 //
-// A Gateway's methods may be called from any goroutine. Run blocks until its
-// context ends or the listener fails; whatever it started has ended when it
-// returns. Nothing that a client or a backend does makes Run return.
+// Gateway is safe for concurrent use. Run blocks until its context is cancelled or the listener fails, and waits for
+// all of its goroutines. No client or backend can make Run return.
 //
-// # Testing against it
+// # Testing
 //
-// The machine: events and a clock of one's own, see machine_test.go. The whole:
-// give New a Static directory of real servers and connect NATS clients to Addr.
+// Test the Machine with events and a fake clock, as machine_test.go does. To test a Gateway, pass New a Static
+// directory of real servers and connect NATS clients to Addr.
 package gateway

@@ -7,12 +7,11 @@ import (
 	"time"
 )
 
-// tryAgain is when a client that waits is taken round again although nothing is
-// known to have changed: what failed may have been but this one attempt.
+// retryDelay is how long a waiting client waits between attempts if no backend changes state. The failure may have been
+// transient.
 const tryAgain = 250 * time.Millisecond
 
-// enter finds a backend for p and connects to it. Where none serves it waits for
-// one, for Config.Patience.
+// connectBackend connects p to a backend, waiting up to Config.Patience for one to become available.
 func (g *Gateway) enter(ctx context.Context, p *passage) (*far, error) {
 	ctx, cancel := context.WithTimeout(ctx, g.cfg.Patience+g.cfg.DialTimeout)
 	defer cancel()
@@ -35,7 +34,7 @@ func (g *Gateway) enter(ctx context.Context, p *passage) (*far, error) {
 	}
 }
 
-// awaitNews is closed when a backend is judged differently.
+// stateChanged returns a channel that is closed when a backend changes state.
 func (g *Gateway) awaitNews() <-chan struct{} {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -70,8 +69,8 @@ func (g *Gateway) tryAll(ctx context.Context, p *passage) (*far, error) {
 	return nil, errNoBackend
 }
 
-// reserve chooses a backend that was not tried yet. The connection counts from now
-// on, so that many clients who come at once are spread.
+// reserve chooses a backend that has not been tried. The connection is counted immediately, so that a burst of clients
+// is balanced.
 func (g *Gateway) reserve(p *passage, tried []string, giveUp context.CancelFunc) (Backend, bool) {
 	g.mu.Lock()
 	for _, b := range g.machine.Choose() {
@@ -88,8 +87,8 @@ func (g *Gateway) reserve(p *passage, tried []string, giveUp context.CancelFunc)
 	return Backend{}, false
 }
 
-// settled ends the attempt; it is false where the machine wants the connection to
-// end before it has begun.
+// established completes a connection attempt. It reports false if the machine has already asked to close the
+// connection.
 func (g *Gateway) settled(p *passage) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -101,7 +100,7 @@ func (g *Gateway) settled(p *passage) bool {
 	return true
 }
 
-// release gives back what reserve has taken, err being why.
+// release undoes reserve after an attempt that failed with err.
 func (g *Gateway) release(p *passage, b Backend, err error) {
 	g.mu.Lock()
 	called := p.ending || p.over()
@@ -119,26 +118,26 @@ func (g *Gateway) release(p *passage, b Backend, err error) {
 
 func failure(b Backend, err error) Event {
 	if refused(err) {
-		return Refused{Backend: b.Name, Why: "nobody listens at " + b.NATS}
+		return Refused{Backend: b.Name, Why: "connection refused at " + b.NATS}
 	}
 	return Missed{Backend: b.Name, Why: err.Error()}
 }
 
-// over tells whether the passage has been ended.
+// isClosed reports whether the session has ended.
 func (p *passage) over() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.closed
 }
 
-// enrol adds a passage, if there is room for it.
+// register adds a session, and reports false if the connection limit is reached.
 func (g *Gateway) enrol(p *passage) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if len(g.passages) >= g.cfg.MaxConnections {
 		g.closed[CauseLimit]++
 		if !g.full {
-			g.cfg.Log.Warn("as many connections are open as may be; more are turned away: raise max_connections or add a gateway",
+			g.cfg.Log.Warn("connection limit reached, rejecting clients: raise max_connections or add a gateway",
 				"listen", g.Addr(), "connections", len(g.passages))
 		}
 		g.full = true
@@ -149,7 +148,7 @@ func (g *Gateway) enrol(p *passage) bool {
 	return true
 }
 
-// strike removes a passage that has ended, and counts why.
+// unregister removes a finished session and counts its cause.
 func (g *Gateway) strike(p *passage) {
 	g.mu.Lock()
 	delete(g.passages, p)

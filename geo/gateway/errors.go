@@ -3,17 +3,14 @@ package gateway
 import "errors"
 
 var (
-	// ErrConfig goes to callers of New: the configuration can't be used. The text
-	// says which part; there is nothing to retry.
+	// ErrConfig is returned by New for an invalid configuration.
 	ErrConfig = errors.New("gateway configuration")
-	// ErrBackend goes to callers of ParseBackend and CheckBackends: the text
-	// describes no backend, or two that can't be told apart. Show it to who wrote it.
+	// ErrBackend is returned by ParseBackend and CheckBackends for an invalid or duplicate backend.
 	ErrBackend = errors.New("not a backend")
-	// ErrStranger is why a connection ended: what the other side sent is not the
-	// NATS protocol. It is counted and goes no further.
+	// ErrStranger means that a peer does not speak the NATS protocol. The gateway closes and counts such connections.
 	ErrStranger = errors.New("not the NATS protocol")
-	// errNoBackend ends a connection for which no backend could be found in time.
-	errNoBackend = errors.New("no backend serves")
-	// errEnded ends the passage of a connection that was closed on purpose.
-	errEnded = errors.New("ended by the gateway")
+	// errNoBackend means that no backend became available in time.
+	errNoBackend = errors.New("no backend is available")
+	// errEnded means that the gateway closed the session on purpose.
+	errEnded = errors.New("closed by the gateway")
 )

@@ -2,54 +2,53 @@ package gateway
 
 import "time"
 
-// Event is what a Machine is told.
+// Event is an input to a Machine.
 type Event interface{ event() }
 
 // Listed is the Directory's complete list.
 type Listed struct{ Entries []Entry }
 
-// Answered: the backend's server has answered a probe.
+// Answered reports that a backend answered a probe.
 type Answered struct {
 	Backend string
-	// RoundTrip is what was measured; 0 where nothing was.
+	// RoundTrip is the measured round-trip time, or 0 if it was not measured.
 	RoundTrip time.Duration
-	// Leaving says that the server has announced its end (lame duck mode).
+	// Leaving is set if the server is in lame duck mode.
 	Leaving bool
 }
 
-// Flowed: bytes have come from the backend for clients, though a probe may wait.
+// Flowed reports that a backend sent data to clients, even though a probe may be outstanding.
 type Flowed struct{ Backend string }
 
-// Refused: nobody listens at the backend's address.
+// Refused reports that a backend refused a connection.
 type Refused struct {
 	Backend string
 	Why     string
 }
 
-// Missed: a connection to the backend could not be made, for a client or a probe.
-// It makes the backend doubtful until the next Answered.
+// Missed reports a failed connection attempt, for a client or a probe. The backend is suspect until the next Answered.
 type Missed struct {
 	Backend string
 	Why     string
 }
 
-// Told: the backend's admin API says whether it is ready.
+// Told reports a readiness response from a backend's admin API.
 type Told struct {
 	Backend string
 	Ready   bool
-	Why     string // it isn't
-	// Until is when the backend's right to accept writes ends, unless it says so again; zero
-	// where it needs none. What the Directory says of that comes before it.
+	Why     string // why it is not ready
+	// Until is when the backend's write lease expires unless it is renewed, or zero if it needs none. A lease from the
+	// Directory takes precedence.
 	Until time.Time
 }
 
-// Opened: a connection begins to be made to the backend. One Closed follows.
+// Opened reports the start of a connection attempt. Exactly one Closed follows.
 type Opened struct{ Backend string }
 
-// Closed: a connection to the backend has ended, or never came about.
+// Closed reports that a connection ended, or that the attempt failed.
 type Closed struct{ Backend string }
 
-// Tick only brings the time, every Terms.Beat.
+// Tick advances the time. It is sent every Terms.Beat.
 type Tick struct{}
 
 func (Listed) event()   {}

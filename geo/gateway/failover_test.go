@@ -12,7 +12,7 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// twoProcesses are two NATS servers in processes of their own, each with a stream.
+// twoProcesses starts two NATS servers in separate processes, each with a stream.
 func twoProcesses(t *testing.T) (*backendProcess, *backendProcess) {
 	sidebyside.SkipInShort(t)
 	a, b := startProcess(t, ""), startProcess(t, "")
@@ -21,7 +21,7 @@ func twoProcesses(t *testing.T) (*backendProcess, *backendProcess) {
 	return a, b
 }
 
-// preferred is a's backend, taken while it serves, and b's.
+// preferred returns the backends of a and b, with a preferred.
 func preferred(a, b *backendProcess) []gateway.Backend {
 	second := b.backend("b")
 	second.Preference = 1
@@ -43,7 +43,7 @@ func TestPublishingGoesOnAfterABackendIsKilled(t *testing.T) {
 	took := time.Since(killed)
 	t.Logf("first ack %s after the kill", took)
 	if took > 1500*time.Millisecond {
-		t.Errorf("publishing went on after %s only", took)
+		t.Errorf("publishing resumed only after %s", took)
 	}
 	await(t, 5*time.Second, func() error { return g.are(gateway.StateDead, "a") })
 }
@@ -60,7 +60,7 @@ func TestABlackHoleWithoutAResetIsLeftWithinTheBound(t *testing.T) {
 	took := time.Since(stopped)
 	t.Logf("first ack %s after the stop", took)
 	if took > 3*time.Second {
-		t.Errorf("publishing went on after %s only", took)
+		t.Errorf("publishing resumed only after %s", took)
 	}
 	if closed := g.row("a").Closed[gateway.CauseDead]; closed != 1 {
 		t.Errorf("a lost %v", g.row("a").Closed)
@@ -68,11 +68,11 @@ func TestABlackHoleWithoutAResetIsLeftWithinTheBound(t *testing.T) {
 	a.resume()
 	await(t, 20*time.Second, func() error { return g.are(gateway.StateUp, "a") })
 	if g.row("b").Connections != 1 {
-		t.Error("a backend of the same region that came back took the client away")
+		t.Error("the client was moved to a recovered backend of the same region")
 	}
 }
 
-// A backend that stops for less than the bound, again and again, moves nobody.
+// Repeated pauses shorter than DeadAfter move no clients.
 func TestABackendThatFlapsFasterThanTheBoundKeepsItsClients(t *testing.T) {
 	t.Parallel()
 	a, b := twoProcesses(t)
@@ -89,11 +89,11 @@ func TestABackendThatFlapsFasterThanTheBoundKeepsItsClients(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(reconnects) > 0 {
-		t.Errorf("the client had to connect anew %d times: %+v", len(reconnects), g.row("a"))
+		t.Errorf("the client reconnected %d times: %+v", len(reconnects), g.row("a"))
 	}
 }
 
-// elapse lets time go by that the faults in a test last.
+// elapse waits for the duration of an injected fault.
 func elapse(d time.Duration) { <-time.After(d) }
 
 func TestAServerInLameDuckModeHandsItsClientsOver(t *testing.T) {

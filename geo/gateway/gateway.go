@@ -12,30 +12,29 @@ import (
 	"geomq/geo/sleep"
 )
 
-// Gateway takes clients to backends.
+// Gateway routes client connections to backends.
 type Gateway struct {
 	cfg      Config
 	listener *net.TCPListener
 	dialer   dialer
-	group    sync.WaitGroup // passages
+	group    sync.WaitGroup // sessions
 	closing  sync.Once
 	brakes   brakes
 
-	mu       sync.Mutex // guards what follows
+	mu       sync.Mutex // guards the fields below
 	machine  *Machine
-	unwatch  func() // ends the watch of the Directory that was replaced; nil: none began
+	unwatch  func() // cancels the current Directory watch; nil before the first
 	remark   string
 	passages map[*passage]struct{}
 	figures  map[string]*figures
-	closed   map[Cause]uint64 // of passages that reached no backend
-	news     chan struct{}    // closed when a backend is judged differently
-	stranded bool             // no backend takes clients, and that has been said
-	full     bool             // and that has been said
+	closed   map[Cause]uint64 // sessions that never reached a backend
+	news     chan struct{}    // closed when a backend changes state
+	stranded bool             // no backend is available, and this was logged
+	full     bool             // the connection limit is reached, and this was logged
 }
 
-// New opens the listener, so that Addr is known and a busy port shows at once (as
-// an error that matches syscall.EADDRINUSE). Nobody is served until Run. Other
-// errors wrap ErrConfig.
+// New opens the listener, so that Addr is valid and a busy port is detected immediately (the error matches
+// syscall.EADDRINUSE). Other errors wrap ErrConfig. Clients are not served until Run is called.
 func New(cfg Config) (*Gateway, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -52,18 +51,17 @@ func New(cfg Config) (*Gateway, error) {
 	}, nil
 }
 
-// Addr is host:port for clients, its port the real one.
+// Addr returns the host:port on which the gateway listens.
 func (g *Gateway) Addr() string { return g.listener.Addr().String() }
 
-// Run serves until ctx ends and returns nil then, after it has taken leave of its
-// clients over Config.DrainTime. An error says why the listener failed. It is
-// called once.
+// Run serves clients until ctx is cancelled, drains them over Config.DrainTime, and returns nil. It returns an error if
+// the listener fails. It must be called at most once.
 func (g *Gateway) Run(ctx context.Context) error {
 	watching, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var group sync.WaitGroup
 	group.Go(func() { g.watch(watching) })
 	group.Go(func() { g.beat(watching) })
-	g.cfg.Log.Info("gateway serves clients", "listen", g.Addr())
+	g.cfg.Log.Info("gateway is serving clients", "listen", g.Addr())
 	release := context.AfterFunc(ctx, g.Close)
 	err := g.accept(watching)
 	release()
@@ -75,11 +73,11 @@ func (g *Gateway) Run(ctx context.Context) error {
 	return err
 }
 
-// Close stops taking new clients and makes Run return. It may be called more than
-// once; where Run was never called it frees the address.
+// Close stops accepting clients and makes Run return. It is idempotent, and frees the address even if Run was never
+// called.
 func (g *Gateway) Close() { g.closing.Do(func() { g.listener.Close() }) }
 
-// beat brings the time to the machine, and which backends bytes have come from.
+// tickLoop sends Flowed and Tick events to the machine.
 func (g *Gateway) beat(ctx context.Context) {
 	for sleep.For(ctx, g.cfg.Terms.Beat) {
 		for _, backend := range g.flowing() {
@@ -89,7 +87,7 @@ func (g *Gateway) beat(ctx context.Context) {
 	}
 }
 
-// flowing are the backends from which clients have got bytes since the last call.
+// flowing returns the backends that have sent data to clients since the last call.
 func (g *Gateway) flowing() (backends []string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -102,7 +100,7 @@ func (g *Gateway) flowing() (backends []string) {
 	return backends
 }
 
-// accept takes clients until the listener is closed.
+// accept accepts clients until the listener is closed.
 func (g *Gateway) accept(ctx context.Context) error {
 	for trouble := false; ; {
 		client, err := g.listener.AcceptTCP()
@@ -111,7 +109,7 @@ func (g *Gateway) accept(ctx context.Context) error {
 			return nil
 		case err != nil: // such as too many open files
 			if !trouble {
-				g.cfg.Log.Error("clients can't be accepted; raise the limit of open files if it is that", "listen", g.Addr(), "error", err)
+				g.cfg.Log.Error("cannot accept clients; check the open file limit", "listen", g.Addr(), "error", err)
 			}
 			trouble = true
 			sleep.For(ctx, 50*time.Millisecond)
@@ -122,7 +120,7 @@ func (g *Gateway) accept(ctx context.Context) error {
 	}
 }
 
-// admit begins a passage, if there is room for one.
+// admit starts a session, unless the connection limit is reached.
 func (g *Gateway) admit(ctx context.Context, client *net.TCPConn) {
 	ctx, cancel := context.WithCancel(ctx)
 	p := &passage{gateway: g, client: client, near: client, cancel: cancel, done: ctx.Done(), talk: talk{answered: make(chan struct{}, 1)}}
@@ -138,14 +136,14 @@ func (g *Gateway) admit(ctx context.Context, client *net.TCPConn) {
 	})
 }
 
-// keepAlive has the kernel find out about a machine that is gone.
+// keepAlive makes the kernel detect an unreachable peer.
 func (g *Gateway) keepAlive(conn *net.TCPConn) {
 	quiet := g.cfg.Unacknowledged
-	_ = conn.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: quiet / 2, Interval: quiet / 6, Count: 3}) // what is closed needs none
+	_ = conn.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: quiet / 2, Interval: quiet / 6, Count: 3}) // fails only on a closed connection
 	limitUnacknowledged(conn, quiet)
 }
 
-// takeLeave closes all connections, spread over Config.DrainTime.
+// drain closes all connections, spread over Config.DrainTime.
 func (g *Gateway) takeLeave() {
 	const rounds = 20
 	for left := rounds; left > 0; left-- {
@@ -169,24 +167,24 @@ func (g *Gateway) takeLeave() {
 	}
 }
 
-// figures count what happened with one backend.
+// counters holds the statistics of one backend.
 type figures struct {
 	received, sent atomic.Int64 // bytes from and to clients
 
-	known          int64 // of sent, at the last beat; guarded by the gateway's lock, as are the others
+	known          int64 // sent at the last tick; this and the fields below are guarded by Gateway.mu
 	opened, failed uint64
-	closed         map[Cause]uint64 // passages
+	closed         map[Cause]uint64 // sessions
 	became         map[State]uint64
 }
 
-// figuresOf are a backend's, which stay when it goes.
+// countersOf returns a backend's counters, which outlive the backend.
 func (g *Gateway) figuresOf(backend string) *figures {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.count(backend)
 }
 
-// count is figuresOf under the lock.
+// count is like countersOf, but the caller holds g.mu.
 func (g *Gateway) count(backend string) *figures {
 	f := g.figures[backend]
 	if f == nil {

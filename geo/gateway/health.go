@@ -5,36 +5,35 @@ import (
 )
 
 const (
-	// probation is how long a backend must be well after its first fall before it is
-	// up again; every further fall doubles it, up to longestProbation.
+	// probation is how long a backend must be healthy after its first failure before it is up again. Each further
+	// failure doubles it, up to maxProbation.
 	probation        = 2 * time.Second
 	longestProbation = time.Minute
-	// forgiveness is after how long in health earlier falls are forgotten.
+	// failureResetAfter is the healthy period after which earlier failures are forgotten.
 	forgiveness = 10 * time.Minute
-	// busy is for how many times DeadAfter a backend may leave probes unanswered while bytes
-	// for clients come from it. What lay in buffers when it died is taken for life that long.
+	// busyFactor times DeadAfter is how long a backend may miss probes while it still sends data to clients. Data that
+	// was buffered when it died can delay detection by at most that long.
 	busy = 4
-	// smoothing is the weight of the newest round trip in the mean.
+	// smoothing is the weight of the newest sample in the round-trip time average.
 	smoothing = 0.25
 )
 
-// health is what is known of one backend. Its durations count only time in which
-// the gateway ran.
+// health tracks one backend. Its durations exclude time during which the gateway was paused.
 type health struct {
 	Entry
 	listed bool
-	heard  bool          // a probe has been answered, ever
+	heard  bool          // has ever answered a probe
 	silent time.Duration // since the last answer, or since it was listed
-	still  time.Duration // since bytes came from it for clients, or since it was listed
-	// refused and missed stand until the next answer.
+	still  time.Duration // since it last sent data to clients, or since it was listed
+	// refused and missed are cleared by the next answer.
 	refused, missed string
-	leaving         bool // its server has announced its end
+	leaving         bool // in lame duck mode
 	falls           int
-	well            time.Duration // since it last fell
-	trip            time.Duration // smoothed round trip, 0 where none is known
+	well            time.Duration // since its last failure
+	trip            time.Duration // smoothed, or 0 if unknown
 	ready           readiness
-	// lease is when the backend's own word on its lease ends, zero without one. awake is for
-	// how long it has answered probes since.
+	// lease is the lease expiry that the backend reported, or zero. awake is how long it has answered probes since the
+	// expiry.
 	lease time.Time
 	awake time.Duration
 
@@ -42,14 +41,14 @@ type health struct {
 	why   string
 	since time.Time
 
-	open, ending int     // connections, and those of them that were told to end
-	allowance    float64 // of gentle closes
+	open, ending int     // open connections, and those being closed
+	allowance    float64 // token bucket for graceful closes
 }
 
-// readiness follows the word of the admin API. A change counts once it has stood
-// for the hysteresis; the first word counts at once.
+// readiness debounces the responses of the admin API. The first applies at once; a change applies after it has lasted
+// for the hysteresis period.
 type readiness struct {
-	told     bool
+	known    bool
 	word     bool
 	stands   time.Duration
 	accepted bool
@@ -57,8 +56,8 @@ type readiness struct {
 }
 
 func (r *readiness) tell(ready bool, why string) {
-	if !r.told {
-		*r = readiness{told: true, word: ready, accepted: ready, why: why}
+	if !r.known {
+		*r = readiness{known: true, word: ready, accepted: ready, why: why}
 		return
 	}
 	if r.word != ready {
@@ -75,17 +74,16 @@ func (r *readiness) pass(ran, hysteresis time.Duration) {
 	}
 }
 
-func (r *readiness) refuses() bool { return r.told && !r.accepted }
+func (r *readiness) refuses() bool { return r.known && !r.accepted }
 
-// told takes in what the backend's admin API says.
+// updateReadiness records a response from the backend's admin API.
 func (h *health) told(e Told) {
 	h.ready.tell(e.Ready, e.Why)
 	h.lease, h.awake = e.Until, 0
 }
 
-// lapsed tells whether the backend's right to accept writes has ended. By its own word it has
-// once it is silent, too: one that answers probes runs, and sees to its lease itself, however
-// late its admin API answers.
+// lapsed reports whether the backend's write lease has expired. A self-reported lease expires only if the backend also
+// misses probes: a backend that answers them is running and enforces its own lease, however slow its admin API is.
 func (h *health) lapsed(now time.Time, terms Terms) bool {
 	if !h.Until.IsZero() {
 		return !now.Before(h.Until)
@@ -93,9 +91,9 @@ func (h *health) lapsed(now time.Time, terms Terms) bool {
 	return !h.lease.IsZero() && !now.Before(h.lease) && (h.state == StateLapsed || h.silent >= terms.DeadAfter/2)
 }
 
-// pass lets time go by. A lease that has lapsed guards against a master that stood still and
-// wakes. One that has answered probes since for as long as silence means death is awake, and
-// only its admin API can't be heard.
+// advance accounts for elapsed time. Lease expiry protects against a master that resumes after a pause. A backend that
+// has answered probes for DeadAfter since the expiry is running, and only its admin API is unreachable, so the lease is
+// cleared.
 func (h *health) pass(ran time.Duration, terms Terms) {
 	if h.state == StateLapsed && h.silent < terms.DeadAfter/2 {
 		h.awake += ran
@@ -103,7 +101,7 @@ func (h *health) pass(ran time.Duration, terms Terms) {
 	if h.awake >= terms.DeadAfter {
 		h.lease, h.awake = time.Time{}, 0
 	}
-	if h.listed { // what is not listed is not probed either
+	if h.listed { // unlisted backends are not probed
 		h.silent += ran
 		h.still += ran
 	}
@@ -129,7 +127,7 @@ func (h *health) answered(e Answered) {
 	}
 }
 
-// judge says what h is by now, and why, for people.
+// evaluate returns the backend's current state and a human-readable reason.
 func (h *health) judge(now time.Time, terms Terms) (State, string) {
 	switch {
 	case h.Standing == Fenced:
@@ -139,11 +137,11 @@ func (h *health) judge(now time.Time, terms Terms) (State, string) {
 	case h.dead(terms) && (h.heard || h.refused == ""):
 		return StateDead, h.silence(terms)
 	case !h.listed:
-		return StateDraining, "it is not listed any more"
+		return StateDraining, "it is no longer listed"
 	case h.Standing == Draining:
 		return StateDraining, orElse(h.Why, "it is being drained")
 	case h.leaving:
-		return StateDraining, "its server has announced that it stops"
+		return StateDraining, "its server is shutting down"
 	case h.refused != "":
 		return StateRefusing, h.refused
 	case !h.heard:
@@ -151,25 +149,24 @@ func (h *health) judge(now time.Time, terms Terms) (State, string) {
 	case h.ready.refuses():
 		return StateUnready, orElse(h.ready.why, "its node is not ready")
 	case h.Standing == Returning:
-		return StateReturning, orElse(h.Why, "its region has yet to catch up")
+		return StateReturning, orElse(h.Why, "its region is still catching up")
 	case h.well < h.probation():
-		return StateRecovering, "it has to stay well for " + h.probation().String()
+		return StateRecovering, "it must stay healthy for " + h.probation().String()
 	case h.missed != "":
 		return StateDoubtful, h.missed
 	case h.silent >= terms.DeadAfter/2:
-		return StateDoubtful, "a probe is not answered"
+		return StateDoubtful, "a probe is unanswered"
 	}
 	return StateUp, ""
 }
 
-// dead tells whether nothing has come from h for too long. One on a machine that has too
-// much to do answers probes late, but goes on serving: whoever left it would send again
-// elsewhere what it has stored.
+// dead reports whether the backend has been unresponsive for too long. An overloaded backend answers probes late but
+// keeps serving; moving its clients would make them resend messages that it has already stored.
 func (h *health) dead(terms Terms) bool {
 	return h.silent >= terms.DeadAfter && (h.still >= terms.DeadAfter || h.silent >= busy*terms.DeadAfter)
 }
 
-// silence says why h counts as dead.
+// deadReason explains why the backend is considered dead.
 func (h *health) silence(terms Terms) string {
 	text := "no probe has been answered for " + terms.DeadAfter.String()
 	if why := orElse(h.refused, h.missed); why != "" {
@@ -178,7 +175,7 @@ func (h *health) silence(terms Terms) string {
 	return text
 }
 
-// probation is how long h has to be well, by how often it fell.
+// probation returns how long the backend must be healthy, given its number of failures.
 func (h *health) probation() time.Duration {
 	if h.falls == 0 {
 		return 0
@@ -186,7 +183,7 @@ func (h *health) probation() time.Duration {
 	return min(probation<<min(h.falls-1, 10), longestProbation)
 }
 
-// settle takes the state over and counts falls; it tells what was before.
+// updateState re-evaluates the state and counts failures. It returns the previous state.
 func (h *health) settle(now time.Time, terms Terms) (from State, changed bool) {
 	to, why := h.judge(now, terms)
 	from = h.state

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// info is what the gateway reads of a server's INFO.
+// info holds the fields of a server's INFO that the gateway uses.
 type info struct {
 	AuthRequired bool `json:"auth_required"`
 	TLSRequired  bool `json:"tls_required"`
@@ -25,8 +25,7 @@ var (
 	connectWord = []byte("CONNECT")
 )
 
-// argument is what follows word in a protocol line; words are read in any case, as
-// servers do.
+// argument returns the text after the operation op in a protocol line. Like servers, it ignores case.
 func argument(line, word []byte) ([]byte, bool) {
 	line = bytes.TrimRight(line, "\r\n")
 	if len(line) <= len(word) || !bytes.EqualFold(line[:len(word)], word) || line[len(word)] != ' ' && line[len(word)] != '\t' {
@@ -48,10 +47,8 @@ func parseInfo(line []byte) (info, error) {
 	return parsed, nil
 }
 
-// ownInfo is the INFO line as clients get it: with addresses of gateways, if any,
-// instead of those that lead around them, and, where the gateway itself speaks TLS,
-// with what it offers instead of what the backend does. The other fields stay as
-// they are.
+// clientInfo rewrites an INFO line for clients. It replaces connect_urls with the gateways' addresses and, if the
+// gateway terminates TLS, the TLS fields with its own. Other fields are unchanged.
 func ownInfo(line []byte, gateways []string, offers TLS) ([]byte, error) {
 	text, _ := argument(line, infoWord)
 	urls, err := json.Marshal(gateways)
@@ -71,9 +68,8 @@ func ownInfo(line []byte, gateways []string, offers TLS) ([]byte, error) {
 	})
 }
 
-// quietConnect is a client's CONNECT line in which it does not ask for further
-// INFOs, in which servers name their addresses. A line that is no CONNECT stays as
-// it is: what it is worth, the server says.
+// quietConnect rewrites a CONNECT line to opt out of asynchronous INFO messages, which would reveal server addresses.
+// Other lines are left for the server to validate.
 func quietConnect(line []byte) []byte {
 	text, ok := argument(line, connectWord)
 	if !ok {
@@ -81,7 +77,7 @@ func quietConnect(line []byte) []byte {
 	}
 	rewritten, err := rewrite("CONNECT", text, func(fields map[string]json.RawMessage) {
 		for name := range fields {
-			if strings.EqualFold(name, "protocol") { // as servers compare names
+			if strings.EqualFold(name, "protocol") { // servers ignore case in field names
 				fields[name] = json.RawMessage("0")
 			}
 		}
@@ -106,7 +102,7 @@ func forwardConnect(line []byte, statement string) ([]byte, error) {
 	})
 }
 
-// rewrite changes fields of a JSON object and leaves the others' text untouched.
+// rewrite changes some fields of a JSON object, and preserves the text of the others.
 func rewrite(word string, text []byte, change func(map[string]json.RawMessage)) ([]byte, error) {
 	var fields map[string]json.RawMessage
 	if err := json.Unmarshal(text, &fields); err != nil || fields == nil {
@@ -125,7 +121,7 @@ func rewrite(word string, text []byte, change func(map[string]json.RawMessage)) 
 	return b.Bytes(), nil
 }
 
-// shown is the beginning of foreign text, safe to be printed.
+// excerpt quotes the start of untrusted text for an error message.
 func shown(text []byte) string {
 	const most = 40
 	if len(text) > most {

@@ -65,8 +65,8 @@ func (e endlessly) Read(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// Whatever a backend says is either refused or becomes one line of an INFO that
-// leads nobody away; whatever a client says stays one line.
+// FuzzRewriting checks that a backend's line is rejected or becomes one INFO line without connect_urls, and that a
+// client's line stays one line.
 func FuzzRewriting(f *testing.F) {
 	for _, seed := range []string{
 		`INFO {"connect_urls":["a"]}`, `INFO {"connect_urls":["a"],"connect_urls":["b"]}`, "INFO null", "INFO ", "INFO {", "info\t{}",

@@ -10,23 +10,23 @@ import (
 	"time"
 )
 
-// A client that leaves a backend without hurry takes its acknowledgements along: messages for
-// which it wants one wait, until the backend has answered those before them. Else the client
-// sends these again elsewhere, where nobody knows them, and they are stored twice.
+// A graceful close lets the client receive its outstanding acknowledgements: new publishes are held back until the
+// backend has answered the earlier ones. Otherwise the client would resend those to another region, which cannot
+// deduplicate them.
 
 const (
-	// leastStill and stillTrips, in round trips, are for how long nothing comes from a backend
-	// that has answered all.
+	// A backend is assumed to have answered everything after a quiet period of quietRTTs round trips, and at least
+	// minQuiet.
 	leastStill = 20 * time.Millisecond
 	stillTrips = 4
-	// longestLeave is for how many times that it is waited for: entries for consumers may come
-	// all the time. mostLeave bounds it, since clients don't wait for ever either.
+	// maxQuietPeriods limits the wait, because deliveries to consumers may never pause. maxDrainWait is an absolute
+	// limit, because clients time out.
 	longestLeave = 10
 	mostLeave    = 2 * time.Second
 )
 
-// leave ends the passage for cause between two messages of a client that sends one at a time,
-// else once nothing has come from the backend for a while.
+// closeGracefully ends the session between two messages if the client publishes synchronously, and otherwise once the
+// backend has been quiet for a while.
 func (p *passage) leave(cause Cause, trip time.Duration) {
 	still := min(max(leastStill, stillTrips*trip), mostLeave)
 	if p.talk.pauses(still, p.done) {
@@ -45,20 +45,20 @@ func (p *passage) leave(cause Cause, trip time.Duration) {
 	p.end(cause)
 }
 
-// heard passes on what a backend sends.
-type heard struct {
+// downstreamWriter forwards data from the backend to the client.
+type downstreamWriter struct {
 	io.Writer
 	passage *passage
 }
 
-func (h *heard) Write(p []byte) (int, error) {
+func (h *downstreamWriter) Write(p []byte) (int, error) {
 	n, err := h.Writer.Write(p)
-	h.passage.talk.hears(p) // now: the client may be taken away as soon as it has its answer
+	h.passage.talk.hears(p) // only after the write: the session may be closed as soon as the reply is seen
 	h.passage.heard.Add(int64(len(p)))
 	return n, err
 }
 
-// held passes on what a client sends, until it leaves.
+// upstreamWriter forwards data from the client, and holds back publishes during a graceful close.
 type held struct {
 	io.Writer
 	passage *passage
@@ -78,27 +78,27 @@ func (h *held) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// talk follows a client that is about to leave: does it send messages one at a time, and has the
-// last one its answer? The zero talk follows nothing.
+// replyTracker observes a client before a graceful close, to find out whether it publishes synchronously and whether
+// its last publish was answered. The zero value is inactive.
 type talk struct {
 	followed atomic.Bool
-	watched  bool          // for a while; of pauses
-	answered chan struct{} // holds a token once the last message has its answer
+	watched  bool          // observed for one period; owned by awaitIdle
+	answered chan struct{} // signalled when the last publish is answered
 
-	mu    sync.Mutex // guards what follows
-	asked bool       // a message has come
-	reply []byte     // where the answer to the last one goes, nil: it has come
-	many  bool       // a message came before the one in front of it had its answer
-	older bool       // something came from the backend before the first: other answers may follow
+	mu    sync.Mutex // guards the fields below
+	asked bool       // a publish was seen
+	reply []byte     // reply subject of the last publish, or nil once answered
+	many  bool       // a publish was sent before the previous one was answered
+	older bool       // the backend sent data before the first publish, so more replies may follow
 }
 
-// pauses returns when a client that sends one message at a time has just got an answer, or sends
-// none: it has the longest time then until the next. It returns false if several are under way.
+// awaitIdle returns true when the client is idle or a synchronous publisher has just received a reply, which is the
+// safest time to close. It returns false if several publishes are in flight.
 func (t *talk) pauses(watch time.Duration, done <-chan struct{}) bool {
 	t.followed.Store(true)
 	defer t.followed.Store(false)
 	for end := time.Now().Add(watch + mostLeave); time.Now().Before(end); {
-		var answered <-chan struct{} // not before it was watched for a while
+		var answered <-chan struct{} // nil during the first period
 		if t.watched {
 			answered = t.answered
 		}
@@ -115,14 +115,14 @@ func (t *talk) pauses(watch time.Duration, done <-chan struct{}) bool {
 			return !many
 		}
 		select {
-		case <-t.answered: // an old one
+		case <-t.answered: // discard a stale signal
 		default:
 		}
 	}
 	return false
 }
 
-// asks takes in what the client sends.
+// observeClient inspects data from the client.
 func (t *talk) asks(p []byte) {
 	if !t.followed.Load() {
 		return
@@ -135,7 +135,7 @@ func (t *talk) asks(p []byte) {
 	}
 }
 
-// hears takes in what the backend sends.
+// observeBackend inspects data from the backend.
 func (t *talk) hears(p []byte) {
 	if !t.followed.Load() {
 		return
@@ -152,19 +152,18 @@ func (t *talk) hears(p []byte) {
 	}
 }
 
-// wanting are the lines of messages for which an answer is wanted, with subject and reply.
+// requestLine matches a publish with a reply subject, and captures the subject and the reply subject.
 var wanting = regexp.MustCompile(`(?m)^(?:PUB (\S+) (\S+) \d+|HPUB (\S+) (\S+) \d+ \d+)\r$`)
 
-// messages are where wanting stands in what a client sends, without requests to JetStream and
-// acknowledgements of consumers: these may wait for their answer for long.
+// messages returns the matches of requestLine in p, except JetStream API requests and consumer acknowledgements, whose
+// replies may take long.
 func messages(p []byte) [][]int {
 	return slices.DeleteFunc(wanting.FindAllSubmatchIndex(p, -1), func(at []int) bool {
 		return bytes.HasPrefix(p[max(at[2], at[6]):], []byte("$JS."))
 	})
 }
 
-// waits is where in what a client sends the first message begins that waits when it leaves, or
-// the end.
+// holdFrom returns the position of the first publish to hold back, or len(p).
 func waits(p []byte) int {
 	if all := messages(p); len(all) > 0 {
 		return all[0][0]

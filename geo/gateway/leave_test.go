@@ -15,8 +15,8 @@ import (
 	"geomq/geo/gateway"
 )
 
-// TestAClientThatIsMovedStoresNothingTwice: it publishes to a region 80 ms away when it is taken
-// home, with messages under way all the time. What it gets no acknowledgement for it sends again.
+// TestGracefulCloseCausesNoDuplicates moves a client that always has messages in flight to a region 80 ms away, and
+// that resends unacknowledged ones.
 func TestAClientThatIsMovedStoresNothingTwice(t *testing.T) {
 	t.Parallel()
 	away, home := twoProcesses(t)
@@ -61,8 +61,8 @@ func TestAClientThatIsMovedStoresNothingTwice(t *testing.T) {
 	}
 }
 
-// TestClientsThatSendOneByOneAreMovedBetweenTwo: hardly any waits for an answer that never comes.
-// One whose next message is on its way in that very moment does.
+// TestSynchronousPublishersAreMovedBetweenMessages allows few timeouts: only a client whose next message is just being
+// sent loses its reply.
 func TestClientsThatSendOneByOneAreMovedBetweenTwo(t *testing.T) {
 	t.Parallel()
 	away, home := twoProcesses(t)
@@ -84,18 +84,18 @@ func TestClientsThatSendOneByOneAreMovedBetweenTwo(t *testing.T) {
 					waited.Add(1)
 				}
 				cancel()
-				<-time.After(5 * time.Millisecond) // what it does between two messages
+				<-time.After(5 * time.Millisecond) // think time
 			}
 		})
 	}
 	d <- []gateway.Entry{{Backend: far, Standing: gateway.Draining}, {Backend: near}}
 	group.Wait()
 	if n := waited.Load(); n > 2 {
-		t.Errorf("%d of 6 clients waited in vain for an answer", n)
+		t.Errorf("%d of 6 clients timed out", n)
 	}
 }
 
-// clientOf is a client of a gateway that knows of one backend yet, and takes others from d.
+// clientOf connects a client to a gateway that has one backend, and gets updates from d.
 func clientOf(t *testing.T, far gateway.Backend) (g running, d directory, nc *nats.Conn, js jetstream.JetStream) {
 	t.Helper()
 	d = make(directory)
@@ -121,7 +121,7 @@ func publishUntilAcked(ctx context.Context, js jetstream.JetStream, id string) {
 	}
 }
 
-// bodies are what a server's stream holds.
+// bodies returns the message bodies in a server's stream.
 func bodies(t *testing.T, at *backendProcess) map[string]bool {
 	t.Helper()
 	js, err := jetstream.New(connect(t, at.address))

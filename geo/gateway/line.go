@@ -6,15 +6,15 @@ import (
 	"io"
 )
 
-// longestLine bounds INFO and CONNECT, which may hold a JWT of some KiB.
+// maxLineLength limits INFO and CONNECT lines, which may contain a JWT of several KiB.
 const longestLine = 64 << 10
 
-// lines reads lines of bounded length. What has been read is kept when a read
-// fails, so that it can be tried again after a deadline.
+// lines reads lines of bounded length. Buffered data survives a failed read, so that next can be retried after a
+// timeout.
 type lines struct {
 	from   io.Reader
 	buffer []byte
-	looked int // bytes of buffer in which there is no line feed
+	looked int // length of the prefix of buffer that has no line feed
 }
 
 // next returns the next line, its line feed included; it is valid until the next
@@ -27,7 +27,7 @@ func (l *lines) next() ([]byte, error) {
 			return line, nil
 		}
 		if l.looked = len(l.buffer); l.looked >= longestLine {
-			return nil, fmt.Errorf("%w: a line has no end after %d bytes", ErrStranger, l.looked)
+			return nil, fmt.Errorf("%w: a line is longer than %d bytes", ErrStranger, l.looked)
 		}
 		if err := l.fill(); err != nil {
 			return nil, err
@@ -49,5 +49,5 @@ func (l *lines) fill() error {
 	return err
 }
 
-// rest is what has been read and not been returned.
+// rest returns the buffered data that has not been consumed.
 func (l *lines) rest() []byte { return l.buffer }

@@ -5,20 +5,19 @@ import (
 	"time"
 )
 
-// Machine decides where new connections go and which open ones have to end. It is
-// used from one goroutine at a time.
+// Machine decides where new connections go and which connections must close. It is not safe for concurrent use.
 type Machine struct {
 	terms    Terms
 	backends []*health // by name
-	order    []rank    // of regions
-	last     time.Time // of the last event
+	order    []rank    // regions by round-trip time
+	last     time.Time // time of the last event
 }
 
-// NewMachine returns a Machine that knows no backends yet.
+// NewMachine returns a Machine with no backends.
 func NewMachine(terms Terms) *Machine { return &Machine{terms: terms.withDefaults()} }
 
-// Step takes note of an event at the time now, which never goes back, and returns
-// what has to be done. Events about backends that are not known change nothing.
+// Step applies an event and returns the resulting actions. now must not decrease between calls. Events about unknown
+// backends are ignored.
 func (m *Machine) Step(now time.Time, event Event) []Action {
 	m.pass(now)
 	if e, ok := event.(Listed); ok {
@@ -29,9 +28,8 @@ func (m *Machine) Step(now time.Time, event Event) []Action {
 	return m.settle(now)
 }
 
-// pass counts the time since the last event, as far as the gateway ran in it: one
-// that was suspended has not listened, and concludes nothing from having heard
-// nothing.
+// advance accounts for the time since the last event. It is capped, because a suspended gateway cannot have received
+// probe replies and must not declare backends dead.
 func (m *Machine) pass(now time.Time) {
 	if !m.last.IsZero() {
 		ran := min(max(now.Sub(m.last), 0), 2*m.terms.Beat)
@@ -49,9 +47,9 @@ func (m *Machine) take(event Event) {
 	case Flowed:
 		m.with(e.Backend, func(h *health) { h.still = 0 })
 	case Refused:
-		m.with(e.Backend, func(h *health) { h.refused = orElse(e.Why, "nobody listens there") })
+		m.with(e.Backend, func(h *health) { h.refused = orElse(e.Why, "connection refused") })
 	case Missed:
-		m.with(e.Backend, func(h *health) { h.missed = orElse(e.Why, "a connection could not be made") })
+		m.with(e.Backend, func(h *health) { h.missed = orElse(e.Why, "could not connect") })
 	case Told:
 		m.with(e.Backend, func(h *health) { h.told(e) })
 	case Opened:
@@ -76,8 +74,7 @@ func (m *Machine) backend(name string) *health {
 	return nil
 }
 
-// list takes over the Directory's list. What was known of a backend that is at
-// another address now tells nothing about it.
+// list applies the Directory's list. A backend whose address has changed starts with fresh health.
 func (m *Machine) list(entries []Entry) {
 	for _, h := range m.backends {
 		h.listed = false
@@ -96,7 +93,7 @@ func (m *Machine) list(entries []Entry) {
 	slices.SortFunc(m.backends, func(a, b *health) int { return compare(a.Name, b.Name) })
 }
 
-// settle judges every backend anew and says what follows.
+// reconcile re-evaluates every backend and returns the resulting actions.
 func (m *Machine) settle(now time.Time) []Action {
 	var actions []Action
 	for _, h := range m.backends {
@@ -115,12 +112,12 @@ func (m *Machine) settle(now time.Time) []Action {
 	return actions
 }
 
-// leave says which of h's connections have to end now.
+// toClose returns how many of h's connections must close now.
 func (m *Machine) leave(h *health) (Close, bool) {
 	cause, hurry := m.reason(h)
 	count := h.open - h.ending
 	if cause == "" {
-		h.allowance = 0 // it grows from when they begin to leave
+		h.allowance = 0 // tokens accrue only while clients are being moved
 	}
 	if !hurry {
 		count = min(count, int(h.allowance))
@@ -134,8 +131,7 @@ func (m *Machine) leave(h *health) (Close, bool) {
 	return Close{Backend: h.Name, Count: count, Cause: cause, Trip: h.trip}, true
 }
 
-// reason is why h's connections have to end, none if they may stay, and whether
-// all of them have to at once.
+// closeCause returns why h's connections must close, or "" if they may stay, and whether all must close at once.
 func (m *Machine) reason(h *health) (cause Cause, hurry bool) {
 	switch h.state {
 	case StateFenced:
@@ -160,26 +156,23 @@ func (m *Machine) reason(h *health) (cause Cause, hurry bool) {
 	return "", false
 }
 
-// elsewhere tells whether a client that leaves h has somewhere to go. Where all were silent
-// together, such as on a machine that has too much to do, the first to answer again takes
-// nobody before the others have had the time to answer, too.
+// hasAlternative reports whether another backend can take h's clients. If all backends stalled together, as on an
+// overloaded machine, the first to recover takes no clients until the others have had time to answer too.
 func (m *Machine) elsewhere(h *health) bool {
 	return slices.ContainsFunc(m.backends, func(other *health) bool {
 		return other != h && (other.state == StateUp || other.state == StateRecovering && other.well >= m.terms.DeadAfter)
 	})
 }
 
-// homesick tells whether h's clients should be in a more preferred region, which
-// has been well for long enough. That another one is nearer by now is no reason: round
-// trips vary, and clients would go to and fro.
+// shouldFailBack reports whether a more preferred region has been healthy long enough to take h's clients. Round-trip
+// times are ignored, because they vary and would make clients flap.
 func (m *Machine) homesick(h *health) bool {
 	return !m.terms.Stay && slices.ContainsFunc(m.backends, func(other *health) bool {
 		return other.state == StateUp && other.well >= m.terms.HomeAfter && m.preference(other.Region) < m.preference(h.Region)
 	})
 }
 
-// Serves tells whether there is a backend that clients are taken to without much
-// doubt.
+// Serves reports whether any backend is considered able to serve clients.
 func (m *Machine) Serves() bool {
 	return slices.ContainsFunc(m.backends, func(h *health) bool { return h.state.tier() < 2 && h.state != StateUnready })
 }

@@ -12,8 +12,7 @@ import (
 	"geomq/geo"
 )
 
-// play drives a Machine by a clock of its own, as a Gateway does: what has to end
-// ends at once.
+// driver runs a Machine with a fake clock. Connections close immediately when requested.
 type play struct {
 	t        interface{ Fatalf(string, ...any) }
 	m        *Machine
@@ -23,7 +22,7 @@ type play struct {
 	closed   map[Cause]int
 	changes  []Changed
 	answers  map[string]bool          // backends that answer probes
-	trips    map[string]time.Duration // their round trips, 1 ms where none is named
+	trips    map[string]time.Duration // round-trip times, 1 ms by default
 	entries  []Entry
 	answered time.Time
 }
@@ -65,7 +64,7 @@ func (p *play) step(e Event) {
 	}
 }
 
-// connect takes a client to the first choice.
+// connect routes a client to the first choice.
 func (p *play) connect() string {
 	chosen := p.m.Choose()
 	if len(chosen) == 0 {
@@ -76,7 +75,7 @@ func (p *play) connect() string {
 	return chosen[0].Name
 }
 
-// run lets time pass; whoever answers does so every 500 ms.
+// run advances the time. Live backends answer every 500 ms.
 func (p *play) run(d time.Duration) {
 	for end := p.now.Add(d); p.now.Before(end); {
 		p.now = p.now.Add(p.beat)
@@ -125,7 +124,7 @@ func TestASilentBackendLosesItsClientsAfterTheBoundAndNotBefore(t *testing.T) {
 	p.answers["east-1"] = false
 	p.run(1500 * time.Millisecond)
 	if p.open["east-1"] != 1 {
-		t.Fatal("it was given up before the bound")
+		t.Fatal("the client was moved before DeadAfter")
 	}
 	if got := p.connect(); got != "east-2" {
 		t.Errorf("a new client went to %s, which has not answered for a while", got)
@@ -145,10 +144,10 @@ func TestClientsStayAtASilentBackendUntilThereIsSomewhereToGo(t *testing.T) {
 	p.answers["east-1"] = false
 	p.run(time.Minute)
 	if p.open["east-1"] != 1 {
-		t.Fatal("a client was sent away while nobody could take it")
+		t.Fatal("a client was disconnected while no other backend was available")
 	}
 	p.answers["east-2"] = true
-	p.run(3 * time.Second) // east-1 gets as long to answer, too
+	p.run(3 * time.Second) // east-1 gets the same time to answer
 	if p.open["east-1"] != 0 || p.connect() != "east-2" {
 		t.Errorf("open %v", p.open)
 	}
@@ -166,8 +165,7 @@ func TestOneLostProbeMovesNobody(t *testing.T) {
 	}
 }
 
-// A machine with too much to do answers probes late, and goes on serving. Clients that were
-// moved would send again elsewhere what it has stored.
+// An overloaded backend answers probes late but keeps serving. Moved clients would resend messages that it has stored.
 func TestABusyBackendKeepsItsClientsForAWhile(t *testing.T) {
 	p := newPlay(t, Terms{Region: "us-east"}, east(1), west(1))
 	p.connect()
@@ -189,8 +187,7 @@ func TestABusyBackendKeepsItsClientsForAWhile(t *testing.T) {
 	}
 }
 
-// TestNobodyMovesWhenAllWereSilentTogether: nothing comes from either region for a while, as on
-// a machine that has too much to do, and one is a moment sooner to answer again.
+// TestSimultaneousStallMovesNoClients stalls both regions, as on an overloaded machine. One recovers slightly earlier.
 func TestNobodyMovesWhenAllWereSilentTogether(t *testing.T) {
 	p := newPlay(t, Terms{Region: "us-east"}, east(1), west(1))
 	p.connect()
@@ -217,7 +214,7 @@ func TestABackendThatKeepsFallingIsUsedAfterLongerAndLongerHealth(t *testing.T) 
 		for p.state("east-1") != StateUp {
 			p.run(p.beat)
 			if got := p.connect(); p.state("east-1") != StateUp && got == "east-1" {
-				t.Fatal("a client was taken to a backend that has to prove steady")
+				t.Fatal("a client was routed to a backend on probation")
 			}
 		}
 		waits = append(waits, p.now.Sub(began))
@@ -237,7 +234,7 @@ func TestAGatewayThatSleptBlamesNobody(t *testing.T) {
 	p.step(Tick{})
 	p.run(time.Second)
 	if len(p.closed) != 0 {
-		t.Errorf("after its own sleep the gateway closed %v", p.closed)
+		t.Errorf("after its own pause the gateway closed %v", p.closed)
 	}
 }
 
@@ -275,8 +272,8 @@ func TestALapsedLeaseEndsConnectionsAndARenewedOneDoesNot(t *testing.T) {
 	}
 }
 
-// A gateway that runs alone hears of a lease from the master itself. When that stands still its
-// clients have to leave before it wakes, wherever they may go.
+// A standalone gateway learns of a lease from the master itself. If the master is paused, its clients must be
+// disconnected before it resumes, even if no other backend is available.
 func TestAMasterThatStandsStillLosesItsClientsWithItsLease(t *testing.T) {
 	p := newPlay(t, Terms{}, east(1))
 	p.connect()
@@ -305,7 +302,7 @@ func TestAMasterThatStandsStillLosesItsClientsWithItsLease(t *testing.T) {
 	}
 	p.run(5 * time.Second)
 	if p.connect() != "east-1" {
-		t.Error("it has answered probes for long, and is not used since its admin API is silent")
+		t.Error("it answers probes, but is not used because its admin API is unreachable")
 	}
 }
 
@@ -346,7 +343,7 @@ func TestADrainIsGentleAndWaitsForSomebodyWhoTakesTheClients(t *testing.T) {
 func TestAServerThatAnnouncesItsEndIsDrained(t *testing.T) {
 	p := newPlay(t, Terms{}, east(1), east(2))
 	p.connect()
-	p.answers["east-1"] = false // what it says is said here
+	p.answers["east-1"] = false // only the explicit event below
 	p.step(Answered{Backend: "east-1", Leaving: true})
 	p.want("east-1", StateDraining)
 	p.run(p.beat)
@@ -401,11 +398,11 @@ func TestClientsGoToTheNextRegionAndGentlyHome(t *testing.T) {
 	p.answers["east-1"] = true
 	p.run(10 * time.Second)
 	if p.closed[CauseHome] != 0 {
-		t.Fatal("clients were taken home before the region had been well for long enough")
+		t.Fatal("clients failed back before HomeAfter")
 	}
 	p.run(time.Second)
 	if home := p.closed[CauseHome]; home == 0 || home > 15 {
-		t.Errorf("%d of 20 were taken home in about a second, at 10 a second", home)
+		t.Errorf("%d of 20 failed back in about a second, at 10 per second", home)
 	}
 	p.run(5 * time.Second)
 	if p.open["west-1"] != 0 {
@@ -413,8 +410,8 @@ func TestClientsGoToTheNextRegionAndGentlyHome(t *testing.T) {
 	}
 }
 
-// Their own region is lost, and which of the two others is nearer changes every minute: new
-// clients follow that, those that are connected stay.
+// The local region is down, and the nearer of the two others changes every minute. New clients follow, and connected
+// ones stay.
 func TestClientsStayWhereTheyAreWhileRoundTripsVary(t *testing.T) {
 	eu := Backend{Name: "eu-1", Region: "eu", NATS: "10.2.0.1:4222"}
 	p := newPlay(t, Terms{Region: "us-east", HomeAfter: 10 * time.Second}, east(1), west(1), eu)
@@ -470,13 +467,12 @@ func TestWhatIsLeftIsTriedBeforeAClientIsTurnedAway(t *testing.T) {
 	p.answers["east-1"], p.answers["east-2"] = false, false
 	p.run(5 * time.Second)
 	if len(p.m.Choose()) != 2 || p.m.Serves() {
-		t.Error("backends that are taken for dead are not even tried")
+		t.Error("dead backends are not tried as a last resort")
 	}
 }
 
-// In random worlds: nobody is ever taken to what must not be reached; nothing that
-// serves steadily in a client's best region loses it; what is dead, fenced or
-// lapsed keeps none; and each change is said once.
+// Under random faults, no client is routed to an excluded backend; a stable backend in the best region loses no
+// clients; dead, fenced and lapsed backends keep none; and each change is reported once.
 func TestRandomWorlds(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		p := newPlay(t, Terms{Region: "us-east", HomeAfter: 5 * time.Second}, east(1), east(2), west(1))
@@ -550,8 +546,8 @@ func (p *play) check(t *rapid.T, names []string) {
 	}
 }
 
-// A region that is back has yet to catch up: who stayed with it stays, everybody else
-// goes there when others say that it is up, and has been well for long enough.
+// While a returning region catches up, it keeps its clients. The others fail back once it is up and has been healthy
+// for long enough.
 func TestClientsComeHomeWhenTheirRegionHasCaughtUp(t *testing.T) {
 	p := newPlay(t, Terms{Region: "us-east", HomeAfter: 10 * time.Second}, east(1), west(1))
 	if at := p.connect(); at != "east-1" {

@@ -18,23 +18,22 @@ import (
 	"geomq/geo/users"
 )
 
-// linger is how long one side of a connection may go on after the other one has
-// finished.
+// linger is how long one direction of a connection may continue after the other has ended.
 const linger = 5 * time.Second
 
-// passage is one client's connection and where it leads.
+// session is a client connection and its backend connection.
 type passage struct {
 	gateway *Gateway
 	client  *net.TCPConn
-	// near is client, or TLS over it.
+	// clientStream is client, or a TLS connection over it.
 	near half
 	far  *far
-	// cancel ends the attempt to find a backend for it.
+	// cancel aborts the search for a backend.
 	cancel context.CancelFunc
-	done   <-chan struct{} // closed at its end
+	done   <-chan struct{} // closed when the session ends
 
-	// The gateway's lock guards these: where the passage leads, none at first; that
-	// it was told to end there; and what ends an attempt to connect there.
+	// The following four fields are guarded by Gateway.mu. backend is empty until one is chosen, ending is set once the
+	// machine wants the session closed, and cancelDial aborts a dial in progress.
 	backend string
 	region  geo.Region
 	ending  bool
@@ -45,17 +44,17 @@ type passage struct {
 	leaving atomic.Bool
 
 	mu     sync.Mutex
-	cause  Cause // the first one counts
+	cause  Cause // the first cause wins
 	closed bool
 }
 
-// half is a connection that can be closed in one direction.
+// halfCloser is a connection whose writing side can be closed separately.
 type half interface {
 	net.Conn
 	CloseWrite() error
 }
 
-// note keeps the first cause of the end.
+// setCause records cause unless one is already set.
 func (p *passage) note(cause Cause) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -64,8 +63,7 @@ func (p *passage) note(cause Cause) {
 	}
 }
 
-// end closes both connections, for cause. It may be called at any time, more than
-// once, from any goroutine.
+// end closes both connections. It is idempotent and safe for concurrent use.
 func (p *passage) end(cause Cause) {
 	p.note(cause)
 	p.cancel()
@@ -75,14 +73,13 @@ func (p *passage) end(cause Cause) {
 	p.client.Close()
 	if p.far != nil {
 		if cause.urgent() {
-			_ = p.far.tcp.SetLinger(0) // what is still in the buffers must not arrive
+			_ = p.far.tcp.SetLinger(0) // discard buffered data: it must not reach the backend
 		}
 		p.far.tcp.Close()
 	}
 }
 
-// lead takes over the connection to the backend; it is false where the passage has
-// been ended meanwhile.
+// attach sets the backend connection. It reports false if the session has already ended.
 func (p *passage) lead(f *far) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -92,7 +89,7 @@ func (p *passage) lead(f *far) bool {
 	return !p.closed
 }
 
-// run takes the connection from its beginning to its end.
+// run serves the session until it ends.
 func (p *passage) run(ctx context.Context) {
 	if err := p.open(ctx); err != nil {
 		p.end(causeOf(err))
@@ -101,7 +98,7 @@ func (p *passage) run(ctx context.Context) {
 	var group sync.WaitGroup
 	figures := p.gateway.figuresOf(p.backend)
 	group.Go(func() {
-		p.flow(p.near, p.far.stream, &heard{p.near, p}, &figures.sent, CauseBackend, CauseClient)
+		p.flow(p.near, p.far.stream, &downstreamWriter{p.near, p}, &figures.sent, CauseBackend, CauseClient)
 	})
 	if err := p.first(&figures.received); err != nil {
 		p.end(causeOf(err))
@@ -110,10 +107,10 @@ func (p *passage) run(ctx context.Context) {
 		p.flow(p.far.stream, p.near, &held{to, p}, &figures.received, CauseClient, CauseBackend)
 	}
 	group.Wait()
-	p.end(CauseClient) // which has a cause by now
+	p.end(CauseClient) // the real cause is already set
 }
 
-// open brings client and backend together.
+// open connects to a backend and performs the handshake with the client.
 func (p *passage) open(ctx context.Context) error {
 	tlsOptions := p.gateway.cfg.TLS
 	if tlsOptions.HandshakeFirst && tlsOptions.Terminates() {
@@ -141,7 +138,7 @@ func (p *passage) open(ctx context.Context) error {
 	return err
 }
 
-// greet gives the backend's INFO to the client.
+// greet forwards the backend's INFO to the client.
 func (p *passage) greet(f *far) error {
 	if len(f.greeting) == 0 {
 		return nil
@@ -158,8 +155,7 @@ func (p *passage) greet(f *far) error {
 	return p.tellClient(line)
 }
 
-// namesOnLoopback are the names by which a client on the same machine reaches
-// address, none for an address that others reach.
+// namesOnLoopback returns two names for a loopback address, and nil for any other address.
 func namesOnLoopback(address net.Addr) []string {
 	tcp, ok := address.(*net.TCPAddr)
 	if !ok || !tcp.IP.Equal(net.IPv4(127, 0, 0, 1)) {
@@ -182,7 +178,7 @@ func (p *passage) tellClient(text []byte) error {
 	return p.near.SetWriteDeadline(time.Time{})
 }
 
-// secure speaks TLS with the client, unless it may do without and does.
+// secure performs the TLS handshake with the client, unless TLS is optional and the client uses plaintext.
 func (p *passage) secure(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, p.gateway.cfg.HandshakeTimeout)
 	defer cancel()
@@ -202,7 +198,7 @@ func (p *passage) secure(ctx context.Context) error {
 	return nil
 }
 
-// peek tells whether the client begins TLS, and has near begin with what it says.
+// peek reports whether the client starts a TLS handshake, without consuming its first byte.
 func (p *passage) peek() (whole net.Conn, speaksTLS bool, err error) {
 	if err := p.client.SetReadDeadline(time.Now().Add(p.gateway.cfg.HandshakeTimeout)); err != nil {
 		return nil, false, err
@@ -215,8 +211,8 @@ func (p *passage) peek() (whole net.Conn, speaksTLS bool, err error) {
 	return peeked, speaksTLS, p.client.SetReadDeadline(time.Time{})
 }
 
-// first reads the client's first line, makes it quiet and passes it on. Where the
-// client begins TLS with the backend, its bytes are passed on as they are.
+// forwardFirst reads, rewrites and forwards the client's first line. A TLS handshake with the backend is forwarded
+// unchanged.
 func (p *passage) first(count *atomic.Int64) error {
 	if err := p.near.SetReadDeadline(time.Now().Add(p.gateway.cfg.HandshakeTimeout)); err != nil {
 		return err
@@ -266,13 +262,13 @@ func (p *passage) identify(line []byte) ([]byte, error) {
 	return forwardConnect(line, users.Forward(subject, p.far.info.Nonce, secret))
 }
 
-// passesTLS tells whether the client's first bytes begin TLS that isn't ours.
+// passesTLS reports whether the client's first bytes start a TLS handshake with the backend.
 func (p *passage) passesTLS(begin []byte) bool {
 	const handshake = 0x16
 	return !p.gateway.cfg.TLS.Terminates() && len(begin) > 0 && begin[0] == handshake
 }
 
-// clientWords are what clients of the protocol may begin with.
+// clientOps are the protocol operations that clients may send.
 var clientWords = [][]byte{
 	connectWord, []byte("PING"), []byte("PONG"), []byte("SUB"), []byte("UNSUB"), []byte("PUB"), []byte("HPUB"),
 }
@@ -288,9 +284,8 @@ func speaksNATS(line []byte) bool {
 	return false
 }
 
-// flow passes bytes on in one direction, by way of to, until src or dst has had enough:
-// source and target are the causes for that. An orderly end of src is passed on too, and
-// the other direction may finish.
+// flow copies one direction from src through to, until either side ends. source and target are the causes to record for
+// src and dst. An EOF from src is propagated, and the other direction may finish.
 func (p *passage) flow(dst, src net.Conn, to io.Writer, count *atomic.Int64, source, target Cause) {
 	err := relayAny(to, src, count)
 	var broken *targetError
@@ -312,17 +307,17 @@ func relayAny(dst io.Writer, src net.Conn, count *atomic.Int64) error {
 	return relayStream(dst, src, count)
 }
 
-// finish says that no more comes, and stops reading from conn soon.
+// finish half-closes conn and limits further reads to linger.
 func finish(conn net.Conn) {
 	h, ok := conn.(half)
 	if !ok || h.CloseWrite() != nil {
 		conn.Close()
 		return
 	}
-	_ = conn.SetReadDeadline(time.Now().Add(linger)) // fails on a connection that is closed already
+	_ = conn.SetReadDeadline(time.Now().Add(linger)) // fails only on a closed connection
 }
 
-// causeOf is what ended a passage that has not begun to flow.
+// causeOf maps a handshake error to a Cause.
 func causeOf(err error) Cause {
 	var broken *targetError
 	var timeout net.Error

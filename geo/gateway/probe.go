@@ -13,7 +13,7 @@ import (
 	"geomq/geo/sleep"
 )
 
-// prober keeps a connection to one backend and asks it for signs of life.
+// prober checks the liveness of one backend over a persistent connection.
 type prober struct {
 	backend Backend
 	dialer  dialer
@@ -21,7 +21,7 @@ type prober struct {
 	tell    func(Event)
 }
 
-// run probes until ctx ends.
+// run probes until ctx is cancelled.
 func (p *prober) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		began := time.Now()
@@ -29,7 +29,7 @@ func (p *prober) run(ctx context.Context) {
 		switch {
 		case ctx.Err() != nil:
 		case refused(err):
-			p.tell(Refused{Backend: p.backend.Name, Why: "nobody listens at " + p.backend.NATS})
+			p.tell(Refused{Backend: p.backend.Name, Why: "connection refused at " + p.backend.NATS})
 		case err != nil:
 			p.tell(Missed{Backend: p.backend.Name, Why: err.Error()})
 		default:
@@ -47,10 +47,9 @@ func (p *prober) answered(trip time.Duration, leaving bool) {
 	p.tell(Answered{Backend: p.backend.Name, RoundTrip: trip, Leaving: leaving})
 }
 
-// keep asks over one connection for as long as it answers. Where the server lets
-// nobody in without credentials that the gateway hasn't got, its greeting is all
-// that can be asked for, and keep returns at once; so it does when the connection
-// is gone: a new one tells whether the backend is gone too.
+// pingLoop pings over one connection until it fails; run then reconnects to find out whether the backend is down. It
+// returns at once if the server requires credentials that the gateway lacks, in which case the INFO line serves as the
+// probe.
 func (p *prober) keep(ctx context.Context, f *far) {
 	if f.mute || f.info.AuthRequired && p.backend.anonymous() {
 		return
@@ -73,10 +72,10 @@ func (p *prober) keep(ctx context.Context, f *far) {
 	}
 }
 
-// anonymous tells whether the gateway has no credentials for b.
+// anonymous reports whether the gateway has no credentials for b.
 func (b Backend) anonymous() bool { return b.User == "" && b.Token == "" }
 
-// connect is the CONNECT line of a probe.
+// connect returns the probe's CONNECT line.
 func (p *prober) connect() []byte {
 	fields := map[string]any{
 		"verbose": false, "pedantic": false, "lang": "go", "name": "geomq gateway probe", "protocol": 1,
@@ -89,17 +88,17 @@ func (p *prober) connect() []byte {
 	}
 	text, err := json.Marshal(fields)
 	if err != nil {
-		return nil // not with these types
+		return nil // cannot happen with these types
 	}
 	return fmt.Appendf(nil, "CONNECT %s\r\n", text)
 }
 
-// call is a probe's connection.
+// probeConn is a prober's connection.
 type call struct {
 	conn    net.Conn
 	lines   lines
-	leaving bool // the server has announced its end
-	pong    bool // since the last await
+	leaving bool // the server is in lame duck mode
+	pong    bool // received since the last await
 }
 
 func (c *call) say(text []byte, timeout time.Duration) error {
@@ -123,9 +122,8 @@ func (c *call) await(deadline time.Time) error {
 	return nil
 }
 
-// listen reads until the deadline, which is no failure: a connection that breaks
-// tells of a death before the next PING does. leaving is called when the server
-// announces its end.
+// listen reads until the deadline, and then returns nil. Reading detects a broken connection sooner than the next PING
+// would. It calls leaving when the server enters lame duck mode.
 func (c *call) listen(deadline time.Time, leaving func()) error {
 	if err := c.conn.SetReadDeadline(deadline); err != nil {
 		return err
@@ -145,7 +143,7 @@ func (c *call) listen(deadline time.Time, leaving func()) error {
 	}
 }
 
-// hear takes one line from the server.
+// readLine handles one line from the server.
 func (c *call) hear() error {
 	line, err := c.lines.next()
 	if err != nil {
@@ -157,7 +155,7 @@ func (c *call) hear() error {
 	case bytes.EqualFold(text, []byte("PING")):
 		return c.say([]byte("PONG\r\n"), time.Second)
 	case bytes.HasPrefix(text, []byte("-ERR")):
-		return fmt.Errorf("the server says %s", shown(text))
+		return fmt.Errorf("the server returned %s", shown(text))
 	default:
 		if i, err := parseInfo(line); err == nil {
 			c.leaving = i.LameDuck

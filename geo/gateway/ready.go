@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// LeaseHeader is where a node that is an elected master says for how much longer it is.
+	// LeaseHeader is the header in which an elected master reports the remaining time of its lease.
 	LeaseHeader = "Geomq-Lease"
 
 	readyEvery   = time.Second
@@ -21,8 +21,8 @@ const (
 	longestWhy   = 2 << 10
 )
 
-// watchReady asks a backend's admin API whether it is ready, until ctx ends. An
-// API that doesn't answer says nothing about the broker.
+// watchReady polls a backend's /readyz until ctx is cancelled. An unreachable admin API implies nothing about the
+// broker, and is ignored.
 func watchReady(ctx context.Context, b Backend, secure *tls.Config, tell func(Event), brakes *brakes) {
 	client := &http.Client{
 		Timeout:       readyTimeout,
@@ -36,7 +36,7 @@ func watchReady(ctx context.Context, b Backend, secure *tls.Config, tell func(Ev
 		if told, said, ok := askReady(ctx, client, address); ok {
 			told.Backend, every = b.Name, readyEvery
 			if !told.Until.IsZero() {
-				every = min(readyEvery, max(time.Until(told.Until)/4, readyEvery/10)) // the lease is heard of again in time
+				every = min(readyEvery, max(time.Until(told.Until)/4, readyEvery/10)) // poll again before the lease expires
 			}
 			tell(told)
 			brakes.tell(b, said, time.Now())
@@ -69,8 +69,8 @@ func askReady(ctx context.Context, client *http.Client, address string) (told To
 	return told, nil, false
 }
 
-// leaseIn is when the lease in an answer ends, zero where there is none. The node had that
-// much left when it answered, which was after it was asked.
+// leaseExpiry returns when the lease in a response expires, or zero if there is none. It counts from the time of the
+// request, which is conservative.
 func leaseIn(h http.Header, asked time.Time) time.Time {
 	left, err := time.ParseDuration(h.Get(LeaseHeader))
 	if err != nil {
@@ -79,7 +79,7 @@ func leaseIn(h http.Header, asked time.Time) time.Time {
 	return asked.Add(left)
 }
 
-// reason is the message in an answer of the admin API, or its text.
+// reason returns the error message in an admin API response, or else the whole body.
 func reason(text []byte) string {
 	var body struct {
 		Error struct{ Message string }

@@ -6,10 +6,10 @@ import (
 	"sync/atomic"
 )
 
-// streamBuffer is what a direction holds whose bytes have to be decrypted first.
+// streamBuffer is the buffer size for one direction of a TLS connection.
 const streamBuffer = 16 << 10
 
-// relayStream is relay for anything that can be read.
+// relayStream is like relay, for any io.Reader.
 func relayStream(dst io.Writer, src io.Reader, count *atomic.Int64) error {
 	buffer := make([]byte, streamBuffer)
 	for {
@@ -28,12 +28,12 @@ func relayStream(dst io.Writer, src io.Reader, count *atomic.Int64) error {
 	}
 }
 
-// targetError is a failure of where bytes go, not of where they come from.
+// targetError marks a write error, as opposed to a read error.
 type targetError struct{ error }
 
 func (e *targetError) Unwrap() error { return e.error }
 
-// pass writes bytes and counts them.
+// writeCounted writes bytes and adds their number to count.
 func pass(dst io.Writer, bytes []byte, count *atomic.Int64) error {
 	n, err := dst.Write(bytes)
 	count.Add(int64(n))

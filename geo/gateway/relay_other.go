@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 )
 
-// relay passes bytes on until src ends (nil), fails, or dst does (*targetError).
+// relay copies src to dst. It returns nil at EOF, and a *targetError if a write fails.
 func relay(dst io.Writer, src *net.TCPConn, count *atomic.Int64) error {
 	return relayStream(dst, src, count)
 }

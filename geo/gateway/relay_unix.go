@@ -11,17 +11,14 @@ import (
 	"syscall"
 )
 
-// bufferSize is what one read takes at most; clients and servers flush about half
-// of it at a time.
+// bufferSize is the maximum size of one read. Clients and servers typically flush about half as much.
 const bufferSize = 64 << 10
 
 var buffers = sync.Pool{New: func() any { return new([bufferSize]byte) }}
 
-// relay passes bytes on until src ends (nil), fails, or dst does (*targetError).
-// A connection that rests holds no buffer: one is taken when there is something to
-// read. io.Copy would have the kernel splice, which cost about as much in our
-// measurements, but holds a pipe of up to 1 MiB and two file descriptors per
-// direction even while nothing flows.
+// relay copies src to dst. It returns nil at EOF, and a *targetError if a write fails. It takes a buffer from the pool
+// only when data is available, so idle connections hold none. io.Copy would use splice, which measured no cheaper and
+// holds a pipe of up to 1 MiB and two file descriptors per direction even when idle.
 func relay(dst io.Writer, src *net.TCPConn, count *atomic.Int64) error {
 	raw, err := src.SyscallConn()
 	if err != nil {
@@ -47,14 +44,14 @@ func relay(dst io.Writer, src *net.TCPConn, count *atomic.Int64) error {
 	}
 }
 
-// inlet is one read of what is there; its buffer belongs to who called.
+// rawRead is the result of one non-blocking read. The caller returns its buffer to the pool.
 type inlet struct {
 	buffer *[bufferSize]byte
 	n      int
 	failed error
 }
 
-// read is false where there is nothing to read yet.
+// read reports false if no data is available yet.
 func (in *inlet) read(fd uintptr) bool {
 	in.buffer = buffers.Get().(*[bufferSize]byte)
 	for {

@@ -25,11 +25,11 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-// serverEnv has the test's program be a NATS server with the configuration that it
-// names, so that tests can kill and stop a real process.
+// serverEnv makes the test binary run as a NATS server with the named configuration, so that tests can kill and pause a
+// real process.
 const serverEnv = "GEOMQ_GATEWAY_TEST_SERVER"
 
-// gatewayEnv has it be a gateway to the backend that it names.
+// gatewayEnv makes the test binary run as a gateway to the named backend.
 const gatewayEnv = "GEOMQ_GATEWAY_TEST_GATEWAY"
 
 func TestMain(m *testing.M) {
@@ -54,12 +54,12 @@ func beServer(file string) int {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
-	s.Start() // which also has SIGUSR2 begin the lame duck mode
+	s.Start() // also makes SIGUSR2 start lame duck mode
 	if !s.ReadyForConnections(20 * time.Second) {
 		return 1
 	}
 	fmt.Println("ready")
-	_, _ = io.Copy(io.Discard, os.Stdin) // it ends with whoever started us
+	_, _ = io.Copy(io.Discard, os.Stdin) // exit with the parent
 	return 0
 }
 
@@ -75,7 +75,7 @@ func beGateway(address string) int {
 	fmt.Println(g.Addr())
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {
-		_, _ = io.Copy(io.Discard, os.Stdin) // it ends with whoever started us
+		_, _ = io.Copy(io.Discard, os.Stdin) // exit with the parent
 		cancel()
 	}()
 	if err := g.Run(ctx); err != nil {
@@ -91,7 +91,7 @@ type backendProcess struct {
 	address string
 }
 
-// startProcess starts a NATS server with JetStream and whatever else conf says.
+// startProcess starts a NATS server with JetStream and the extra configuration conf.
 func startProcess(t testing.TB, conf string) *backendProcess {
 	t.Helper()
 	dir := t.TempDir()
@@ -116,8 +116,7 @@ func (b *backendProcess) launch(t testing.TB) {
 	}
 }
 
-// launch starts the test's own program as something else, which ends with the test,
-// and returns the first line that it says.
+// launch runs the test binary as a helper process until the test ends, and returns its first line of output.
 func launch(t testing.TB, as string) (cmd *exec.Cmd, said string) {
 	t.Helper()
 	cmd = exec.Command(os.Args[0], "-test.run=^$")
@@ -136,7 +135,7 @@ func launch(t testing.TB, as string) (cmd *exec.Cmd, said string) {
 	}
 	t.Cleanup(func() {
 		in.Close()
-		_ = cmd.Process.Kill() // it may be gone
+		_ = cmd.Process.Kill() // it may have exited
 		_ = cmd.Wait()
 	})
 	line, err := bufio.NewReader(out).ReadString('\n')
@@ -267,7 +266,7 @@ func await(t testing.TB, patience time.Duration, condition func() error) {
 	}
 }
 
-// connect is a client with default reconnects.
+// connect returns a client that reconnects indefinitely.
 func connect(t testing.TB, address string, options ...nats.Option) *nats.Conn {
 	t.Helper()
 	nc, err := nats.Connect("nats://"+address, append([]nats.Option{nats.MaxReconnects(-1)}, options...)...)
@@ -278,7 +277,7 @@ func connect(t testing.TB, address string, options ...nats.Option) *nats.Conn {
 	return nc
 }
 
-// addStream makes a stream for orders.> on a server, not through the gateway.
+// addStream creates a stream for orders.> directly on a server.
 func addStream(t testing.TB, address string) jetstream.Stream {
 	t.Helper()
 	js, err := jetstream.New(connect(t, address))
@@ -292,10 +291,10 @@ func addStream(t testing.TB, address string) jetstream.Stream {
 	return s
 }
 
-// serverOf is the name of the server that answers nc, read from its INFO.
+// serverOf returns the name of the server to which nc is connected.
 func serverOf(nc *nats.Conn) string { return nc.ConnectedServerName() }
 
-// publishing publishes with acks, 2,000 a second, and notes the times of acks.
+// publisher publishes 2,000 messages per second, and records the times of the acks.
 type publishing struct {
 	acks   chan time.Time
 	failed chan error
@@ -355,7 +354,7 @@ func (p *publishing) end() {
 	<-p.done
 }
 
-// firstAckAfter is how long after at the first ack came.
+// firstAckAfter returns the delay from at to the next ack.
 func (p *publishing) firstAckAfter(t testing.TB, at time.Time, patience time.Duration) time.Duration {
 	t.Helper()
 	deadline := time.After(patience)
@@ -371,7 +370,7 @@ func (p *publishing) firstAckAfter(t testing.TB, at time.Time, patience time.Dur
 	}
 }
 
-// talk connects raw and returns the connection with a reader.
+// dialRaw opens a raw TCP connection.
 func talk(t testing.TB, address string) (net.Conn, *bufio.Reader) {
 	t.Helper()
 	conn, err := net.Dial("tcp", address)

@@ -6,17 +6,17 @@ import (
 	"time"
 )
 
-// tcpUserTimeout is TCP_USER_TIMEOUT, which package syscall doesn't name.
+// tcpUserTimeout is TCP_USER_TIMEOUT, which package syscall does not define.
 const tcpUserTimeout = 18
 
-// limitUnacknowledged ends conn when the other machine has acknowledged nothing of
-// what was sent for d: keepalive rests while bytes are under way.
+// limitUnacknowledged makes conn fail if sent data stays unacknowledged for d. Keepalive does not apply while data is
+// in flight.
 func limitUnacknowledged(conn *net.TCPConn, d time.Duration) {
 	raw, err := conn.SyscallConn()
 	if err != nil {
-		return // closed; who uses it next will find out
+		return // closed; the next use reports it
 	}
-	_ = raw.Control(func(fd uintptr) { // a kernel without it retries for longer, no more
+	_ = raw.Control(func(fd uintptr) { // without kernel support, retransmission just lasts longer
 		_ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, tcpUserTimeout, int(d.Milliseconds()))
 	})
 }

@@ -7,5 +7,5 @@ import (
 	"time"
 )
 
-// limitUnacknowledged leaves it to the system how long it resends.
+// limitUnacknowledged does nothing: the system's retransmission timeout applies.
 func limitUnacknowledged(*net.TCPConn, time.Duration) {}

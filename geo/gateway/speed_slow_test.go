@@ -14,20 +14,16 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// burst is how many publishes a round of throughput has, singles how many of
-// latency.
+// burst and singles are the publishes per round for throughput and for latency.
 const (
 	burst   = 12_000
 	singles = 300
 )
 
-// BenchmarkGatewayOverhead compares a gateway with a direct connection to the same
-// server: throughput with acks of one client that keeps many publishes under way,
-// and the round trip of single publishes. Many short rounds take turns, in turned
-// order, and the medians over pairs count. On a busy machine single pairs differ by
-// a factor; so the interval is shown in which the median lies with 95 %, and the
-// test fails where all of it misses the bound. Where the interval holds the bound,
-// the run has decided nothing.
+// BenchmarkGatewayOverhead compares a gateway with a direct connection: pipelined throughput, and the latency of single
+// publishes. It alternates many short rounds and uses the median over pairs, because single pairs vary widely on a busy
+// machine. It fails if the whole 95% confidence interval misses the bound. If the interval contains the bound, the run
+// is inconclusive.
 func BenchmarkGatewayOverhead(b *testing.B) {
 	const pairs, least, latest = 120, 0.95, 200 * time.Microsecond
 	s := startProcess(b, "")
@@ -83,7 +79,7 @@ func streamAt(t testing.TB, address string) jetstream.JetStream {
 	return js
 }
 
-// throughput is acks per second.
+// throughput returns the acks per second.
 func throughput(t testing.TB, js jetstream.JetStream) float64 {
 	t.Helper()
 	body := make([]byte, 256)
@@ -101,7 +97,7 @@ func throughput(t testing.TB, js jetstream.JetStream) float64 {
 	return burst / time.Since(began).Seconds()
 }
 
-// roundTrip is the median of single publishes.
+// roundTrip returns the median latency of single publishes.
 func roundTrip(t testing.TB, js jetstream.JetStream) time.Duration {
 	t.Helper()
 	trips := make([]time.Duration, singles)
@@ -116,7 +112,7 @@ func roundTrip(t testing.TB, js jetstream.JetStream) time.Duration {
 	return trips[len(trips)/2]
 }
 
-// interval is the median of all, and between what it lies with 95 %.
+// interval returns the median and its 95% confidence interval.
 func interval(all []float64) (low, middle, high float64) {
 	slices.Sort(all)
 	n := len(all)
@@ -124,7 +120,7 @@ func interval(all []float64) (low, middle, high float64) {
 	return all[n/2-reach], all[n/2], all[n/2+reach]
 }
 
-// processor is the time that a process has used, 0 where the system doesn't tell.
+// cpuTime returns the CPU time of a process, or 0 if it is unavailable.
 func processor(t testing.TB, pid int) time.Duration {
 	t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))

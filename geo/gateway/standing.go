@@ -6,9 +6,8 @@ import (
 	"geomq/geo/states"
 )
 
-// standingOf is what a decision about a region means for its backends. One that
-// others have given up keeps the clients that still reach it: it writes its own
-// logs, which the others get when the path heals.
+// standingOf maps a region's state to the status of its backends. A region that was declared down keeps the clients
+// that can still reach it: it writes its own logs, which replicate when the partition heals.
 func standingOf(s states.Standing) (standing Standing, why string) {
 	switch s.State {
 	case states.Draining, states.Drained:

@@ -1,34 +1,34 @@
 package gateway
 
-// State is how a backend is judged. It is a word for people and metrics.
+// State is the gateway's assessment of a backend. It appears in status output and metrics.
 type State string
 
 const (
-	// StateUnknown: it has not been heard of yet.
+	// StateUnknown means that the backend has not answered yet.
 	StateUnknown State = "unknown"
-	// StateUp: it serves.
+	// StateUp means that it is healthy.
 	StateUp State = "up"
-	// StateDoubtful: its last probe or the last connection to it found no answer.
+	// StateDoubtful means that the last probe or connection attempt failed.
 	StateDoubtful State = "doubtful"
-	// StateUnready: its server answers, but its node says that it does not serve.
+	// StateUnready means that its server responds, but its node reports that it is not ready.
 	StateUnready State = "unready"
-	// StateReturning: it serves, and its region has yet to catch up with the others.
+	// StateReturning means that it is healthy, but its region is still catching up.
 	StateReturning State = "returning"
-	// StateRecovering: it answers again, and has to prove steady first.
+	// StateRecovering means that it responds again, but is on probation.
 	StateRecovering State = "recovering"
-	// StateRefusing: nobody listens there.
+	// StateRefusing means that it refuses connections.
 	StateRefusing State = "refusing"
-	// StateDead: it has been silent for too long.
+	// StateDead means that it has been unresponsive for too long.
 	StateDead State = "dead"
-	// StateDraining: it gets no new clients and loses those it has.
+	// StateDraining means that it gets no new clients, and existing ones are moved.
 	StateDraining State = "draining"
-	// StateLapsed: its lease has ended.
+	// StateLapsed means that its lease has expired.
 	StateLapsed State = "lapsed"
-	// StateFenced: it must not be reached.
+	// StateFenced means that it must not be used.
 	StateFenced State = "fenced"
 )
 
-// States are all of them.
+// States returns all states.
 func States() []State {
 	return []State{
 		StateUnknown, StateUp, StateDoubtful, StateUnready, StateReturning, StateRecovering,
@@ -36,11 +36,11 @@ func States() []State {
 	}
 }
 
-// never is the tier of backends that no client is taken to.
+// never is the tier of backends that get no clients.
 const never = 3
 
-// tier orders states for a choice: what serves; what may not serve well; what is
-// only tried since nothing else is left, because the gateway may be wrong.
+// tier ranks states for routing: 0 is healthy, 1 is degraded, and 2 is a last resort, tried in case the gateway's
+// assessment is wrong.
 func (s State) tier() int {
 	switch s {
 	case StateUp, StateDoubtful, StateUnknown:

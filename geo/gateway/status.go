@@ -7,13 +7,13 @@ import (
 	"geomq/geo"
 )
 
-// Status is what a Gateway does at the moment. Its JSON form is an interface.
+// Status is a snapshot of a Gateway. Its JSON form is a stable interface.
 type Status struct {
 	Listen string     `json:"listen"`
 	Region geo.Region `json:"region,omitempty"`
-	// Serves tells whether some backend takes clients.
+	// Serves reports whether any backend accepts clients.
 	Serves bool `json:"serves"`
-	// Remark is what a person should see to, as where the gateway's file can't be used.
+	// Remark is a warning for the operator, such as an unusable configuration file.
 	Remark         string `json:"remark,omitempty"`
 	Connections    int    `json:"connections"`
 	MaxConnections int    `json:"max_connections"`
@@ -22,7 +22,7 @@ type Status struct {
 	Backends []BackendStatus  `json:"backends"`
 }
 
-// BackendStatus is what a Gateway knows of one backend. Counts are since its start.
+// BackendStatus is a snapshot of one backend. Counters are cumulative since the gateway started.
 type BackendStatus struct {
 	Name   string     `json:"name"`
 	Region geo.Region `json:"region"`
@@ -31,11 +31,11 @@ type BackendStatus struct {
 	State  State      `json:"state"`
 	Why    string     `json:"why,omitempty"`
 	Since  time.Time  `json:"since"`
-	// RoundTrip is smoothed, in milliseconds; 0 where none is known.
+	// RoundTrip is the smoothed round-trip time in milliseconds, or 0 if unknown.
 	RoundTrip   float64 `json:"round_trip_ms"`
 	Connections int     `json:"connections"`
 	Opened      uint64  `json:"opened"`
-	// DialFailures are connections for clients that could not be made.
+	// DialFailures counts failed connection attempts for clients.
 	DialFailures uint64 `json:"dial_failures"`
 	// Received and Sent are bytes from and to clients.
 	Received int64            `json:"received_bytes"`
@@ -45,7 +45,7 @@ type BackendStatus struct {
 	Became map[State]uint64 `json:"became"`
 }
 
-// Status tells what g does at the moment, the backends by name.
+// Status returns a snapshot of g, with backends sorted by name.
 func (g *Gateway) Status() Status {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -7,24 +7,22 @@ import (
 	"geomq/geo"
 )
 
-// Terms are what a Machine decides by. Zero fields get the default.
+// Terms are the options of a Machine. Zero fields select the defaults.
 type Terms struct {
-	// Region is the gateway's own; its backends come first. Empty: none is own.
+	// Region is the gateway's local region, whose backends are preferred. It is optional.
 	Region geo.Region
-	// Prefer orders the other regions. Those it doesn't name follow by round trip.
+	// Prefer orders the other regions. Unlisted regions follow, by round-trip time.
 	Prefer []geo.Region
-	// Stay keeps clients where they are when a more preferred region is well again.
+	// Stay disables failback to a more preferred region.
 	Stay bool
-	// HomeAfter is for how long a more preferred region must have been well before
-	// clients are taken there; 30 s.
+	// HomeAfter is how long a more preferred region must be healthy before clients fail back. The default is 30 s.
 	HomeAfter time.Duration
-	// DeadAfter is the silence after which a backend counts as dead; 2 s.
+	// DeadAfter is how long a backend may be unresponsive before it is considered dead. The default is 2 s.
 	DeadAfter time.Duration
-	// Rate is how many connections a second are closed where there is no hurry, per
-	// backend; 100.
+	// Rate limits graceful closes per second and backend. The default is 100.
 	Rate float64
-	// Beat is the time between Ticks; more than twice of it between two events
-	// counts as time in which the gateway itself stood still. 250 ms.
+	// Beat is the interval between Ticks. A gap of more than twice Beat between events counts as a pause of the gateway
+	// itself. The default is 250 ms.
 	Beat time.Duration
 }
 

@@ -22,7 +22,7 @@ import (
 	"geomq/geo/gateway"
 )
 
-// identity is a certificate for 127.0.0.1 that is its own authority.
+// identity is a self-signed certificate for 127.0.0.1.
 type identity struct {
 	cert, key string // files
 	pair      tls.Certificate
@@ -63,14 +63,14 @@ func newIdentity(t *testing.T) identity {
 	return i
 }
 
-// block is the TLS part of a server's configuration.
+// block returns the tls block of a server configuration.
 func (i identity) block(more string) string {
 	return fmt.Sprintf("tls {cert_file: %q, key_file: %q, ca_file: %q, timeout: 5, %s}\n", i.cert, i.key, i.cert, more)
 }
 
 func (i identity) trusted() nats.Option { return nats.Secure(&tls.Config{RootCAs: i.pool}) }
 
-// works publishes a message to itself.
+// works checks that nc receives its own message.
 func works(t *testing.T, nc *nats.Conn) {
 	t.Helper()
 	sub, err := nc.SubscribeSync("echo")
@@ -135,11 +135,11 @@ func TestTLSEndsAtTheGateway(t *testing.T) {
 				t.Errorf("the client knows of %v", found)
 			}
 			conn, r := talk(t, g.Addr())
-			_, _ = io.WriteString(conn, "CONNECT {}\r\nPING\r\n") // it may be cut off
+			_, _ = io.WriteString(conn, "CONNECT {}\r\nPING\r\n") // the gateway may close the connection first
 			ended(t, r)
 			await(t, 5*time.Second, func() error {
 				if n := g.row("a").Closed[gateway.CauseStranger] + g.Status().Closed[gateway.CauseStranger]; n != 1 {
-					return fmt.Errorf("a client in clear: %d strangers", n)
+					return fmt.Errorf("a plaintext client: %d rejections", n)
 				}
 				return nil
 			})
@@ -158,12 +158,11 @@ func TestTLSEndsAtTheGatewayAndBeginsAnewToTheBackend(t *testing.T) {
 	works(t, connect(t, g.Addr(), near.trusted()))
 }
 
-// While TLS is optional a gateway takes clients as they come, and speaks TLS with those
-// backends that want it.
+// With optional TLS, the gateway accepts both kinds of clients, and uses TLS with backends that require it.
 func TestClientsMayDoWithoutTLSWhileItIsOptional(t *testing.T) {
 	t.Parallel()
 	i := newIdentity(t)
-	for name, conf := range map[string]string{"a backend in clear": "", "a backend that wants TLS": i.block("verify: true")} {
+	for name, conf := range map[string]string{"a plaintext backend": "", "a backend that wants TLS": i.block("verify: true")} {
 		t.Run(name, func(t *testing.T) {
 			g := startGateway(t, gateway.Config{TLS: gateway.TLS{
 				Server:   &tls.Config{Certificates: []tls.Certificate{i.pair}},

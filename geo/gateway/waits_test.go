@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// TestAFencedBackendKeepsNobodyWhoIsLeaving: a client that waits for the acknowledgements of a
-// slow backend loses it at once when that must not be reached any more.
+// TestFencingAbortsGracefulClose checks that a client that waits for a slow backend's acks is disconnected as soon as
+// the backend is fenced.
 func TestAFencedBackendKeepsNobodyWhoIsLeaving(t *testing.T) {
 	g, err := New(Config{Listen: "127.0.0.1:0", Directory: Static{}})
 	if err != nil {
@@ -47,8 +47,8 @@ func TestAFencedBackendKeepsNobodyWhoIsLeaving(t *testing.T) {
 	g.group.Wait()
 }
 
-// TestWhatWaitsWhenAClientLeaves: messages for which it wants an answer, and what is behind
-// them. What is halfway to the backend is completed.
+// TestGracefulCloseHoldsBackPublishes checks that publishes with a reply subject, and all data after them, are held
+// back. A partly sent message is completed.
 func TestWhatWaitsWhenAClientLeaves(t *testing.T) {
 	for _, c := range []struct{ passes, waits string }{
 		{"PING\r\n", ""},

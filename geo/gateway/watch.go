@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// watch follows the Directory and has every backend in it probed.
+// watch follows the Directory and runs a prober for each backend.
 func (g *Gateway) watch(ctx context.Context) {
 	probes := probes{gateway: g, running: map[Backend]context.CancelFunc{}}
 	for ctx.Err() == nil {
@@ -17,14 +17,14 @@ func (g *Gateway) watch(ctx context.Context) {
 			probes.follow(ctx, entries)
 		})
 		if err != nil && watching.Err() == nil {
-			g.cfg.Log.Error("there is no more news of backends; the last list stays in force: restart the gateway when its cause is gone", "error", err)
+			g.cfg.Log.Error("backend discovery failed, keeping the last list: fix the cause and restart the gateway", "error", err)
 			<-watching.Done()
 		}
 	}
 	probes.group.Wait()
 }
 
-// directory is the one to watch until the context ends, with ctx or since there is another.
+// directory returns the current Directory, and a context that is also cancelled when it is replaced.
 func (g *Gateway) directory(ctx context.Context) (context.Context, Directory) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -32,8 +32,8 @@ func (g *Gateway) directory(ctx context.Context) (context.Context, Directory) {
 	return ctx, g.cfg.Directory
 }
 
-// Follow has g learn of backends from another Directory, and judge them by other terms, the
-// region and the beat apart. Connections stay where they are as long as their backends are listed.
+// Follow replaces the Directory and the options, except Region and Beat. Connections to backends that remain listed are
+// not affected.
 func (g *Gateway) Follow(directory Directory, terms Terms) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -44,21 +44,21 @@ func (g *Gateway) Follow(directory Directory, terms Terms) {
 	}
 }
 
-// Remark has the status say what a person should see to; nothing takes it back.
+// Remark sets the operator warning in Status. An empty text clears it.
 func (g *Gateway) Remark(text string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.remark = text
 }
 
-// probes are the probers of the backends that are listed.
+// probes holds the probers of the listed backends.
 type probes struct {
 	gateway *Gateway
 	running map[Backend]context.CancelFunc
 	group   sync.WaitGroup
 }
 
-// follow starts probers of new backends and stops those of others.
+// follow starts probers for new backends, and stops those of removed ones.
 func (p *probes) follow(ctx context.Context, entries []Entry) {
 	listed := map[Backend]bool{}
 	for _, e := range entries {
@@ -82,7 +82,7 @@ func (p *probes) follow(ctx context.Context, entries []Entry) {
 func (p *probes) start(ctx context.Context, b Backend) {
 	g := p.gateway
 	tell := func(e Event) {
-		if ctx.Err() == nil { // what a prober of before finds out is of no use
+		if ctx.Err() == nil { // ignore results of a stopped prober
 			g.step(e)
 		}
 	}
@@ -94,7 +94,7 @@ func (p *probes) start(ctx context.Context, b Backend) {
 	}
 }
 
-// step tells the machine an event and does what follows.
+// step applies an event to the machine and executes its actions.
 func (g *Gateway) step(event Event) {
 	g.mu.Lock()
 	after := g.take(event)
@@ -102,7 +102,7 @@ func (g *Gateway) step(event Event) {
 	after()
 }
 
-// take is step under the lock; what it returns is done without.
+// stepLocked is like step, but the caller holds g.mu and must call after once it has unlocked.
 func (g *Gateway) take(event Event) (after func()) {
 	actions := g.machine.Step(time.Now(), event)
 	if len(actions) == 0 {
@@ -131,8 +131,8 @@ func (g *Gateway) take(event Event) (after func()) {
 	}
 }
 
-// dismiss picks the passages that have to end. Of one that is only being made just
-// the attempt ends: its client has seen nothing and is taken elsewhere.
+// closeSessions selects the sessions to close. For a session that is still dialing, only the dial is cancelled: its
+// client has received nothing and is routed elsewhere.
 func (g *Gateway) dismiss(c Close) []func() {
 	var todo []func()
 	left := c.Count
@@ -157,13 +157,13 @@ func (g *Gateway) dismiss(c Close) []func() {
 	}
 	if count := c.Count - left; count > 0 {
 		todo = append(todo, func() {
-			g.cfg.Log.Debug("connections are closed, their clients will connect anew", "backend", c.Backend, "cause", c.Cause, "connections", count)
+			g.cfg.Log.Debug("closing connections, clients will reconnect", "backend", c.Backend, "cause", c.Cause, "connections", count)
 		})
 	}
 	return todo
 }
 
-// hasten ends the passages that are about to leave a backend which must not be reached any more.
+// abortDraining immediately ends the sessions that are closing gracefully on a backend that must not be used any more.
 func (g *Gateway) hasten(backend string, cause Cause) (todo []func()) {
 	for p := range g.passages {
 		if p.backend == backend && p.ending && p.giveUp == nil {
@@ -173,35 +173,35 @@ func (g *Gateway) hasten(backend string, cause Cause) (todo []func()) {
 	return todo
 }
 
-// say tells people about a backend that is judged differently.
+// logChange logs a backend's state change.
 func (g *Gateway) say(c Changed) {
 	level, text := slog.LevelInfo, ""
 	switch c.To {
 	case StateUp:
-		if text = "backend serves"; c.From == StateDoubtful {
+		if text = "backend is up"; c.From == StateDoubtful {
 			level = slog.LevelDebug
 		}
 	case StateDoubtful, StateUnknown:
-		level, text = slog.LevelDebug, "backend is in doubt; new clients go elsewhere first"
+		level, text = slog.LevelDebug, "backend is suspect; new clients prefer other backends"
 	case StateRecovering:
-		text = "backend answers again and has to stay well for a while before clients go there"
+		text = "backend is responding again; it gets clients once it has been stable for a while"
 	case StateUnready:
-		level, text = slog.LevelWarn, "backend does not serve its logs; clients go elsewhere: see geomq status there"
+		level, text = slog.LevelWarn, "backend is not serving its logs; moving clients: run geomq status on that node"
 	case StateReturning:
-		text = "backend's region has to catch up before new clients go there"
+		text = "backend's region must catch up before it gets new clients"
 	case StateRefusing:
-		level, text = slog.LevelWarn, "backend refuses connections; clients go elsewhere: start it, or look why it stopped"
+		level, text = slog.LevelWarn, "backend refuses connections; moving clients: start it, or check why it stopped"
 	case StateDead:
-		level, text = slog.LevelWarn, "backend is dead; its clients go elsewhere: look whether it and the way to it live"
+		level, text = slog.LevelWarn, "backend is dead; moving its clients: check the node and the network"
 	case StateDraining:
-		text = "backend is left; its clients go elsewhere one after the other"
+		text = "backend is draining; moving its clients gradually"
 	case StateLapsed, StateFenced:
-		level, text = slog.LevelWarn, "backend must not be written to; all its connections are closed"
+		level, text = slog.LevelWarn, "backend must not accept writes; closing all its connections"
 	}
 	g.cfg.Log.Log(context.Background(), level, text, "backend", c.Backend, "from", c.From, "to", c.To, "why", c.Why)
 }
 
-// sayStranded tells once when no backend takes clients any more, and when one does.
+// logAvailability logs once when the last backend becomes unavailable, and once when one is available again.
 func (g *Gateway) sayStranded() func() {
 	stranded := !g.machine.Serves()
 	if stranded == g.stranded {
@@ -210,9 +210,9 @@ func (g *Gateway) sayStranded() func() {
 	g.stranded = stranded
 	return func() {
 		if stranded {
-			g.cfg.Log.Error("no backend serves: clients wait or are turned away until one does", "listen", g.Addr())
+			g.cfg.Log.Error("no backend is available: clients wait or are rejected until one is", "listen", g.Addr())
 			return
 		}
-		g.cfg.Log.Info("a backend serves again", "listen", g.Addr())
+		g.cfg.Log.Info("a backend is available again", "listen", g.Addr())
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// Close may be called by many and leaves nothing running: our own goroutines are
-// gone when it returns, memberlist's as soon as its last probe is over.
+// Close is safe to call concurrently. Our goroutines have ended when it returns, and memberlist's end after its last
+// probe.
 func TestCloseLeavesNothingRunning(t *testing.T) {
 	a := start(t, config("us-east"))
 	b := start(t, seeded("eu-west", a.Addr(), freeAddr(t)))
@@ -41,7 +41,7 @@ func TestCloseLeavesNothingRunning(t *testing.T) {
 	}
 }
 
-// goroutines is the stacks of those for which is holds.
+// goroutines returns the stacks that match is.
 func goroutines(is func(stack string) bool) string {
 	buf := make([]byte, 1<<20)
 	buf = buf[:runtime.Stack(buf, true)]

@@ -13,65 +13,58 @@ import (
 	"geomq/geo"
 )
 
-// Config is what Open needs.
+// Config configures Open.
 type Config struct {
-	// Self is what this node tells the others.
+	// Self is the metadata that this node announces.
 	Self Node
-	// Listen is the host:port for TCP and UDP. Port 0 takes any that is free in
-	// both. An empty host or 0.0.0.0 listens everywhere.
+	// Listen is the host:port for TCP and UDP. Port 0 selects one that is free for both. An empty host or 0.0.0.0
+	// listens on all interfaces.
 	Listen string
-	// Advertise is the host:port under which the others reach this node. Empty:
-	// as listened, or the first private address where that is everywhere. Port
-	// 0: the port listened on.
+	// Advertise is the host:port at which other nodes reach this one. It defaults to the listen address, or to the
+	// first private address when listening on all interfaces. Port 0 means the listen port.
 	Advertise string
 	// AdvertiseIP, if valid, is the address of Advertise's host, as AwaitAddress returned it.
 	// Otherwise Open looks the host up once.
 	AdvertiseIP netip.Addr
-	// Resolver looks up host names. Nil: the system's.
+	// Resolver looks up host names. It defaults to the system resolver.
 	Resolver Resolver
-	// Join names members of any region as host:port. Our own address among
-	// them, or one that isn't up yet, does no harm.
+	// Join lists seed members of any region as host:port. It may include this node, and nodes that are not running yet.
 	Join []string
-	// Keys encrypt all gossip: 16, 24 or 32 bytes each (AES-128, -192, -256). The first is
-	// used, and all are understood; all nodes have to understand what others use. None: gossip
-	// is in clear and anybody may take part. UseKeys changes them.
+	// Keys are AES keys of 16, 24 or 32 bytes. The first encrypts, and all can decrypt; every node must have the keys
+	// with which the others encrypt. Without keys, gossip is plaintext and anyone can join. See also UseKeys.
 	Keys [][]byte
-	// PeersFile is where addresses of nodes are remembered for the next start.
-	// Empty: they are remembered for this life only.
+	// PeersFile persists peer addresses across restarts. If empty, they are kept only in memory.
 	PeersFile string
-	// Log gets what happens. Nil: nobody does.
+	// Log is optional. If nil, logs are discarded.
 	Log *slog.Logger
-	// Timing is WAN() where it is zero.
+	// Timing defaults to WAN().
 	Timing Timing
 
-	// cut tells to which addresses nothing gets through: partitions for tests.
+	// cut reports whether an address is unreachable. Tests use it to simulate partitions.
 	cut func(addr string) bool
 }
 
-// Timing says how often gossip does what.
+// Timing holds the intervals and timeouts of gossip.
 type Timing struct {
-	// Gossip lies between two rounds of passing news on.
+	// Gossip is the interval between gossip rounds.
 	Gossip time.Duration
-	// Probe lies between two probes, each of one node, and ProbeTimeout is how
-	// long a probe waits before it is tried through others.
+	// Probe is the interval between probes, each of one node. ProbeTimeout is the wait before an indirect probe.
 	Probe, ProbeTimeout time.Duration
-	// Suspect is how long a silent node is still shown after a probe failed.
+	// Suspect is how long a node stays in the view after a failed probe.
 	Suspect time.Duration
-	// Sync lies between two exchanges of everything with a random node; jitter of a quarter
-	// is added or taken off. A node that was given up and goes on learns of it by that alone.
+	// Sync is the interval between full state exchanges with a random node, with 25% jitter. Only this tells a running
+	// node that it was declared dead.
 	Sync time.Duration
-	// Remember is how long news of a dead node is kept against stale claims
-	// that it lives.
+	// Remember is how long a dead node is remembered, to reject stale claims that it is alive.
 	Remember time.Duration
-	// Rejoin lies between two attempts to reach seeds and remembered peers that
-	// are not alive; jitter of a quarter is added or taken off.
+	// Rejoin is the interval between attempts to reach seeds and remembered peers that are not alive, with 25% jitter.
 	Rejoin time.Duration
-	// Stream limits connecting to a node and exchanging everything with it.
+	// Stream is the timeout for connecting to a node and exchanging state.
 	Stream time.Duration
 }
 
-// WAN is for nodes at several sites: slow, for discovery is no failure detector,
-// and next to free when idle.
+// WAN returns timings for multi-site deployments. They are slow and cheap, because gossip is used for discovery and not
+// for failure detection.
 func WAN() Timing {
 	return Timing{
 		Gossip:       500 * time.Millisecond,
@@ -85,7 +78,7 @@ func WAN() Timing {
 	}
 }
 
-// Loopback is for all regions on one machine.
+// Loopback returns timings for regions that all run on one machine.
 func Loopback() Timing {
 	return Timing{
 		Gossip:       200 * time.Millisecond,
@@ -99,8 +92,7 @@ func Loopback() Timing {
 	}
 }
 
-// prepare fills in what was left out and says what is wrong with the rest; the
-// error wraps ErrConfig and names every problem.
+// prepare applies defaults and validates c. The error wraps ErrConfig and lists every problem.
 func (c *Config) prepare() error {
 	if c.Timing == (Timing{}) {
 		c.Timing = WAN()
@@ -108,7 +100,7 @@ func (c *Config) prepare() error {
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
-	// Bare of the monotonic reading and of a zone, equal nodes are == equal.
+	// Strip the monotonic reading and the zone, so that nodes can be compared with ==.
 	c.Self.Started = c.Self.Started.Round(0).UTC()
 	problems := append(c.Self.problems(), c.Timing.problems()...)
 	problems = append(problems, c.addressProblems()...)
@@ -164,9 +156,9 @@ func (n Node) problems() (problems []error) {
 	add("admin", checkText(n.Admin))
 	add("version", checkText(n.Version))
 	if !n.Started.IsZero() && (n.Started.Year() < 1971 || n.Started.Year() > 2261) {
-		add("started", fmt.Errorf("%s is no time a process starts at", n.Started))
+		add("started", fmt.Errorf("%s is not a plausible start time", n.Started))
 	}
-	n.Epoch = math.MaxInt64 // there must be room for any
+	n.Epoch = math.MaxInt64 // reserve space for any epoch
 	if n.Protocol < 0 || n.Protocol > 1<<30 {
 		add("protocol", fmt.Errorf("%d is not a version", n.Protocol))
 	} else if size := len(encodeMeta(n, maxLife)); size > maxMeta {
@@ -188,7 +180,7 @@ func (t Timing) problems() (problems []error) {
 	return problems
 }
 
-// plainAddr reads ip:port and brings it into the one form that compares.
+// plainAddr parses ip:port into a canonical, comparable form.
 func plainAddr(text string) (netip.AddrPort, bool) {
 	addr, err := netip.ParseAddrPort(text)
 	if err != nil || addr.Port() == 0 || addr.Addr().IsUnspecified() || addr.Addr().Zone() != "" {

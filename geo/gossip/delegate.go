@@ -6,29 +6,29 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// delegate is what memberlist calls. It calls with its own lock held: nothing
-// here may block or call it back.
+// delegate receives memberlist's callbacks. memberlist holds its lock during them, so they must not block or call into
+// it.
 type delegate struct{ members *Members }
 
-// NodeMeta is asked for our meta, at the start and when the life number rose.
+// NodeMeta returns this node's metadata. It is called at startup and after every update.
 func (d delegate) NodeMeta(int) []byte {
 	return encodeMeta(d.members.self(), d.members.number.Load())
 }
 
-// We pass no messages and no state of our own.
+// geomq gossips no custom messages or state.
 func (delegate) NotifyMsg([]byte)                {}
 func (delegate) GetBroadcasts(_, _ int) [][]byte { return nil }
 func (delegate) LocalState(bool) []byte          { return nil }
 func (delegate) MergeRemoteState([]byte, bool)   {}
 
-// NotifyJoin and NotifyUpdate bring a member that lives or tells something new.
+// NotifyJoin and NotifyUpdate report a live member and its metadata.
 func (d delegate) NotifyJoin(n *memberlist.Node)   { d.members.heard(n.Name, nodeAddr(n), n.Meta) }
 func (d delegate) NotifyUpdate(n *memberlist.Node) { d.members.heard(n.Name, nodeAddr(n), n.Meta) }
 
-// NotifyLeave brings a member that left or was given up.
+// NotifyLeave reports a member that left or was declared dead.
 func (d delegate) NotifyLeave(n *memberlist.Node) { d.members.ended(n.Name) }
 
-// nodeAddr is zero where the address is none.
+// nodeAddr returns n's address, or zero if it is invalid.
 func nodeAddr(n *memberlist.Node) netip.AddrPort {
 	ip, ok := netip.AddrFromSlice(n.Addr)
 	if !ok {

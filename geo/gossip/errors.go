@@ -4,17 +4,15 @@ import "errors"
 
 // Errors of Open.
 var (
-	// ErrConfig says that a Config can't be used. Whoever wrote the
-	// configuration gets it; the text names the field and what it needs.
+	// ErrConfig indicates an invalid Config. The wrapping error names the field.
 	ErrConfig = errors.New("gossip configuration")
-	// ErrListen says that the address to listen on isn't to be had. The
-	// operator frees it or names another; gossip needs TCP and UDP on one port.
-	ErrListen = errors.New("gossip can't listen")
+	// ErrListen means that the listen address is unavailable. Gossip needs TCP and UDP on the same port.
+	ErrListen = errors.New("gossip cannot listen")
 )
 
-// ErrLeave says that the others may not have heard the goodbye in time; they
-// will find out by themselves. There is nothing to do about it.
-var ErrLeave = errors.New("gossip left without being heard")
+// ErrLeave means that other nodes may not have received the leave message in time. They will detect the departure by
+// timeout, so no action is needed.
+var ErrLeave = errors.New("gossip leave was not acknowledged")
 
-// errMeta says why a member's name or meta is none of a node that we can read.
+// errMeta means that a member's name or metadata cannot be parsed.
 var errMeta = errors.New("unreadable member")

@@ -6,9 +6,8 @@ import (
 	"time"
 )
 
-// follow does what a change of the view asks for, outside of memberlist's lock:
-// it logs, remembers addresses and keeps our life number above older lives of
-// ours.
+// follow reacts to view changes outside memberlist's lock: it logs them, persists addresses, and keeps this node's
+// incarnation number above those of its older incarnations.
 func (m *Members) follow(ctx context.Context) {
 	defer m.running.Done()
 	known := m.Nodes()
@@ -45,8 +44,8 @@ func (m *Members) logChanges(before, after []Node) {
 	}
 }
 
-// outbid raises our life number above that of lives of ours that are over or have to give
-// way, and tells the others.
+// supersede raises this node's incarnation number above those of ended incarnations and losing duplicates, and
+// announces it.
 func (m *Members) outbid() {
 	m.mu.Lock()
 	number := m.number.Load()
@@ -56,8 +55,7 @@ func (m *Members) outbid() {
 	m.mu.Unlock()
 	if needed > number || untold {
 		m.number.Store(needed)
-		// The call waits until the news was passed on. If that takes longer it
-		// still will be.
+		// A timeout is harmless: the update is still broadcast later.
 		_ = m.list.UpdateNode(m.cfg.Timing.Gossip)
 	}
 }
@@ -70,15 +68,14 @@ func (m *Members) openPeers() {
 	}
 	read, err := readPeers(m.cfg.PeersFile)
 	if err != nil {
-		m.cfg.Log.Warn("the remembered peers can't be read; only the configured members to join are known",
+		m.cfg.Log.Warn("cannot read the remembered peers; using only the configured seeds",
 			"file", m.cfg.PeersFile, "error", err)
 		return
 	}
 	m.peers = read
 }
 
-// remember notes the addresses of the nodes shown, in the file too if any is new
-// or the last attempt failed.
+// remember records the addresses of the nodes in the view. It writes the file if any is new or the last write failed.
 func (m *Members) remember() {
 	m.mu.Lock()
 	shown := m.view.shown()
@@ -93,21 +90,20 @@ func (m *Members) remember() {
 	m.save()
 }
 
-// save writes the peers if need be. m.peersMu is held.
+// save writes the peers file if needed. The caller must hold m.peersMu.
 func (m *Members) save() {
 	if !m.unsaved || m.cfg.PeersFile == "" {
 		return
 	}
 	if err := m.peers.write(m.cfg.PeersFile); err != nil {
-		m.logs.warn("peers file", "the peers can't be remembered for the next start; is the folder there and writable, the disk full?",
+		m.logs.warn("peers file", "cannot save the peers for the next start; check that the directory exists and is writable, and that the disk is not full",
 			"file", m.cfg.PeersFile, "error", err)
 		return
 	}
 	m.unsaved = false
 }
 
-// jitter spreads a pause by a quarter to both sides, so that nodes which started
-// together don't call together for ever.
+// jitter varies a pause by up to 25%, so that nodes that started together do not stay in lockstep.
 func jitter(pause time.Duration, random float64) time.Duration {
 	return time.Duration(float64(pause) * (0.75 + random/2))
 }

@@ -5,20 +5,19 @@ import (
 	"time"
 )
 
-// soon is how long two processes of a node may both take messages once the path between
-// them is back, on a machine that has more to do.
+// detectTimeout bounds how long duplicate nodes may both accept messages after a partition heals, on a busy machine.
 const soon = 10 * time.Second
 
-// A machine was cut off and has been replaced, and has not given up the others: it doesn't
-// look for them, and they have forgotten it. Once the path is back the two processes learn of
-// each other within seconds, at the pace of gossip between sites, too.
+// A machine was partitioned and replaced. It has not declared the others dead, so it does not rejoin, and they have
+// forgotten it. After the partition heals, the two processes must find each other within seconds, even with WAN
+// timings.
 func TestTwoProcessesMeetSoonAfterAPathHeals(t *testing.T) {
 	t.Parallel()
 	unaware, suspicious := WAN(), trusting()
-	unaware.Gossip = brisk().Gossip // what it last had to say is said before the path heals
+	unaware.Gossip = brisk().Gossip // flush its broadcasts before the partition heals
 	suspicious.Sync, suspicious.Rejoin = WAN().Sync, WAN().Rejoin
 	for name, timing := range map[string]Timing{"it has noticed nothing": unaware, "it suspects them": suspicious} {
-		for range 4 { // now and then they meet by chance
+		for range 4 { // they sometimes meet by chance
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
 				f := &fault{side: make(map[string]int)}
@@ -34,7 +33,7 @@ func TestTwoProcessesMeetSoonAfterAPathHeals(t *testing.T) {
 	}
 }
 
-// replaced cuts a node off, and starts another process of it on the other side of the cut.
+// replaced partitions a node, and starts a duplicate on the other side.
 func replaced(t *testing.T, f *fault, timing Timing) (old, replacement *Members) {
 	t.Helper()
 	open := func(side int, cfg Config, timing Timing) *Members {
@@ -45,10 +44,10 @@ func replaced(t *testing.T, f *fault, timing Timing) (old, replacement *Members)
 		f.side[m.Addr()] = side
 		return m
 	}
-	hasty := brisk() // for deaths and lapses of memory that fit a test
+	hasty := brisk() // declares nodes dead and forgets them quickly
 	hasty.Sync, hasty.Rejoin, hasty.Remember = WAN().Sync, WAN().Rejoin, time.Millisecond
 	other := open(1, config("eu-west"), hasty)
-	old = open(0, seeded("us-east", other.Addr()), timing) // nobody is told to look for it
+	old = open(0, seeded("us-east", other.Addr()), timing) // not a seed of any other node
 	awaitLives(t, []*Members{old, other}, old, other)
 	f.set(true)
 	awaitLives(t, []*Members{other}, other)
@@ -57,7 +56,7 @@ func replaced(t *testing.T, f *fault, timing Timing) (old, replacement *Members)
 	return old, replacement
 }
 
-// awaitRival waits until a node knows that it runs twice.
+// awaitRival waits until a node has detected its duplicate.
 func awaitRival(t *testing.T, m *Members) {
 	t.Helper()
 	late := time.After(soon)
@@ -69,7 +68,7 @@ func awaitRival(t *testing.T, m *Members) {
 		select {
 		case <-changed:
 		case <-late:
-			t.Fatalf("%s after the path has healed %s doesn't know yet that its node runs twice", soon, m.cfg.Self.member())
+			t.Fatalf("%s after the partition healed, %s has not detected its duplicate", soon, m.cfg.Self.member())
 		}
 	}
 }

@@ -11,17 +11,16 @@ import (
 )
 
 const (
-	// joinsAtOnce bounds how many addresses are tried side by side, so that
-	// those which never answer don't keep the others waiting.
+	// maxConcurrentJoins limits parallel join attempts. They run in parallel so that unresponsive addresses do not
+	// delay the others.
 	joinsAtOnce = 8
-	// eager is how many times faster than Rejoin the first attempt of a node
-	// that knows nobody is repeated; the pace halves until it is Rejoin.
+	// initialSpeedup divides Rejoin for the first retry of an isolated node. The interval then doubles until it reaches
+	// Rejoin.
 	eager = 16
 )
 
-// keepJoining tries, for as long as we live, to reach seeds and remembered peers
-// that aren't alive. Without it two sides that lost each other for longer than
-// memberlist remembers dead nodes would never meet again.
+// joinLoop keeps trying seeds and remembered peers that are not alive. Without it, a partition that outlasts
+// memberlist's memory of dead nodes would never heal.
 func (m *Members) keepJoining(ctx context.Context) {
 	defer m.running.Done()
 	full := m.cfg.Timing.Rejoin
@@ -46,14 +45,13 @@ func (m *Members) keepJoining(ctx context.Context) {
 	}
 }
 
-// Join has the node go on with other seeds than those of its Config.
+// Join replaces the seeds from Config.Join.
 func (m *Members) Join(seeds []string) {
 	seeds = slices.Clone(seeds)
 	m.seeds.Store(&seeds)
 }
 
-// join makes one attempt at every address that isn't alive. The error tells of
-// those that failed.
+// join makes one attempt at every target, and returns the joined errors.
 func (m *Members) join(ctx context.Context) error {
 	targets, err := m.targets(ctx)
 	errs := []error{err}
@@ -81,8 +79,7 @@ func (m *Members) join(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// targets are the addresses of seeds and remembered peers that no living member
-// has, nor we.
+// targets returns the addresses of seeds and remembered peers, except this node's and those of live members.
 func (m *Members) targets(ctx context.Context) (map[netip.AddrPort]struct{}, error) {
 	targets := make(map[netip.AddrPort]struct{})
 	var errs []error
@@ -118,7 +115,7 @@ func (m *Members) remembered() (addrs []netip.AddrPort) {
 	return addrs
 }
 
-// alone tells whether no other member is alive.
+// alone reports whether no other member is alive.
 func (m *Members) alone() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -134,6 +131,6 @@ func (m *Members) logAlone(ctx context.Context, err error) {
 	if err == nil || ctx.Err() != nil {
 		return
 	}
-	m.logs.warn("alone", "no other node answers yet; going on without and trying again",
+	m.logs.warn("alone", "no other node is reachable yet; continuing and retrying",
 		"join", *m.seeds.Load(), "error", err)
 }

@@ -7,17 +7,17 @@ import (
 	"slices"
 )
 
-// UseKeys goes on with other keys than those of Config, as Config.Keys says; nodes that use one of them stay. Gossip
-// in clear stays so, and what is encrypted is not clear again: that is an error, which wraps ErrConfig.
+// UseKeys replaces the keys from Config.Keys. Nodes that encrypt with one of the new keys stay connected. Encryption
+// cannot be turned on or off at run time; an attempt returns an error wrapping ErrConfig.
 func (m *Members) UseKeys(keys [][]byte) error {
 	switch {
 	case m.keys == nil && len(keys) == 0:
 		return nil
 	case m.keys == nil || len(keys) == 0:
-		return fmt.Errorf("%w: gossip begins or ends to be encrypted with the next start only", ErrConfig)
+		return fmt.Errorf("%w: turning gossip encryption on or off requires a restart", ErrConfig)
 	}
 	var errs []error
-	for _, key := range keys { // first, so that nothing is missed meanwhile
+	for _, key := range keys { // add first, so that no message is undecryptable meanwhile
 		errs = append(errs, m.keys.AddKey(key))
 	}
 	errs = append(errs, m.keys.UseKey(keys[0]))

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestAKeyIsChangedInRounds: nodes see each other in each round, also while only one of them has had its turn, and
-// who has the old key alone stays out in the end.
+// TestKeyRotation checks that nodes stay connected in every step of a rolling key change, and that the old key is
+// rejected at the end.
 func TestAKeyIsChangedInRounds(t *testing.T) {
 	a := start(t, keyed(config("us-east"), keyA))
 	b := start(t, keyed(seeded("eu-west", a.Addr()), keyA))
@@ -31,7 +31,7 @@ func TestAKeyIsChangedInRounds(t *testing.T) {
 	awaitLives(t, both, a, b)
 	awaitLives(t, []*Members{old}, old)
 	if err := a.UseKeys(nil); !errors.Is(err, ErrConfig) {
-		t.Errorf("gossip goes on in clear: %v", err)
+		t.Errorf("encryption was turned off: %v", err)
 	}
 	if err := a.UseKeys([][]byte{[]byte("short")}); !errors.Is(err, ErrConfig) {
 		t.Errorf("a short key: %v", err)

@@ -6,16 +6,15 @@ import (
 )
 
 const (
-	// logEvery is the least time between two logs of one cause.
+	// logInterval is the minimum time between two log lines with the same cause.
 	logEvery = time.Minute
-	// maxCauses bounds how many causes are told apart, since foreign bytes can
-	// shape them; all beyond count as one.
+	// maxCauses limits the distinct causes, because untrusted input can influence them. Further causes are counted as
+	// one.
 	maxCauses  = 64
 	otherCause = "other"
 )
 
-// limiter lets each cause through once per logEvery and counts the rest. It is
-// safe for concurrent use.
+// limiter allows each cause once per logInterval, and counts the rest. It is safe for concurrent use.
 type limiter struct {
 	mu     sync.Mutex
 	causes map[string]*causeCount
@@ -28,8 +27,7 @@ type causeCount struct {
 
 func newLimiter() *limiter { return &limiter{causes: make(map[string]*causeCount)} }
 
-// pass tells whether to log the cause now and how many times it was withheld
-// since it was last logged.
+// allow reports whether to log the cause now, and how often it was suppressed since it was last logged.
 func (l *limiter) pass(cause string, now time.Time) (ok bool, withheld int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

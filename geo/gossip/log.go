@@ -10,14 +10,13 @@ import (
 	"time"
 )
 
-// logBridge takes memberlist's log lines into slog: its errors and warnings as
-// warnings, each cause at a limited rate, and everything else for debugging.
-// It implements io.Writer.
+// logBridge is an io.Writer that forwards memberlist's log to slog. Errors and warnings become rate-limited warnings,
+// and the rest debug messages.
 type logBridge struct {
 	log    *slog.Logger
 	limit  *limiter
-	silent atomic.Bool // after Close memberlist still winds down; nobody listens
-	// otherKey is who spoke last without our key; nil: nobody.
+	silent atomic.Bool // set by Close, while memberlist is still shutting down
+	// otherKey is the last sender that did not use our key, or nil.
 	otherKey atomic.Pointer[refused]
 }
 
@@ -32,8 +31,7 @@ func newLogBridge(log *slog.Logger) *logBridge {
 
 func (b *logBridge) logger() *log.Logger { return log.New(b, "", 0) }
 
-// Write takes one line, e.g. "[ERR] memberlist: Decrypt packet failed: …
-// from=192.0.2.1:7946".
+// Write handles one line, e.g. "[ERR] memberlist: Decrypt packet failed: … from=192.0.2.1:7946".
 func (b *logBridge) Write(line []byte) (int, error) {
 	if !b.silent.Load() {
 		b.take(strings.TrimSpace(string(line)))
@@ -68,7 +66,7 @@ func (b *logBridge) warn(cause, message string, attrs ...any) {
 	b.log.Log(context.Background(), slog.LevelWarn, message, attrs...)
 }
 
-// splitLevel takes the level and the speaker off a line.
+// splitLevel strips the level and the "memberlist:" prefix from a line.
 func splitLevel(line string) (slog.Level, string) {
 	level := slog.LevelWarn
 	if rest, ok := strings.CutPrefix(line, "["); ok {
@@ -81,18 +79,18 @@ func splitLevel(line string) (slog.Level, string) {
 	return level, strings.TrimSpace(strings.TrimPrefix(line, "memberlist:"))
 }
 
-// finding is what a line of memberlist means to an operator.
+// finding is the classification of a memberlist log line.
 type finding struct {
 	cause, message string
-	expected       bool // happens whenever a node dies or returns; the view tells
+	expected       bool // normal when a node dies or restarts; the view change is logged instead
 }
 
 const (
-	otherKey     = "gossip refused: it is not encrypted with our key; give all nodes of all regions the same key, and close the port to strangers"
-	otherSpeaker = "gossip refused: the sender is no geomq node"
+	otherKey     = "gossip refused: it is not encrypted with our key; give all nodes of all regions the same key, and restrict access to the port"
+	otherSpeaker = "gossip refused: the sender is not a geomq node"
 )
 
-// findings are the lines we know, by a part of theirs.
+// findings classifies known lines by substring.
 var findings = []struct {
 	part string
 	finding
@@ -109,8 +107,8 @@ var findings = []struct {
 	{"Failed to forward", finding{expected: true}},
 }
 
-// recognise says what a line means. An unknown one is its own cause by the words
-// it begins with, which are the constant part of memberlist's formats.
+// classify returns the finding for a line. The cause of an unknown line is its first words, which are constant in
+// memberlist's formats.
 func recognise(text string) finding {
 	for _, known := range findings {
 		if strings.Contains(text, known.part) {
@@ -118,5 +116,5 @@ func recognise(text string) finding {
 		}
 	}
 	words := strings.Fields(text)
-	return finding{cause: strings.Join(words[:min(3, len(words))], " "), message: "gossip disturbed"}
+	return finding{cause: strings.Join(words[:min(3, len(words))], " "), message: "gossip error"}
 }

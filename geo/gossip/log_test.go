@@ -16,9 +16,9 @@ func TestLinesOfMemberlistBecomeLogs(t *testing.T) {
 		{"[WARN] memberlist: Got ping for unexpected node x from=1.2.3.4:5", `level=DEBUG msg=gossip detail="Got ping for unexpected node x from=1.2.3.4:5"`},
 		{"[ERR] memberlist: Decrypt packet failed: why from=1.2.3.4:5", `level=WARN msg="` + otherKey + `" detail="Decrypt packet failed: why" from=1.2.3.4:5`},
 		{`[ERR] memberlist: discarding packet with unacceptable label "": from=1.2.3.4:5`, `level=WARN msg="` + otherSpeaker + `" detail="discarding packet with unacceptable label \"\":" from=1.2.3.4:5`},
-		{"[WARN] memberlist: handler queue full", `level=WARN msg="gossip disturbed" detail="handler queue full" from=""`},
-		{"no level", `level=WARN msg="gossip disturbed" detail="no level" from=""`},
-		{"", `level=WARN msg="gossip disturbed" detail="" from=""`},
+		{"[WARN] memberlist: handler queue full", `level=WARN msg="gossip error" detail="handler queue full" from=""`},
+		{"no level", `level=WARN msg="gossip error" detail="no level" from=""`},
+		{"", `level=WARN msg="gossip error" detail="" from=""`},
 	}
 	for _, tt := range tests {
 		var out bytes.Buffer
@@ -36,7 +36,7 @@ func TestLinesOfMemberlistBecomeLogs(t *testing.T) {
 	}
 }
 
-// plainLogger logs everything, without the time.
+// plainLogger logs at all levels, without timestamps.
 func plainLogger(out *bytes.Buffer) *slog.Logger {
 	return slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{
 		Level: slog.LevelDebug,
@@ -68,7 +68,7 @@ func TestCausesAreLoggedAtALimitedRate(t *testing.T) {
 	pass("label", true, 0)
 }
 
-// Foreign bytes shape causes; they fill no memory and no log.
+// Untrusted input influences causes, so they must not exhaust memory or flood the log.
 func TestCausesAreBounded(t *testing.T) {
 	l := newLimiter()
 	now := time.Unix(1_700_000_000, 0)

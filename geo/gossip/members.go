@@ -14,44 +14,42 @@ import (
 	"geomq/geo"
 )
 
-// mostTold is how many nodes hear a goodbye from who leaves; they pass it on.
+// leaveFanout is the number of nodes that a leaving node notifies directly.
 const mostTold = 8
 
-// Members is one node's part in the gossip and its view of all nodes.
+// Members is a node's gossip endpoint and its view of all nodes.
 type Members struct {
-	cfg  Config
-	logs *logBridge
-	list *memberlist.Memberlist
-	wire *transport
-	keys *memberlist.Keyring // nil: gossip is in clear
-	// seeds are what we join by.
+	cfg   Config
+	logs  *logBridge
+	list  *memberlist.Memberlist
+	wire  *transport
+	keys  *memberlist.Keyring // nil if gossip is plaintext
 	seeds atomic.Pointer[[]string]
-	// number is our life number as announced.
+	// number is the announced incarnation number.
 	number atomic.Uint64
-	// stirred wakes the goroutine that follows the view; one token is enough,
-	// since it looks at everything.
+	// wake signals follow. One token suffices, because follow re-reads all state.
 	stirred chan struct{}
 	moved   chan struct{} // see Moved
 	stop    context.CancelFunc
 	running sync.WaitGroup
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	view    *view
 	nodes   []Node // view.nodes() as last published
 	changed chan struct{}
-	met     bool            // the first attempt to find others is over
-	asking  map[string]bool // lives of our own node, by member name
+	met     bool            // the first join attempt has finished
+	asking  map[string]bool // own incarnations being probed, by member name
 	rivals  []Rival         // as last published, like sure
 	sure    bool
-	untold  bool // what we say of ourselves has changed
-	// rivalled is closed and replaced when rivals or sure changes.
+	untold  bool // our metadata has changed and must be announced
+	// rivalsChanged is closed and replaced when rivals or sure changes.
 	rivalled chan struct{}
 	reached  map[string]netip.AddrPort // gossip addresses of all living members, by member name
-	over     bool                      // nothing is heard any more
+	over     bool                      // set by Close; updates are ignored
 
 	peersMu sync.Mutex // guards the peers and their file
 	peers   peers
-	// unsaved says that the file lacks something of the peers.
+	// unsaved is set if the file is out of date.
 	unsaved bool
 
 	endMu  sync.Mutex // serialises Leave and Close
@@ -59,8 +57,8 @@ type Members struct {
 	closed bool
 }
 
-// OtherKey is the host whose gossip was refused last since it is not encrypted with our key, and
-// when; empty where there was none.
+// OtherKey returns the last host whose gossip was rejected for not using our key, and when. The host is empty if there
+// was none.
 func (m *Members) OtherKey() (host string, at time.Time) {
 	if s := m.logs.otherKey.Load(); s != nil {
 		return s.host, s.at
@@ -68,21 +66,21 @@ func (m *Members) OtherKey() (host string, at time.Time) {
 	return "", time.Time{}
 }
 
-// Nodes lists the nodes believed alive, this one included, by region and name. Of
-// several lives of one node it has the newest. After Close it stays as it was.
+// Nodes returns the newest incarnation of each node believed alive, including this one, sorted by region and name. The
+// result does not change after Close.
 func (m *Members) Nodes() []Node {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.Clone(m.nodes)
 }
 
-// Region lists the nodes of one region as Nodes does.
+// Region is like Nodes, for one region.
 func (m *Members) Region(region geo.Region) []Node {
 	return slices.DeleteFunc(m.Nodes(), func(n Node) bool { return n.Region != region })
 }
 
-// Gone names the nodes of a region that were known once and are not believed alive, those heard
-// of last first. Nothing else is told of them.
+// Gone returns the previously known nodes of a region that are not believed alive, most recent first. Only Region and
+// Name are set.
 func (m *Members) Gone(region geo.Region) (gone []Node) {
 	alive := m.Region(region)
 	m.peersMu.Lock()
@@ -95,8 +93,8 @@ func (m *Members) Gone(region geo.Region) (gone []Node) {
 	return gone
 }
 
-// Changed is closed when Nodes changes the next time. Take it before Nodes, so
-// that no change falls between, and take a new one after it was closed:
+// Changed returns a channel that is closed at the next change of Nodes. Call it before Nodes so that no change is
+// missed, and again after each change:
 //
 //	for {
 //		changed := members.Changed()
@@ -104,17 +102,17 @@ func (m *Members) Gone(region geo.Region) (gone []Node) {
 //		<-changed
 //	}
 //
-// After Close nothing changes any more; wait for your own end beside it.
+// The channel is never closed after Close, so also select on your own context.
 func (m *Members) Changed() <-chan struct{} {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.changed
 }
 
-// Addr is the host:port on which gossip listens, with its real port.
+// Addr returns the host:port on which gossip listens.
 func (m *Members) Addr() string { return m.wire.own }
 
-// heard takes in news of a living member.
+// onAlive records an update from a live member.
 func (m *Members) heard(member string, addr netip.AddrPort, meta []byte) {
 	node, number, err := decodeMeta(member, meta)
 	m.mu.Lock()
@@ -124,7 +122,7 @@ func (m *Members) heard(member string, addr netip.AddrPort, meta []byte) {
 	}
 	m.reached[member] = addr
 	if err != nil {
-		m.logs.log.Debug("gossip member left out of the view", "member", member, "reason", err)
+		m.logs.log.Debug("gossip member omitted from the view", "member", member, "reason", err)
 		m.view.ended(member)
 	} else {
 		m.view.heard(node, number, addr)
@@ -132,7 +130,7 @@ func (m *Members) heard(member string, addr netip.AddrPort, meta []byte) {
 	m.publish()
 }
 
-// ended takes in that a member is gone.
+// ended records that a member is gone.
 func (m *Members) ended(member string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -144,7 +142,7 @@ func (m *Members) ended(member string) {
 	m.publish()
 }
 
-// publish shows the view and wakes who follows it. m.mu is held.
+// publish makes the view visible and wakes its watchers. The caller must hold m.mu.
 func (m *Members) publish() {
 	rivals, sure := m.view.rivals()
 	sure = sure && m.met
@@ -164,10 +162,8 @@ func (m *Members) publish() {
 	}
 }
 
-// Leave tells the others that this node goes, so that they take it out of their
-// views at once, and waits until that was passed on or the timeout is over; then
-// the error wraps ErrLeave. The gossip goes on listening: Close ends it. A second
-// Leave, and one after Close, does nothing.
+// Leave announces this node's departure, so that others remove it at once. It waits until they were notified; on
+// timeout the error wraps ErrLeave. Call Close afterwards. Leave does nothing if called again or after Close.
 func (m *Members) Leave(timeout time.Duration) error {
 	m.endMu.Lock()
 	defer m.endMu.Unlock()
@@ -176,14 +172,14 @@ func (m *Members) Leave(timeout time.Duration) error {
 	}
 	m.left = true
 	m.stop()
-	// From here on memberlist says that we have left. It would wait for four rounds of gossip; an
-	// exchange says the same at once, and is answered.
-	_ = m.list.Leave(time.Nanosecond) // which is over
+	// memberlist's Leave would wait for four gossip rounds. Mark the node as left without waiting, and use state
+	// exchanges instead, which are immediate and acknowledged.
+	_ = m.list.Leave(time.Nanosecond) // always times out
 	others := m.some(mostTold)
 	told := make(chan struct{}, len(others))
 	for _, addr := range others {
 		m.running.Go(func() {
-			_, _ = m.list.Join([]string{addr.String()}) // who refuses has gone, too
+			_, _ = m.list.Join([]string{addr.String()}) // a node that refuses is gone as well
 			told <- struct{}{}
 		})
 	}
@@ -198,9 +194,8 @@ func (m *Members) Leave(timeout time.Duration) error {
 	return nil
 }
 
-// Close ends all gossip and waits for the goroutines that Open started. Without
-// a Leave before it the others find out by silence, as if the process had been
-// killed. It is idempotent; the error is that of closing the sockets.
+// Close stops gossip and waits for the goroutines that Open started. Without a prior Leave, others detect the departure
+// by timeout. Close is idempotent, and returns any error from closing the sockets.
 func (m *Members) Close() error {
 	m.endMu.Lock()
 	defer m.endMu.Unlock()
@@ -216,8 +211,7 @@ func (m *Members) Close() error {
 	return err
 }
 
-// silence makes memberlist's last moves go unheard: its probes outlive Close and
-// would declare the whole world dead.
+// mute ignores memberlist's further callbacks and logs. Its probes outlive Close and would declare all members dead.
 func (m *Members) silence() {
 	m.logs.silent.Store(true)
 	m.mu.Lock()

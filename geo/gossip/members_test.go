@@ -11,7 +11,7 @@ import (
 	"geomq/geo/ports"
 )
 
-// Each node names just one other, and everybody comes to know everybody.
+// Each node has one seed, and all discover each other.
 func TestThreeRegionsEachNamingOneOther(t *testing.T) {
 	a := start(t, config("us-east"))
 	b := start(t, seeded("eu-west", a.Addr()))
@@ -35,8 +35,7 @@ func TestThreeRegionsEachNamingOneOther(t *testing.T) {
 	})
 }
 
-// The seed comes up after those that name it, at the address they know, and
-// names itself too.
+// The seed starts after the nodes that list it, and also lists itself.
 func TestSeedThatIsLate(t *testing.T) {
 	seed := freeAddr(t)
 	a := start(t, seeded("us-east", seed))
@@ -50,7 +49,6 @@ func TestSeedThatIsLate(t *testing.T) {
 	awaitLives(t, []*Members{a, b, c}, a, b, c)
 }
 
-// A host name is a seed as good as an address.
 func TestSeedByHostName(t *testing.T) {
 	a := start(t, config("us-east"))
 	_, port, _ := net.SplitHostPort(a.Addr())
@@ -58,12 +56,11 @@ func TestSeedByHostName(t *testing.T) {
 	awaitLives(t, []*Members{a, b}, a, b)
 }
 
-// A node is killed and comes back elsewhere while everybody still believes its
-// old life to be alive. All see the new life, newcomers included, who hear of
-// both lives at once and in any order.
+// A node restarts at another address while its old incarnation is still believed alive. All nodes must show the new
+// one, including new members, which learn of both at once.
 func TestReturnUnderAnotherAddressWhileOldLifeIsBelievedAlive(t *testing.T) {
 	t.Parallel()
-	// Without probes nobody is suspected; suspects are not told to newcomers.
+	// Disable probes, because suspected members are not passed to new members.
 	open := func(cfg Config) *Members { cfg.Timing.Probe = time.Hour; return start(t, cfg) }
 	a := open(config("us-east"))
 	b := open(seeded("eu-west", a.Addr()))
@@ -74,15 +71,15 @@ func TestReturnUnderAnotherAddressWhileOldLifeIsBelievedAlive(t *testing.T) {
 	back := open(seeded("eu-west", a.Addr()))
 	awaitLives(t, []*Members{a, c, back}, a, back, c)
 	if !livesAt(a, b.cfg.Self) || !livesAt(c, b.cfg.Self) {
-		t.Fatal("the old life was given up already; the test proves nothing")
+		t.Fatal("the old incarnation was already declared dead; the test proves nothing")
 	}
 
 	for _, region := range []string{"r1", "r2", "r3", "r4", "r5", "r6"} {
 		newcomer := open(seeded(region, c.Addr()))
-		eventually(t, "the newcomer to hear of both lives", func() bool {
+		eventually(t, "the new member to learn of both incarnations", func() bool {
 			return livesAt(newcomer, b.cfg.Self) && livesAt(newcomer, back.cfg.Self)
 		})
-		await(t, newcomer, "the new life of eu-west", func(nodes []Node) bool {
+		await(t, newcomer, "the new incarnation of eu-west", func(nodes []Node) bool {
 			return slices.Contains(nodes, back.cfg.Self)
 		})
 	}
@@ -95,7 +92,6 @@ func livesAt(m *Members, n Node) bool {
 	return known && l.alive
 }
 
-// The old life is given up by itself, and the new one stays.
 func TestOldLifeVanishesByItself(t *testing.T) {
 	t.Parallel()
 	a := start(t, mortal(config("us-east")))
@@ -103,11 +99,10 @@ func TestOldLifeVanishesByItself(t *testing.T) {
 	awaitLives(t, []*Members{a, b}, a, b)
 	closeAll(t, b)
 	back := start(t, mortal(seeded("eu-west", a.Addr())))
-	eventually(t, "the end of the old life", func() bool { return !livesAt(a, b.cfg.Self) })
+	eventually(t, "the end of the old incarnation", func() bool { return !livesAt(a, b.cfg.Self) })
 	awaitLives(t, []*Members{a, back}, a, back)
 }
 
-// A killed node that doesn't come back disappears from all views.
 func TestKilledNodeDisappears(t *testing.T) {
 	t.Parallel()
 	a := start(t, mortal(config("us-east")))
@@ -118,7 +113,7 @@ func TestKilledNodeDisappears(t *testing.T) {
 	awaitLives(t, []*Members{a, b}, a, b)
 }
 
-// A node that leaves is gone at once, though nobody would suspect it for an hour.
+// A node that leaves disappears at once, although the suspicion timeout is an hour.
 func TestLeaveIsSeenAtOnce(t *testing.T) {
 	a := start(t, config("us-east"))
 	b := start(t, seeded("eu-west", a.Addr()))
@@ -138,7 +133,7 @@ func TestLeaveIsSeenAtOnce(t *testing.T) {
 	}
 }
 
-// A node that stops doesn't stay for the next rounds of gossip, which are seconds between sites.
+// Leave does not wait for gossip rounds, which take seconds between sites.
 func TestLeaveWaitsForNoRoundOfGossip(t *testing.T) {
 	a := start(t, config("us-east"))
 	quiet := seeded("eu-west", a.Addr())
@@ -151,7 +146,6 @@ func TestLeaveWaitsForNoRoundOfGossip(t *testing.T) {
 	awaitLives(t, []*Members{a}, a)
 }
 
-// One who is not heard leaves all the same, and says so.
 func TestLeaveOfWhoIsNotAnswered(t *testing.T) {
 	a := start(t, config("us-east"))
 	b := start(t, seeded("eu-west", a.Addr()))
@@ -167,7 +161,7 @@ func TestLeaveOfWhoIsNotAnswered(t *testing.T) {
 	}
 }
 
-// One who has nobody to say goodbye to doesn't wait.
+// Leave does not wait if there are no other members.
 func TestLeaveAlone(t *testing.T) {
 	a := start(t, config("us-east"))
 	began := time.Now()
@@ -179,8 +173,7 @@ func TestLeaveAlone(t *testing.T) {
 	}
 }
 
-// A change between taking the channel and reading the view isn't missed, and
-// whoever waits is woken.
+// A change between Changed and Nodes is not missed.
 func TestChangedTellsOfEveryChange(t *testing.T) {
 	a := start(t, config("us-east"))
 	changed := a.Changed()
@@ -188,7 +181,7 @@ func TestChangedTellsOfEveryChange(t *testing.T) {
 	select {
 	case <-changed:
 	case <-time.After(patience):
-		t.Fatal("a node was found and nobody was told")
+		t.Fatal("a node was found, but Changed did not fire")
 	}
 	if got := a.Region("eu-west"); len(got) != 1 || got[0] != b.cfg.Self {
 		t.Errorf("after the change eu-west is %v", got)
@@ -200,8 +193,8 @@ func TestChangedTellsOfEveryChange(t *testing.T) {
 	}
 }
 
-// Two processes run under one name. All others go by the one that was there first, the
-// two know of each other, and when the first ends the second takes its place.
+// Two processes run under one name. Both detect the duplicate, other nodes show the winner, and the loser replaces it
+// when it leaves.
 func TestTwoProcessesOfOneName(t *testing.T) {
 	first := start(t, config("us-east"))
 	second := start(t, seeded("us-east", first.Addr()))
@@ -218,7 +211,7 @@ func TestTwoProcessesOfOneName(t *testing.T) {
 	open.Epoch = 7
 	awaitRivals(t, first, Rival{Node: open, Prevails: true})
 	awaitRivals(t, second, Rival{Node: first.cfg.Self})
-	await(t, seer, "who has the logs open", func(nodes []Node) bool { return slices.Contains(nodes, open) })
+	await(t, seer, "the process that has the logs open", func(nodes []Node) bool { return slices.Contains(nodes, open) })
 
 	if err := second.Leave(patience); err != nil {
 		t.Fatal(err)
@@ -227,8 +220,7 @@ func TestTwoProcessesOfOneName(t *testing.T) {
 	awaitLives(t, []*Members{seer}, seer, first)
 }
 
-// A process that was killed is no rival of the one that follows it, wherever that is and
-// whatever gossip still believes.
+// A killed process is not a duplicate of its successor, even while gossip still lists it.
 func TestAFormerLifeIsNoRival(t *testing.T) {
 	t.Parallel()
 	a := start(t, config("us-east"))
@@ -238,20 +230,20 @@ func TestAFormerLifeIsNoRival(t *testing.T) {
 	elsewhere := start(t, seeded("eu-west", a.Addr()))
 	awaitRivals(t, elsewhere)
 	if !livesAt(elsewhere, b.cfg.Self) {
-		t.Fatal("the old life was given up already; the test proves nothing")
+		t.Fatal("the old incarnation was already declared dead; the test proves nothing")
 	}
 	awaitLives(t, []*Members{a}, a, elsewhere)
 }
 
 func awaitRivals(t *testing.T, m *Members, want ...Rival) {
 	t.Helper()
-	eventually(t, fmt.Sprintf("%s to know its rivals", m.cfg.Self.Boot), func() bool {
+	eventually(t, fmt.Sprintf("%s to detect its duplicates", m.cfg.Self.Boot), func() bool {
 		rivals, sure, _ := m.Rivals()
 		return sure && slices.Equal(rivals, want)
 	})
 }
 
-// freeAddr is an address nobody listens on.
+// freeAddr returns an unused address.
 func freeAddr(t *testing.T) (address string) {
 	t.Helper()
 	if err := ports.Addresses(&address); err != nil {

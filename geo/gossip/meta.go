@@ -10,17 +10,16 @@ import (
 )
 
 const (
-	// metaVersion is the first byte of every meta. Within a version, fields are
-	// only ever added at the end: readers ignore what they don't know.
+	// metaVersion is the first byte of the metadata. Within a version, fields are only appended, and readers ignore
+	// trailing data.
 	metaVersion = 1
 	maxMeta     = memberlist.MetaMaxSize
-	// maxLife bounds life numbers: a node gains one by a restart.
+	// maxIncarnation bounds incarnation numbers, which grow by one per restart.
 	maxLife = math.MaxUint32
 )
 
-// encodeMeta writes what a node says of itself besides its member name: version
-// byte, start in nanoseconds since 1970 (0: not told), link protocol, life
-// number, then NATS, admin and version as length and bytes, and the epoch unless it is 0.
+// encodeMeta encodes a node's metadata: the version byte, the start time in Unix nanoseconds (0 if unset), the link
+// protocol, the incarnation number, the length-prefixed NATS, admin and version strings, and the epoch unless it is 0.
 // Numbers are uvarints.
 func encodeMeta(n Node, life uint64) []byte {
 	meta := make([]byte, 0, 128)
@@ -45,14 +44,13 @@ func nanos(t time.Time) uint64 {
 	return uint64(t.UnixNano())
 }
 
-// decodeMeta reads a node and its life number from foreign bytes. The error wraps
-// errMeta.
+// decodeMeta decodes a node and its incarnation number from untrusted input. The error wraps errMeta.
 func decodeMeta(member string, meta []byte) (n Node, life uint64, err error) {
 	if n, err = parseMember(member); err != nil {
 		return Node{}, 0, err
 	}
 	if len(meta) == 0 || len(meta) > maxMeta || meta[0] != metaVersion {
-		return Node{}, 0, fmt.Errorf("%w: the meta is not of version %d", errMeta, metaVersion)
+		return Node{}, 0, fmt.Errorf("%w: the metadata does not have version %d", errMeta, metaVersion)
 	}
 	r := metaReader{rest: meta[1:]}
 	if started := r.number(math.MaxInt64); started != 0 {
@@ -70,8 +68,7 @@ func decodeMeta(member string, meta []byte) (n Node, life uint64, err error) {
 	return n, life, nil
 }
 
-// metaReader takes fields off the front of a meta; after the first error all that
-// follow are zero.
+// metaReader consumes metadata fields. After the first error, it returns zero values.
 type metaReader struct {
 	rest []byte
 	err  error
@@ -83,7 +80,7 @@ func (r *metaReader) number(most uint64) uint64 {
 	}
 	v, size := binary.Uvarint(r.rest)
 	if size <= 0 || v > most {
-		r.err = fmt.Errorf("%w: a number is cut off or too large", errMeta)
+		r.err = fmt.Errorf("%w: a number is truncated or too large", errMeta)
 		return 0
 	}
 	r.rest = r.rest[size:]
@@ -96,7 +93,7 @@ func (r *metaReader) text() string {
 		return ""
 	}
 	if size > uint64(len(r.rest)) {
-		r.err = fmt.Errorf("%w: a text is cut off", errMeta)
+		r.err = fmt.Errorf("%w: a string is truncated", errMeta)
 		return ""
 	}
 	text := string(r.rest[:size])

@@ -34,7 +34,7 @@ func TestMetaComesBackAsSent(t *testing.T) {
 	}
 }
 
-// A later release adds fields at the end; this one still reads those it knows.
+// Fields that a later release appends are ignored.
 func TestMetaMayGrowAtItsEnd(t *testing.T) {
 	open := full
 	open.Epoch = 300
@@ -53,7 +53,7 @@ func TestEveryCutOffMetaIsRefused(t *testing.T) {
 	}
 }
 
-// The layout is what other releases read; a change of it needs another version.
+// Other releases read this layout. Changing it requires a new version.
 func TestMetaLayout(t *testing.T) {
 	n := Node{Started: time.Unix(0, 300), NATS: "n", Admin: "ad", Version: "ver", Protocol: 2}
 	want := []byte("\x01\xac\x02\x02\x07\x01n\x02ad\x03ver")
@@ -78,7 +78,7 @@ func FuzzMeta(f *testing.F) {
 			return
 		}
 		told := n
-		told.Started = time.Time{} // any that a uvarint holds is let in
+		told.Started = time.Time{} // decoding accepts any start time
 		if problems := told.problems(); len(problems) > 0 {
 			t.Fatalf("%v was let in: %v", n, problems)
 		}
@@ -119,7 +119,7 @@ func TestOpenRefusesSelfThatDoesNotFit(t *testing.T) {
 	if !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), "shorten") {
 		t.Fatalf("got %v", err)
 	}
-	// The longest that fits goes all the way through.
+	// The largest metadata that fits is gossiped intact.
 	cfg = config("us-east")
 	cfg.Self.Epoch = math.MaxInt64
 	cfg.Self.Admin = strings.Repeat("a", maxMeta-len(encodeMeta(cfg.Self, maxLife))+len(cfg.Self.Admin)-1)
@@ -140,7 +140,7 @@ func TestOpenOnTakenPort(t *testing.T) {
 	}
 }
 
-// An address to advertise may be a host name and leave the port to Listen.
+// Advertise may be a host name with port 0.
 func TestAdvertisedAddressWithTheRealPort(t *testing.T) {
 	cfg := config("us-east")
 	cfg.Advertise = "localhost:0"

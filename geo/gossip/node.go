@@ -11,34 +11,32 @@ import (
 	"geomq/geo"
 )
 
-// maxWord is the longest node name and boot.
+// maxNameLength limits node names and boot IDs.
 const maxWord = 64
 
-// Node is what a geomq node tells all others about itself.
+// Node is the metadata that a geomq node announces.
 type Node struct {
 	Region geo.Region
-	// Name is unique within the region and stays over restarts, e.g.
-	// "us-east-1". It holds letters, digits, '.', '_' and '-', at most 64.
+	// Name is unique within the region and stable across restarts, e.g. "us-east-1". It has at most 64 letters, digits,
+	// '.', '_' and '-'.
 	Name string
-	// Boot identifies this life of the node's process, e.g. a UUID. Same
-	// characters as Name.
+	// Boot identifies this run of the node's process, e.g. a UUID. It has the same syntax as Name.
 	Boot string
-	// Started is when this life began by the node's own clock.
+	// Started is when the process started, by the node's own clock.
 	Started time.Time
-	// NATS is where links connect, a nats URL or host:port.
+	// NATS is the address to which links connect, as a NATS URL or host:port.
 	NATS string
 	// Admin is the URL of the admin API.
 	Admin string
 	// Protocol is the link protocol's version.
 	Protocol int
-	// Version is that of the software.
+	// Version is the software version.
 	Version string
-	// Epoch is the highest in which the node has opened a log of its region; 0 while it has
-	// opened none.
+	// Epoch is the highest epoch in which the node has opened one of its region's logs, or 0 if none is open.
 	Epoch uint64
 }
 
-// key is what stays of a node over its lives.
+// key identifies a node across restarts.
 type key struct {
 	region geo.Region
 	name   string
@@ -46,17 +44,16 @@ type key struct {
 
 func (n Node) key() key { return key{n.Region, n.Name} }
 
-// member is the node's name in memberlist; it differs from life to life.
+// member returns the node's memberlist name, which differs for each incarnation.
 func (n Node) member() string { return Member(n.Region, n.Name, n.Boot) }
 
-// Member is how one life of a node is called in gossip, for Ping.
+// Member returns the gossip name of one incarnation of a node, for use with Ping.
 func Member(region geo.Region, name, boot string) string {
 	return string(region) + "/" + name + "/" + boot
 }
 
-// olderThan tells whether n is an earlier life than other of the same node. The
-// clock is read on the node itself both times; boots break a tie, so that of two
-// lives just one considers itself the later.
+// olderThan reports whether n is an earlier incarnation than other. Both times come from the node's own clock. The boot
+// ID breaks ties, so that exactly one considers itself newer.
 func (n Node) olderThan(other Node) bool {
 	if n.Started.Equal(other.Started) {
 		return n.Boot < other.Boot
@@ -86,17 +83,17 @@ func parseMember(member string) (Node, error) {
 	return Node{Region: region, Name: parts[1], Boot: parts[2]}, nil
 }
 
-// checkWord says what keeps text from being a node's name or a boot.
+// checkName validates a node name or boot ID.
 func checkWord(text string) error {
 	if text == "" {
 		return fmt.Errorf("it is empty")
 	}
 	if len(text) > maxWord {
-		return fmt.Errorf("it has %d characters, at most %d fit", len(text), maxWord)
+		return fmt.Errorf("it has %d characters, at most %d are allowed", len(text), maxWord)
 	}
 	for i := range len(text) {
 		if !isWordByte(text[i]) {
-			return fmt.Errorf("%q holds %q; allowed are letters, digits, '.', '_' and '-'", text, text[i])
+			return fmt.Errorf("%q contains %q; use letters, digits, '.', '_' and '-'", text, text[i])
 		}
 	}
 	return nil
@@ -107,14 +104,13 @@ func isWordByte(c byte) bool {
 		c == '.' || c == '_' || c == '-'
 }
 
-// checkText says what keeps text from being shown to people: it may come from
-// foreign bytes and go to terminals and logs.
+// checkText verifies that untrusted text is safe to print to terminals and logs.
 func checkText(text string) error {
 	if !utf8.ValidString(text) {
 		return fmt.Errorf("%q is not UTF-8", text)
 	}
 	if i := strings.IndexFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }); i >= 0 {
-		return fmt.Errorf("%q holds an unprintable character at %d", text, i)
+		return fmt.Errorf("%q contains an unprintable character at %d", text, i)
 	}
 	return nil
 }

@@ -12,18 +12,16 @@ import (
 )
 
 const (
-	// label stands in front of all gossip and keeps other users of memberlist
-	// out where there is no key.
+	// label prefixes all gossip, and excludes other memberlist applications even without a key.
 	label = "geomq"
-	// packetSize fits the paths of today's internet with a tunnel in between.
+	// packetSize fits the MTU of internet paths with a tunnel.
 	packetSize = 1200
-	// resolveLimit is how long looking up a host name may take.
+	// resolveTimeout bounds a host name lookup.
 	resolveLimit = 5 * time.Second
 )
 
-// Open listens and starts to gossip. It doesn't wait for anybody: joining goes on
-// in the background until the others are found. The error wraps ErrConfig or
-// ErrListen. The caller ends it by Close, politely by Leave before.
+// Open listens and starts gossiping. It does not wait for other nodes; joining continues in the background. The error
+// wraps ErrConfig or ErrListen. Call Close, preferably after Leave, to stop.
 func Open(cfg Config) (*Members, error) {
 	cfg.Keys, cfg.Join = slices.Clone(cfg.Keys), slices.Clone(cfg.Join)
 	if err := cfg.prepare(); err != nil {
@@ -58,7 +56,7 @@ func Open(cfg Config) (*Members, error) {
 	return m, nil
 }
 
-// connect listens and makes us a member of our own, which may be the only one.
+// connect listens and creates the memberlist, with this node as its only member.
 func (m *Members) connect() (err error) {
 	addrs, err := lookUp(context.Background(), m.cfg.Resolver, m.cfg.Listen)
 	if err != nil {
@@ -75,12 +73,12 @@ func (m *Members) connect() (err error) {
 	}
 	if m.list, err = memberlist.Create(conf); err != nil {
 		m.wire.Shutdown()
-		return fmt.Errorf("%w: %w; name an address to advertise", ErrConfig, err)
+		return fmt.Errorf("%w: %w; set an address to advertise", ErrConfig, err)
 	}
 	return nil
 }
 
-// listConfig says to memberlist what our Config says.
+// listConfig translates Config for memberlist.
 func (m *Members) listConfig(listenIP netip.Addr) (*memberlist.Config, error) {
 	conf := memberlist.DefaultWANConfig()
 	conf.Name = m.cfg.Self.member()
@@ -97,7 +95,7 @@ func (m *Members) listConfig(listenIP netip.Addr) (*memberlist.Config, error) {
 	conf.Delegate, conf.Events = delegate{m}, delegate{m}
 	conf.Logger = m.logs.logger()
 	conf.UDPBufferSize = packetSize
-	// What is sent is small, and compressing costs more than all the rest.
+	// Messages are small, and compression would dominate the CPU cost.
 	conf.EnableCompression = false
 	m.cfg.Timing.apply(conf)
 	return conf, m.advertise(conf)
@@ -119,7 +117,7 @@ func (m *Members) advertise(conf *memberlist.Config) error {
 	}
 	ip, port := addrs[0].Addr(), int(addrs[0].Port())
 	if ip.IsUnspecified() {
-		return fmt.Errorf("%w: advertise: %q names no host that others could reach", ErrConfig, m.cfg.Advertise)
+		return fmt.Errorf("%w: advertise: %q is not an address that other nodes can reach", ErrConfig, m.cfg.Advertise)
 	}
 	conf.AdvertiseAddr = ip.String()
 	if port != 0 {
@@ -134,7 +132,7 @@ func (t Timing) apply(conf *memberlist.Config) {
 	conf.ProbeInterval, conf.ProbeTimeout = t.Probe, t.ProbeTimeout
 	conf.SuspicionMult = int((t.Suspect + t.Probe - 1) / t.Probe)
 	conf.SuspicionMaxTimeoutMult = 2
-	conf.PushPullInterval = 0 // see keepSyncing
+	conf.PushPullInterval = 0 // see syncLoop
 	conf.GossipToTheDeadTime = t.Remember
 	conf.TCPTimeout = t.Stream
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// fault cuts nodes off from each other.
+// fault simulates a network partition.
 type fault struct {
 	mu    sync.Mutex
 	split bool
@@ -38,8 +38,7 @@ func (f *fault) open(t *testing.T, side int, cfg Config) *Members {
 	return m
 }
 
-// Two sites lose each other for so long that each has forgotten the other's
-// nodes. When the path is back they find each other, though only one side has
+// A partition lasts until both sides have forgotten each other. They reconnect afterwards, although only one side has
 // seeds, and those are its own.
 func TestPartitionLongerThanMemory(t *testing.T) {
 	t.Parallel()
@@ -61,9 +60,8 @@ func TestPartitionLongerThanMemory(t *testing.T) {
 	awaitLives(t, []*Members{a, b, c}, a, b, c)
 }
 
-// Everything goes down. All but one come back on other ports, with no seed
-// configured anywhere: the one address that still holds, remembered by all,
-// brings them together.
+// All nodes stop. They restart without seeds, and all but one on new ports. The one remembered address that is still
+// valid reconnects them.
 func TestRestartOfAllFromPeersFiles(t *testing.T) {
 	configs := map[string]*Config{}
 	for _, region := range []string{"us-east", "eu-west", "ap-south"} {
@@ -96,7 +94,7 @@ func TestRestartOfAllFromPeersFiles(t *testing.T) {
 	awaitLives(t, []*Members{a, b, c}, a, b, c)
 }
 
-// A damaged peers file costs a warning, and is replaced when there is news.
+// A corrupt peers file causes a warning, and is replaced at the next update.
 func TestDamagedPeersFile(t *testing.T) {
 	var log logged
 	cfg := config("us-east")
@@ -105,8 +103,8 @@ func TestDamagedPeersFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	a := start(t, cfg)
-	if log.count("remembered peers can't be read") != 1 {
-		t.Error("nobody was told that the file is damaged")
+	if log.count("cannot read the remembered peers") != 1 {
+		t.Error("the corrupt file was not logged")
 	}
 	b := start(t, seeded("eu-west", a.Addr()))
 	awaitLives(t, []*Members{a, b}, a, b)
@@ -116,7 +114,7 @@ func TestDamagedPeersFile(t *testing.T) {
 	})
 }
 
-// A peers file that can't be written costs a warning, not the gossip.
+// An unwritable peers file causes only a warning.
 func TestPeersFileInMissingFolder(t *testing.T) {
 	var log logged
 	cfg := config("us-east")
@@ -124,5 +122,5 @@ func TestPeersFileInMissingFolder(t *testing.T) {
 	a := start(t, cfg)
 	b := start(t, seeded("eu-west", a.Addr()))
 	awaitLives(t, []*Members{a, b}, a, b)
-	eventually(t, "a warning", func() bool { return log.count("can't be remembered") == 1 })
+	eventually(t, "a warning", func() bool { return log.count("cannot save the peers") == 1 })
 }

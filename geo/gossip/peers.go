@@ -27,14 +27,14 @@ type peer struct {
 	Addr   string     `json:"addr"` // ip:port
 }
 
-// peers remembers one address per node, the latest news first. No age is kept:
-// after a month of calm and a power cut the old addresses are all there is.
+// peers holds one address per node, most recent first. Entries do not expire: after a quiet month and a power failure,
+// old addresses are all that is available.
 type peers struct {
 	Version int    `json:"version"`
 	All     []peer `json:"peers"`
 }
 
-// remember notes where a node is and tells whether that is news.
+// remember records a node's address, and reports whether it is new.
 func (b *peers) remember(n Node, addr netip.AddrPort) bool {
 	p := peer{Region: n.Region, Name: n.Name, Addr: addr.String()}
 	if slices.Contains(b.All, p) {
@@ -46,14 +46,14 @@ func (b *peers) remember(n Node, addr netip.AddrPort) bool {
 	return true
 }
 
-// decodePeers reads a peers file. Peers that make no sense are left out.
+// decodePeers parses a peers file, skipping invalid entries.
 func decodePeers(text []byte) (peers, error) {
 	var b peers
 	if err := json.Unmarshal(text, &b); err != nil {
 		return peers{}, err
 	}
 	if b.Version != peersVersion {
-		return peers{}, fmt.Errorf("it is of version %d, not %d", b.Version, peersVersion)
+		return peers{}, fmt.Errorf("it has version %d, not %d", b.Version, peersVersion)
 	}
 	b.All = slices.DeleteFunc(b.All, func(p peer) bool {
 		_, regionErr := geo.ParseRegion(string(p.Region))
@@ -64,7 +64,7 @@ func decodePeers(text []byte) (peers, error) {
 	return b, nil
 }
 
-// Remembered lists the gossip addresses that a peers file has, those heard of last first.
+// Remembered returns the gossip addresses in a peers file, most recent first.
 func Remembered(path string) (addresses []string, err error) {
 	b, err := readPeers(path)
 	for _, p := range b.All {
@@ -73,7 +73,7 @@ func Remembered(path string) (addresses []string, err error) {
 	return addresses, err
 }
 
-// readPeers reads the peers file at path; one that doesn't exist has none.
+// readPeers reads a peers file. A missing file is treated as empty.
 func readPeers(path string) (peers, error) {
 	file, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -90,8 +90,7 @@ func readPeers(path string) (peers, error) {
 	return decodePeers(text)
 }
 
-// write replaces the peers file: at every moment, also of a power cut, there is
-// the old one or the new one.
+// write replaces the peers file atomically and durably.
 func (b peers) write(path string) error {
 	text, err := json.MarshalIndent(b, "", "  ")
 	if err != nil {

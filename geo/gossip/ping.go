@@ -19,26 +19,24 @@ import (
 
 // Errors of Ping.
 var (
-	// ErrOtherKey says that somebody gossips at the address, with another key. All nodes of all
-	// regions need the same one.
+	// ErrOtherKey means that the member at the address uses another key. All nodes of all regions need the same one.
 	ErrOtherKey = errors.New("gossip there is encrypted with another key, or not at all")
-	// ErrSilent says that nothing came back. The operator looks at firewalls and addresses.
+	// ErrSilent means that there was no response. Check firewalls and addresses.
 	ErrSilent = errors.New("no answer")
 )
 
 const (
-	// pingTries is how often a packet is sent that has no answer: UDP may lose some.
+	// pingTries is the number of UDP attempts, since packets may be lost.
 	pingTries = 3
-	// longestReply is more than members answer to a ping.
+	// maxReplySize exceeds any valid reply to a ping.
 	longestReply = 64 << 10
 
-	// As memberlist numbers its messages.
+	// memberlist's message types.
 	pingType, ackType, sealedType = 0, 2, 10
 )
 
-// Ping asks the member at host:port for a sign of life, over "tcp" or "udp", without becoming a
-// member. An empty member is whoever listens there; else it is region/name/boot, and nobody else
-// answers. The error wraps ErrOtherKey, ErrSilent or what the network says.
+// Ping checks the member at host:port over "tcp" or "udp", without joining. If member is empty, any member answers;
+// otherwise only the one named region/name/boot. The error wraps ErrOtherKey, ErrSilent or a network error.
 func Ping(ctx context.Context, network, address, member string, key []byte) error {
 	conn, err := (&net.Dialer{}).DialContext(ctx, network, address)
 	if err != nil {
@@ -62,7 +60,7 @@ func isTimeout(err error) bool {
 	return errors.As(err, &timed) && timed.Timeout()
 }
 
-// pingMessage is what memberlist takes for a ping: {"SeqNo": 1, "Node": member} in MessagePack.
+// pingMessage returns a memberlist ping: {"SeqNo": 1, "Node": member} in MessagePack.
 func pingMessage(member string) []byte {
 	message := append([]byte{pingType, 0x82, 0xa5}, "SeqNo\x01\xa4Node\xda"...)
 	message = binary.BigEndian.AppendUint16(message, uint16(len(member)))
@@ -99,11 +97,11 @@ func pingPacket(ctx context.Context, conn net.Conn, message, key []byte) error {
 	return err
 }
 
-// judgePacket takes whatever only a member can have written.
+// checkReply accepts any packet that has the right label and key.
 func judgePacket(packet, key []byte) error {
 	body, from, err := memberlist.RemoveLabelHeaderFromPacket(packet)
 	if err != nil || from != label {
-		return fmt.Errorf("%w of a geomq node: something else listens there", ErrSilent)
+		return fmt.Errorf("%w from a geomq node: another service listens there", ErrSilent)
 	}
 	_, err = unsealed(body, []byte(label), key)
 	return err
@@ -118,12 +116,12 @@ func pingStream(conn net.Conn, message, key []byte) error {
 	}
 	reply, err := readStream(bufio.NewReader(conn), key)
 	if err == nil && reply[0] != ackType {
-		err = ErrOtherKey // it says in clear what it doesn't like
+		err = ErrOtherKey // a plaintext error message
 	}
 	return err
 }
 
-// writeStream writes a message as memberlist does on streams.
+// writeStream writes a message in memberlist's stream format.
 func writeStream(w io.Writer, message, key []byte) error {
 	if key != nil {
 		head := binary.BigEndian.AppendUint32([]byte{sealedType}, uint32(sealedLength(len(message))))
@@ -137,7 +135,7 @@ func writeStream(w io.Writer, message, key []byte) error {
 	return err
 }
 
-// readStream reads a message that isn't empty. In clear its end is not marked, and what has come is returned.
+// readStream reads a non-empty message. A plaintext message has no length prefix, so it returns what has arrived.
 func readStream(r *bufio.Reader, key []byte) ([]byte, error) {
 	first, err := r.Peek(1)
 	if err != nil {
@@ -158,7 +156,7 @@ func readStream(r *bufio.Reader, key []byte) ([]byte, error) {
 	}
 	length := binary.BigEndian.Uint32(head[1:])
 	if length > longestReply {
-		return nil, fmt.Errorf("%w of a geomq node: something else listens there", ErrSilent)
+		return nil, fmt.Errorf("%w from a geomq node: another service listens there", ErrSilent)
 	}
 	body := make([]byte, length)
 	if _, err := io.ReadFull(r, body); err != nil {
@@ -167,8 +165,7 @@ func readStream(r *bufio.Reader, key []byte) ([]byte, error) {
 	return unsealed(body, append(head, label...), key)
 }
 
-// The form of encrypted gossip: a version, a nonce, and AES-GCM with what stands around it as
-// associated data.
+// Encrypted gossip consists of a version, a nonce and an AES-GCM ciphertext, with the framing as associated data.
 const (
 	sealVersion = 1
 	nonceLength = 12
@@ -177,7 +174,7 @@ const (
 
 func sealedLength(message int) int { return 1 + nonceLength + message + tagLength }
 
-// sealed is message as it is, where there is no key.
+// encrypt encrypts message, or returns it unchanged if key is nil.
 func sealed(message, around, key []byte) ([]byte, error) {
 	if key == nil {
 		return message, nil
@@ -194,7 +191,7 @@ func sealed(message, around, key []byte) ([]byte, error) {
 	return gcm.Seal(out, out[1:], message, around), nil
 }
 
-// unsealed undoes sealed. The error is ErrOtherKey.
+// decrypt reverses encrypt. It fails with ErrOtherKey.
 func unsealed(body, around, key []byte) ([]byte, error) {
 	if key == nil {
 		return body, nil

@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-var pingKeys = map[string][]byte{"in clear": nil, "with a key": bytes.Repeat([]byte{7}, 32)}
+var pingKeys = map[string][]byte{"plaintext": nil, "with a key": bytes.Repeat([]byte{7}, 32)}
 
-// TestPing: a member and its stand-in answer who means them and has their key, over TCP and UDP.
+// TestPing checks that a member and a StandIn answer over TCP and UDP, but only to the right name and key.
 func TestPing(t *testing.T) {
 	t.Parallel()
 	for name, key := range pingKeys {
@@ -29,10 +29,10 @@ func TestPing(t *testing.T) {
 						t.Errorf("%s over %s: %v", what, network, err)
 					}
 					if err := pinged(t, network, address, "us-east/us-east-1/another", key); !errors.Is(err, ErrSilent) {
-						t.Errorf("%s over %s, somebody else asked for: %v", what, network, err)
+						t.Errorf("%s over %s, with another member's name: %v", what, network, err)
 					}
 				}
-				for _, other := range [][]byte{bytes.Repeat([]byte{8}, 16), pingKeys["in clear"], pingKeys["with a key"]} {
+				for _, other := range [][]byte{bytes.Repeat([]byte{8}, 16), pingKeys["plaintext"], pingKeys["with a key"]} {
 					if bytes.Equal(other, key) {
 						continue
 					}
@@ -42,7 +42,7 @@ func TestPing(t *testing.T) {
 				}
 			}
 			if err := pinged(t, "udp", member.Addr(), "", key); err != nil {
-				t.Errorf("whoever is there: %v", err)
+				t.Errorf("without a member name: %v", err)
 			}
 			if n := len(member.Nodes()); n != 1 {
 				t.Errorf("pings have left %d nodes", n)
@@ -51,7 +51,6 @@ func TestPing(t *testing.T) {
 	}
 }
 
-// TestPingOfOthers: what is no member, or says nothing, is told apart from one.
 func TestPingOfOthers(t *testing.T) {
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -59,10 +58,10 @@ func TestPingOfOthers(t *testing.T) {
 	}
 	defer silent.Close()
 	if err := pinged(t, "tcp", silent.Addr().String(), "", nil); !errors.Is(err, ErrSilent) {
-		t.Errorf("nobody speaks: %v", err)
+		t.Errorf("an unresponsive server: %v", err)
 	}
 	if err := pinged(t, "tcp", freeAddr(t), "", nil); err == nil || errors.Is(err, ErrSilent) {
-		t.Errorf("nobody listens: %v", err)
+		t.Errorf("a closed port: %v", err)
 	}
 }
 

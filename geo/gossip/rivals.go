@@ -6,22 +6,21 @@ import (
 	"time"
 )
 
-// answerTime is how long another life of our own node has to answer before it counts as
-// over. One that answers later is a rival all the same.
+// duplicateTimeout is how long another incarnation of this node has to answer before it is presumed ended. If it
+// answers later, it still counts as a duplicate.
 const answerTime = time.Second
 
-// past says whether another life of our own node is over.
+// liveness is the status of another incarnation of this node.
 type past uint8
 
 const (
 	unasked past = iota
-	former       // it is, though gossip may go on showing it for a while
-	rival        // it is not: two processes run under one name
+	former       // ended, although gossip may still list it
+	rival        // still running under the same name
 )
 
-// prevails tells which of two processes of one node keeps its logs open. Both decide
-// alike, from what both know: the newer epoch, since the other regions go by that; open
-// logs rather than none; else whoever was there first.
+// prevails reports whether n rather than other keeps its logs open. Both processes reach the same result: the higher
+// epoch wins, because other regions follow it, which also prefers open logs to none; otherwise the older process wins.
 func (n Node) prevails(other Node) bool {
 	if n.Epoch != other.Epoch {
 		return n.Epoch > other.Epoch
@@ -29,10 +28,8 @@ func (n Node) prevails(other Node) bool {
 	return n.olderThan(other)
 }
 
-// Rivals lists the other processes that run under this node's name, and says with each
-// whether it is for them to have the logs open. sure is false for the first moments of a
-// life, until a member of the gossip was found or none answers, and until lives of this
-// node that gossip shows were asked whether they are over. changed is closed when the answer
+// Rivals returns the other processes that run under this node's name. sure is false at startup until the first join
+// attempt has finished and all other incarnations in the view have been probed. changed is closed when the result
 // changes.
 func (m *Members) Rivals() (rivals []Rival, sure bool, changed <-chan struct{}) {
 	m.mu.Lock()
@@ -40,28 +37,28 @@ func (m *Members) Rivals() (rivals []Rival, sure bool, changed <-chan struct{}) 
 	return m.rivals, m.sure, m.rivalled
 }
 
-// Rival is another process of this very node.
+// Rival is a duplicate node: another process that runs under this node's name.
 type Rival struct {
 	Node
-	// Prevails says that this one has to keep its logs closed, and not the other.
+	// Prevails is set if the duplicate wins, and this process must keep its logs closed.
 	Prevails bool
 }
 
-// Opened tells the others that this node has opened a log of its region in that epoch.
+// Opened announces that this node has opened one of its region's logs in the given epoch.
 func (m *Members) Opened(epoch uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.announce(max(epoch, m.view.self.Epoch))
 }
 
-// Closed tells the others that none of the region's logs is open here any more.
+// Closed announces that this node has none of its region's logs open.
 func (m *Members) Closed() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.announce(0)
 }
 
-// announce needs the lock.
+// announce sets the announced epoch. The caller must hold m.mu.
 func (m *Members) announce(epoch uint64) {
 	if m.view.self.Epoch != epoch {
 		m.view.self.Epoch, m.untold = epoch, true
@@ -69,14 +66,14 @@ func (m *Members) announce(epoch uint64) {
 	}
 }
 
-// self is what this node tells now.
+// self returns this node's current metadata.
 func (m *Members) self() Node {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.view.self
 }
 
-// meet takes note that whoever there was to find at first has been found, or not.
+// markJoined records that the first join attempt has finished, successfully or not.
 func (m *Members) meet() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -86,8 +83,8 @@ func (m *Members) meet() {
 	}
 }
 
-// ask finds out which other lives of our node are over. Where one had our address, which
-// is ours now, it is.
+// probeIncarnations determines which other incarnations of this node have ended. One that had our current address must
+// have.
 func (m *Members) ask(ctx context.Context) {
 	own := nodeAddr(m.list.LocalNode())
 	m.mu.Lock()
@@ -109,8 +106,8 @@ func (m *Members) ask(ctx context.Context) {
 	}
 }
 
-// askUntilOver asks a life until it answers or gossip gives it up. One that others still
-// reach when it should have been given up long ago runs, too.
+// probeIncarnation pings an incarnation until it answers or gossip declares it dead. One that stays in the view long
+// after it should have timed out is reachable by others, and is running too.
 func (m *Members) askUntilOver(ctx context.Context, other life) {
 	defer m.running.Done()
 	member := other.node.member()
@@ -126,7 +123,7 @@ func (m *Members) askUntilOver(ctx context.Context, other life) {
 		if m.answers(ctx, other) || ctx.Err() == nil && time.Now().After(lasting) {
 			patience.Stop()
 			m.judge(member, rival)
-			// It may not know of us, as after a long sleep.
+			// It may not know about us, for example after a long suspension.
 			_, _ = m.list.Join([]string{other.addr.String()})
 			return
 		}
@@ -143,8 +140,8 @@ func (m *Members) askUntilOver(ctx context.Context, other life) {
 	}
 }
 
-// answers tells whether a life answers a ping, which names it: who has its address now
-// doesn't. Nobody can interrupt memberlist's waiting for an answer.
+// answers reports whether an incarnation answers a ping. The ping names it, so another process at its address does not
+// answer. memberlist's Ping cannot be interrupted.
 func (m *Members) answers(ctx context.Context, other life) bool {
 	answered := make(chan bool, 1)
 	go func() {

@@ -13,20 +13,19 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// standInPatience is for how long a StandIn reads what somebody who has connected says.
+// responderTimeout bounds each TCP connection to a StandIn.
 const standInPatience = time.Second
 
-// StandIn answers the pings for a member that doesn't run, and nothing else: nobody hears of it, and
-// it hears of nobody.
+// StandIn answers pings on behalf of a member that is not running. It does not take part in gossip.
 type StandIn struct {
-	message []byte // the only one that is answered
+	message []byte // the only message that it answers
 	key     []byte
 	stream  net.Listener
 	packets net.PacketConn
 	running sync.WaitGroup
 }
 
-// Stand listens at host:port, over TCP and UDP, until Close. The error wraps ErrListen.
+// Stand starts a StandIn at host:port, on TCP and UDP. The error wraps ErrListen.
 func Stand(address, member string, key []byte) (*StandIn, error) {
 	s := &StandIn{message: pingMessage(member), key: key}
 	var err error
@@ -42,10 +41,10 @@ func Stand(address, member string, key []byte) (*StandIn, error) {
 	return s, nil
 }
 
-// Addr is host:port, with the real port.
+// Addr returns the host:port on which s listens.
 func (s *StandIn) Addr() string { return s.stream.Addr().String() }
 
-// Close ends everything and waits for that.
+// Close stops s and waits for its goroutines.
 func (s *StandIn) Close() {
 	s.stream.Close()
 	s.packets.Close()
@@ -67,7 +66,7 @@ func (s *StandIn) answerStreams() {
 			}
 			message, err := readStream(bufio.NewReader(inner), s.key)
 			if errors.Is(err, ErrOtherKey) || err == nil && bytes.Equal(message, s.message) {
-				writeStream(conn, ack, s.key) // who has asked finds out if it fails, or has another key
+				writeStream(conn, ack, s.key) // the client detects a failed write or a wrong key
 			}
 		})
 	}
@@ -81,7 +80,7 @@ func (s *StandIn) answerPackets() {
 			if errors.Is(err, net.ErrClosed) {
 				return
 			}
-			continue // such as a port that somebody else has closed
+			continue // such as an ICMP port unreachable error
 		}
 		body, of, err := memberlist.RemoveLabelHeaderFromPacket(buffer[:n])
 		if err != nil || of != label {

@@ -14,14 +14,14 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// stranger is a plain memberlist that speaks to our nodes.
+// rawMember is a plain memberlist instance that talks to our nodes.
 type stranger struct {
 	list *memberlist.Memberlist
 	meta []byte
 	to   string
 
 	mu    sync.Mutex
-	known []string // what the other side remembers, dead or alive
+	known []string // the members that the other side knows, dead or alive
 }
 
 func newStranger(t *testing.T, name string, meta []byte, change func(*memberlist.Config)) *stranger {
@@ -55,7 +55,7 @@ func (s *stranger) NodeMeta(int) []byte {
 	return s.meta
 }
 
-// NotifyMerge notes what the other side tells and takes none of it over.
+// NotifyMerge records the other side's members, and cancels the merge.
 func (s *stranger) NotifyMerge(peers []*memberlist.Node) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -66,7 +66,7 @@ func (s *stranger) NotifyMerge(peers []*memberlist.Node) error {
 	return errors.New("only looking")
 }
 
-// spyOn opens a stranger that reads what a node remembers.
+// spyOn returns a rawMember that reads a node's member list.
 func spyOn(t *testing.T, m *Members) *stranger {
 	t.Helper()
 	s := newStranger(t, "spy on "+m.cfg.Self.Name, nil, nil)
@@ -100,8 +100,8 @@ func keyed(cfg Config, key []byte) Config {
 	return cfg
 }
 
-// Nodes with one key find each other; one with another key and one without stay
-// out, disturb nobody, and are logged once and not by the packet.
+// Nodes with a wrong or missing key are excluded without disturbing the others, and are logged once rather than per
+// packet.
 func TestOtherKeysAreKeptOut(t *testing.T) {
 	var log logged
 	cfg := keyed(config("us-east"), keyA)
@@ -127,7 +127,7 @@ func TestOtherKeysAreKeptOut(t *testing.T) {
 	}
 }
 
-// refusals counts refusals for the key that were not logged.
+// refusals counts the suppressed log lines about wrong keys.
 func refusals(m *Members) int {
 	m.logs.limit.mu.Lock()
 	defer m.logs.limit.mu.Unlock()
@@ -148,8 +148,7 @@ func flood(t *testing.T, addr string, packet []byte) {
 	}
 }
 
-// Another system's gossip, without our label, and plain noise over UDP and TCP
-// are refused.
+// Gossip without our label, and noise over UDP and TCP, is rejected.
 func TestOtherSystemsAreKeptOut(t *testing.T) {
 	var log logged
 	cfg := config("us-east")
@@ -170,13 +169,12 @@ func TestOtherSystemsAreKeptOut(t *testing.T) {
 	}
 	b := start(t, seeded("eu-west", a.Addr()))
 	awaitLives(t, []*Members{a, b}, a, b)
-	if n := log.count("no geomq node"); n != 1 {
-		t.Errorf("the stranger was logged %d times, want once", n)
+	if n := log.count("not a geomq node"); n != 1 {
+		t.Errorf("the foreign sender was logged %d times, want once", n)
 	}
 }
 
-// Members that hold the key but whose name or meta we can't read take part in the
-// gossip, pass news on, and are in no view.
+// Members with the key but an unreadable name or metadata take part in gossip, but are not in any view.
 func TestUnreadableMembersAreLeftOut(t *testing.T) {
 	a := start(t, config("us-east"))
 	good := encodeMeta(Node{NATS: "nats://127.0.0.1:4222"}, 1)
@@ -198,13 +196,12 @@ func TestUnreadableMembersAreLeftOut(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "all strangers to be members", func() bool { return a.list.NumMembers() == 12 })
+	eventually(t, "all unreadable members to join", func() bool { return a.list.NumMembers() == 12 })
 	b := start(t, seeded("ap-south", a.Addr()))
 	awaitLives(t, []*Members{a, b}, a, b)
 }
 
-// A node that we could read turns unreadable, as at an upgrade of it alone: it
-// leaves the view until we can read it again.
+// A member whose metadata becomes unreadable, as in an upgrade, leaves the view until it is readable again.
 func TestMemberThatTurnsUnreadableLeavesTheView(t *testing.T) {
 	t.Parallel()
 	a := start(t, config("us-east"))
@@ -224,7 +221,7 @@ func TestMemberThatTurnsUnreadableLeavesTheView(t *testing.T) {
 	}
 }
 
-// tell announces another meta.
+// setMeta announces new metadata.
 func (s *stranger) tell(t *testing.T, meta []byte) {
 	t.Helper()
 	s.mu.Lock()
@@ -235,8 +232,7 @@ func (s *stranger) tell(t *testing.T, meta []byte) {
 	}
 }
 
-// A stranger connects and says nothing, a join hangs at a dead end: neither holds
-// up Close.
+// Neither an idle incoming connection nor a hanging join delays Close.
 func TestCloseDoesNotWaitForSilentConnections(t *testing.T) {
 	deadEnd, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -256,7 +252,7 @@ func TestCloseDoesNotWaitForSilentConnections(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	eventually(t, "the stranger to be let in", func() bool {
+	eventually(t, "the idle connection to be accepted", func() bool {
 		a.wire.mu.Lock()
 		defer a.wire.mu.Unlock()
 		return len(a.wire.conns) == 2

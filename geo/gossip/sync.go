@@ -8,19 +8,19 @@ import (
 	"geomq/geo/sleep"
 )
 
-// keepSyncing exchanges everything with a random node, again and again. memberlist would leave
-// out those that it suspects. A machine that was cut off and replaced suspects all others, and
-// they have forgotten it: neither side would hear of the other until it has given them up.
+// syncLoop periodically exchanges state with a random node. memberlist's own exchange skips suspected nodes. A machine
+// that was partitioned and replaced suspects all others, and they have forgotten it, so neither side would learn of the
+// other until it had declared them dead.
 func (m *Members) keepSyncing(ctx context.Context) {
 	defer m.running.Done()
 	for sleep.For(ctx, jitter(m.cfg.Timing.Sync, rand.Float64())) {
 		for _, addr := range m.some(1) {
-			_, _ = m.list.Join([]string{addr.String()}) // probes find out who is silent
+			_, _ = m.list.Join([]string{addr.String()}) // probes detect unreachable nodes
 		}
 	}
 }
 
-// some are where at most n of the other members are that haven't been given up, drawn by chance.
+// randomPeers returns the addresses of up to n random other members that have not been declared dead.
 func (m *Members) some(n int) []netip.AddrPort {
 	m.mu.Lock()
 	defer m.mu.Unlock()

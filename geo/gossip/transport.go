@@ -13,13 +13,11 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// portTries is how often a port that is free for TCP may turn out to be taken
-// for UDP.
+// portTries limits the attempts to find a port that is free for both TCP and UDP.
 const portTries = 16
 
-// transport is memberlist's own, with connections that end when it does: without
-// that a join that hangs, or a stranger who connects and says nothing, would keep
-// goroutines alive long after Close.
+// transport wraps memberlist's transport to close all connections on Shutdown. Otherwise a hanging join or an idle
+// client would keep goroutines alive long after Close.
 type transport struct {
 	*memberlist.NetTransport
 	own     string // ip:port listened on
@@ -27,7 +25,7 @@ type transport struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
 	streams chan net.Conn
-	drained chan struct{} // closed when no connection comes in any more
+	drained chan struct{} // closed once the listener has stopped
 	pumps   sync.WaitGroup
 	once    sync.Once
 
@@ -72,8 +70,8 @@ func newTransport(inner *memberlist.NetTransport, ip netip.Addr, cut func(string
 	return t
 }
 
-// pump passes incoming connections on, each tracked. It goes on until the
-// listener has ended, which would else be stuck handing one over.
+// pump tracks and forwards incoming connections. It runs until the listener has stopped, which would otherwise block on
+// its channel.
 func (t *transport) pump() {
 	defer t.pumps.Done()
 	for {
@@ -95,10 +93,10 @@ func (t *transport) handOver(conn net.Conn) {
 	}
 }
 
-// StreamCh replaces the embedded transport's.
+// StreamCh implements memberlist.Transport.
 func (t *transport) StreamCh() <-chan net.Conn { return t.streams }
 
-// WriteToAddress replaces the embedded transport's.
+// WriteToAddress implements memberlist.NodeAwareTransport.
 func (t *transport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
 	if t.cut != nil && t.cut(a.Addr) {
 		return time.Now(), nil
@@ -106,12 +104,12 @@ func (t *transport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, e
 	return t.NetTransport.WriteToAddress(b, a)
 }
 
-// WriteTo replaces the embedded transport's.
+// WriteTo implements memberlist.Transport.
 func (t *transport) WriteTo(b []byte, addr string) (time.Time, error) {
 	return t.WriteToAddress(b, memberlist.Address{Addr: addr})
 }
 
-// DialAddressTimeout replaces the embedded transport's.
+// DialAddressTimeout implements memberlist.NodeAwareTransport.
 func (t *transport) DialAddressTimeout(a memberlist.Address, limit time.Duration) (net.Conn, error) {
 	if t.cut != nil && t.cut(a.Addr) {
 		return nil, fmt.Errorf("%s is cut off", a.Addr)
@@ -124,12 +122,12 @@ func (t *transport) DialAddressTimeout(a memberlist.Address, limit time.Duration
 	return t.track(conn), nil
 }
 
-// DialTimeout replaces the embedded transport's.
+// DialTimeout implements memberlist.Transport.
 func (t *transport) DialTimeout(addr string, limit time.Duration) (net.Conn, error) {
 	return t.DialAddressTimeout(memberlist.Address{Addr: addr}, limit)
 }
 
-// Shutdown ends listening and every connection. It is idempotent.
+// Shutdown closes the listeners and all connections. It is idempotent.
 func (t *transport) Shutdown() (err error) {
 	t.once.Do(func() {
 		t.cancel()
@@ -164,7 +162,7 @@ func (t *transport) track(conn net.Conn) net.Conn {
 	return kept
 }
 
-// tracked is a connection that its transport knows of until it is closed.
+// tracked is a connection that is registered with its transport until it is closed.
 type tracked struct {
 	net.Conn
 	of *transport

@@ -7,23 +7,22 @@ import (
 	"strings"
 )
 
-// keptLives is how many ended lives a view remembers the order of.
+// maxEnded is the number of ended incarnations that a view remembers.
 const keptLives = 512
 
-// life is one life of a node as heard of here.
+// incarnation is one run of a node's process.
 type life struct {
 	node   Node
-	number uint64 // as the node says
-	// rank counts up with every life that is heard of for the first time. It is
-	// kept when the life ends: one that returns, after a false alarm or out of
-	// somebody's stale memory, is no newer for that.
+	number uint64 // as announced by the node
+	// rank is the order of discovery. It is kept after the incarnation ends, so that one that reappears, after a false
+	// suspicion or from stale gossip, does not count as newer.
 	rank  uint64
 	alive bool
-	past  past           // of another life of our own node
-	addr  netip.AddrPort // of its gossip
+	past  past           // only for other incarnations of this node
+	addr  netip.AddrPort // its gossip address
 }
 
-// newerThan tells which of two lives of one node the view shows.
+// newerThan reports whether the view prefers l to another incarnation of the same node.
 func (l life) newerThan(other life) bool {
 	if l.number != other.number {
 		return l.number > other.number
@@ -31,11 +30,10 @@ func (l life) newerThan(other life) bool {
 	return l.rank > other.rank
 }
 
-// view holds the lives heard of and picks those to show. It is pure and not safe
-// for concurrent use.
+// view holds the known incarnations and selects those to show. It is pure, and not safe for concurrent use.
 type view struct {
 	self  Node
-	lives map[string]*life // by member name, ourselves not among them
+	lives map[string]*life // by member name, excluding self
 	ranks uint64
 }
 
@@ -43,7 +41,7 @@ func newView(self Node) *view {
 	return &view{self: self, lives: make(map[string]*life)}
 }
 
-// heard takes in that a life is alive, or says something new of itself.
+// update records that an incarnation is alive, and its metadata.
 func (v *view) heard(n Node, number uint64, addr netip.AddrPort) {
 	if n.member() == v.self.member() {
 		return
@@ -57,7 +55,7 @@ func (v *view) heard(n Node, number uint64, addr netip.AddrPort) {
 	l.node, l.number, l.addr, l.alive = n, number, addr, true
 }
 
-// ended takes in that a life is over.
+// ended records that an incarnation has ended.
 func (v *view) ended(member string) {
 	if l, known := v.lives[member]; known {
 		l.alive, l.past = false, unasked
@@ -65,7 +63,7 @@ func (v *view) ended(member string) {
 	}
 }
 
-// forgetOldest keeps the number of ended lives bounded.
+// forgetOldest bounds the number of ended incarnations.
 func (v *view) forgetOldest() {
 	ended, oldest := 0, ""
 	for member, l := range v.lives {
@@ -82,7 +80,7 @@ func (v *view) forgetOldest() {
 	}
 }
 
-// shown is a copy of the newest living life of every node but ourselves.
+// shown returns the newest live incarnation of every other node.
 func (v *view) shown() map[key]life {
 	newest := make(map[key]life, len(v.lives))
 	for _, l := range v.lives {
@@ -97,7 +95,7 @@ func (v *view) shown() map[key]life {
 	return newest
 }
 
-// nodes lists the shown lives and ourselves by region and name.
+// nodes returns the shown nodes and self, sorted by region and name.
 func (v *view) nodes() []Node {
 	nodes := []Node{v.self}
 	for l := range maps.Values(v.shown()) {
@@ -107,7 +105,7 @@ func (v *view) nodes() []Node {
 	return nodes
 }
 
-// otherSelves copies the living lives of our own node besides ours.
+// otherSelves returns the other live incarnations of this node.
 func (v *view) otherSelves() (lives []life) {
 	for _, l := range v.lives {
 		if l.alive && l.node.key() == v.self.key() {
@@ -117,8 +115,7 @@ func (v *view) otherSelves() (lives []life) {
 	return lives
 }
 
-// judge takes in whether another life of our own node is over, and tells whether that is
-// news.
+// setLiveness records the status of another incarnation of this node, and reports whether it changed.
 func (v *view) judge(member string, is past) bool {
 	l, known := v.lives[member]
 	if !known || !l.alive || l.past == is {
@@ -128,8 +125,7 @@ func (v *view) judge(member string, is past) bool {
 	return true
 }
 
-// rivals are the other lives of our own node that go on; sure is false while there is one
-// of which that isn't known.
+// rivals returns the duplicates of this node. sure is false while any incarnation is unprobed.
 func (v *view) rivals() (rivals []Rival, sure bool) {
 	sure = true
 	for _, other := range v.otherSelves() {
@@ -144,9 +140,8 @@ func (v *view) rivals() (rivals []Rival, sure bool) {
 	return rivals, sure
 }
 
-// outbid is the life number that we need so that no other life of ours is shown in our
-// place: the one we have unless a former life, or one that has to give way to us, has as
-// high a one.
+// neededNumber returns the incarnation number that this node needs in order to be preferred to its ended incarnations
+// and losing duplicates. It is never less than number.
 func (v *view) outbid(number uint64) uint64 {
 	for _, other := range v.otherSelves() {
 		below := other.past == former && other.node.olderThan(v.self) || other.past == rival && v.self.prevails(other.node)

@@ -25,12 +25,12 @@ func TestViewShowsOneLifeOfEachNode(t *testing.T) {
 		want string
 	}{
 		{"nobody", func(*view) {}, "[us/us/me]"},
-		{"we ourselves, heard of through gossip", func(v *view) { v.heard(self, 9, noAddr) }, "[us/us/me]"},
-		{"of two lives with equal numbers the one heard of later", func(v *view) {
+		{"self, received through gossip", func(v *view) { v.heard(self, 9, noAddr) }, "[us/us/me]"},
+		{"with equal numbers, the incarnation discovered later", func(v *view) {
 			v.heard(old, 1, noAddr)
 			v.heard(back, 1, noAddr)
 		}, "[eu/eu/back us/us/me]"},
-		{"the higher number, whatever was heard of later", func(v *view) {
+		{"the higher number, regardless of discovery order", func(v *view) {
 			v.heard(back, 2, noAddr)
 			v.heard(old, 1, noAddr)
 		}, "[eu/eu/back us/us/me]"},
@@ -39,12 +39,12 @@ func TestViewShowsOneLifeOfEachNode(t *testing.T) {
 			v.heard(old, 1, noAddr)
 			v.heard(back, 2, noAddr)
 		}, "[eu/eu/back us/us/me]"},
-		{"the old life again when the new one ends", func(v *view) {
+		{"the old incarnation again when the new one ends", func(v *view) {
 			v.heard(old, 1, noAddr)
 			v.heard(back, 1, noAddr)
 			v.ended(back.member())
 		}, "[eu/eu/old us/us/me]"},
-		{"a life that ended is not newer for returning out of stale memory", func(v *view) {
+		{"an ended incarnation that reappears is not newer", func(v *view) {
 			v.heard(old, 1, noAddr)
 			v.ended(old.member())
 			v.heard(back, 1, noAddr)
@@ -55,7 +55,7 @@ func TestViewShowsOneLifeOfEachNode(t *testing.T) {
 			v.ended(old.member())
 			v.ended("never heard of")
 		}, "[us/us/me]"},
-		{"ourselves, not another life of ours", func(v *view) {
+		{"self, not another incarnation of this node", func(v *view) {
 			v.heard(lifeOf("us", "another", 200), 7, noAddr)
 		}, "[us/us/me]"},
 	}
@@ -76,14 +76,14 @@ func TestOutbidRisesAboveOlderLivesOnly(t *testing.T) {
 		number uint64
 		want   uint64
 	}{
-		{"an older life with as high a number", lifeOf("us", "x", 99), 3, 4},
-		{"an older life with a higher number", lifeOf("us", "x", 99), 8, 9},
-		{"an older life with a lower number", lifeOf("us", "x", 99), 2, 3},
-		{"a later life", lifeOf("us", "x", 101), 8, 3},
+		{"an older incarnation with the same number", lifeOf("us", "x", 99), 3, 4},
+		{"an older incarnation with a higher number", lifeOf("us", "x", 99), 8, 9},
+		{"an older incarnation with a lower number", lifeOf("us", "x", 99), 2, 3},
+		{"a later incarnation", lifeOf("us", "x", 101), 8, 3},
 		{"the same start, a lesser boot", lifeOf("us", "a", 100), 3, 4},
 		{"the same start, a greater boot", lifeOf("us", "z", 100), 3, 3},
 		{"another node", lifeOf("eu", "x", 99), 8, 3},
-		{"a number that can't be outbid", lifeOf("us", "x", 99), maxLife, 3},
+		{"the maximum number", lifeOf("us", "x", 99), maxLife, 3},
 	}
 	for _, tt := range tests {
 		v := newView(self)
@@ -99,8 +99,7 @@ func TestOutbidRisesAboveOlderLivesOnly(t *testing.T) {
 	}
 }
 
-// A node that restarts for ever fills no memory, and living ones are never
-// forgotten.
+// A crash-looping node does not exhaust memory, and live incarnations are never evicted.
 func TestViewForgetsOldestEndedLives(t *testing.T) {
 	v := newView(lifeOf("us", "me", 1))
 	first := lifeOf("ap", "first", 1)
@@ -111,14 +110,14 @@ func TestViewForgetsOldestEndedLives(t *testing.T) {
 		v.ended(n.member())
 	}
 	if len(v.lives) != keptLives+1 {
-		t.Errorf("%d lives are kept, want %d", len(v.lives), keptLives+1)
+		t.Errorf("%d incarnations are kept, want %d", len(v.lives), keptLives+1)
 	}
 	if got := names(v.nodes()); got != "[ap/ap/first us/us/me]" {
 		t.Errorf("got %s", got)
 	}
 }
 
-// Of two processes of one node both must decide alike which is to go on.
+// Both duplicates must pick the same winner.
 func TestOneOfTwoRivalsPrevails(t *testing.T) {
 	node := func(boot string, started int64, epoch uint64) Node {
 		n := lifeOf("us", boot, started)
@@ -132,8 +131,8 @@ func TestOneOfTwoRivalsPrevails(t *testing.T) {
 		{"the newer epoch", node("new", 200, 3), node("old", 100, 2)},
 		{"the newer epoch, however late it began", node("new", 100, 3), node("old", 200, 2)},
 		{"open logs", node("open", 200, 1), node("starting", 100, 0)},
-		{"who was there first, where both have yet to open", node("first", 100, 0), node("second", 200, 0)},
-		{"who was there first, where both go on in one epoch", node("first", 100, 2), node("copy", 200, 2)},
+		{"the older process, if neither is open", node("first", 100, 0), node("second", 200, 0)},
+		{"the older process, if both are in one epoch", node("first", 100, 2), node("copy", 200, 2)},
 		{"one of two that began together", node("a", 100, 0), node("b", 100, 0)},
 	} {
 		for _, self := range []Node{tt.stays, tt.goes} {
@@ -144,7 +143,7 @@ func TestOneOfTwoRivalsPrevails(t *testing.T) {
 			v := newView(self)
 			v.heard(other, 7, noAddr)
 			if rivals, sure := v.rivals(); len(rivals) > 0 || sure {
-				t.Errorf("%s: %v counts as a rival before it was asked", tt.name, rivals)
+				t.Errorf("%s: %v counts as a duplicate before it was probed", tt.name, rivals)
 			}
 			v.judge(other.member(), rival)
 			want, number := []Rival{{Node: other, Prevails: self == tt.goes}}, uint64(1)

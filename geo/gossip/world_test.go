@@ -15,10 +15,10 @@ import (
 	"geomq/geo/ports"
 )
 
-// patience is how long a test waits for what must happen.
+// testTimeout bounds every wait in the tests.
 const patience = 10 * time.Second
 
-// brisk is Loopback made faster, so that deaths and memory lapses fit a test.
+// fastTiming declares nodes dead and forgets them quickly enough for a test.
 func brisk() Timing {
 	return Timing{
 		Gossip:       20 * time.Millisecond,
@@ -32,15 +32,14 @@ func brisk() Timing {
 	}
 }
 
-// trusting never gives a silent node up within a test, so that a machine that is
-// busy with something else declares nobody dead.
+// tolerantTiming never declares a node dead within a test, even on a busy machine.
 func trusting() Timing {
 	t := brisk()
 	t.Suspect = time.Hour
 	return t
 }
 
-// mortal is a config whose node gives silent nodes up.
+// mortal returns cfg with timings that declare unreachable nodes dead.
 func mortal(cfg Config) Config {
 	cfg.Timing = brisk()
 	return cfg
@@ -51,7 +50,7 @@ var boots struct {
 	count int
 }
 
-// config is that of the only node of a region, in a new life.
+// config returns the configuration for a new incarnation of a region's only node.
 func config(region string) Config {
 	boots.Lock()
 	defer boots.Unlock()
@@ -72,8 +71,7 @@ func config(region string) Config {
 	}
 }
 
-// start opens a node that is closed with the test. Its port goes to no other test's node
-// afterwards, since others go on calling there.
+// start opens a node that is closed with the test. Its port stays reserved, because other nodes keep dialing it.
 func start(t *testing.T, cfg Config) *Members {
 	t.Helper()
 	if cfg.Listen == "127.0.0.1:0" {
@@ -89,7 +87,7 @@ func start(t *testing.T, cfg Config) *Members {
 	return m
 }
 
-// seeded is config with a member to join.
+// seeded is like config, with seeds.
 func seeded(region string, join ...string) Config {
 	cfg := config(region)
 	cfg.Join = join
@@ -114,7 +112,7 @@ func await(t *testing.T, m *Members, what string, wanted func([]Node) bool) {
 	}
 }
 
-// awaitLives waits until every node sees exactly these lives.
+// awaitLives waits until every observer sees exactly the given incarnations.
 func awaitLives(t *testing.T, seers []*Members, lives ...*Members) {
 	t.Helper()
 	var want []Node
@@ -127,7 +125,7 @@ func awaitLives(t *testing.T, seers []*Members, lives ...*Members) {
 	}
 }
 
-// eventually waits for something that no view tells of.
+// eventually polls a condition.
 func eventually(t *testing.T, what string, met func() bool) {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
@@ -137,7 +135,7 @@ func eventually(t *testing.T, what string, met func() bool) {
 		select {
 		case <-tick.C:
 		case <-deadline:
-			t.Fatalf("waited in vain for %s", what)
+			t.Fatalf("timed out waiting for %s", what)
 		}
 	}
 }
@@ -159,7 +157,7 @@ func closeAll(t *testing.T, all ...*Members) {
 	}
 }
 
-// logged is a log that a test reads while it is written.
+// logged is a log buffer that is safe for concurrent use.
 type logged struct {
 	mu   sync.Mutex
 	text bytes.Buffer

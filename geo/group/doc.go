@@ -1,20 +1,19 @@
-// Package group decides how a consumer group of several regions works on a log.
+// Package group is the pure core of multi-region consumer groups.
 //
-// A group is a durable consumer of one name on every CommitLog of its topic, in every
-// region. Of each CommitLog a Progress says with which offsets the group is done, and
-// which region's turn it is to work on it. Regions tell each other their Progress and
-// merge what they hear: positions by union, turns by the higher number. So news may
-// come late, twice and in any order, and all regions end with the same.
+// A group is a durable consumer with the same name on every CommitLog of its topic, in every region. For each
+// CommitLog, a Progress holds the completed offsets and the assigned region (Turn). Regions exchange and merge their
+// Progress: positions by union, and assignments by the higher number. Updates may therefore be late, duplicated or
+// reordered, and all regions still converge.
 //
 // # Guarantees
 //
-// A Position holds nothing but what some region's consumer was done with. What is lost
-// of it, or comes late, is worked on again; nothing is left out.
+// A Position contains only offsets that some region's consumer has completed. If an update is lost or late, messages
+// are processed again, but never skipped.
 //
-// While regions hear each other, one works at a time: who has the turn gives it up
-// before another begins (Next). Where the region that has it is given up, another one
-// takes it with the next number; if that one was alive after all, it learns of the
-// higher number and rests. When it has the turn again, it counts what both worked on (Interim).
+// While regions are connected, only one processes a part at a time: the assigned region releases it before another
+// starts (see Next). If the assigned region is declared down, another takes over with the next number. If the first was
+// in fact alive, it pauses when it learns of the higher number. When it is assigned again, it counts the messages that
+// both processed (see Interim).
 //
-// Everything here is pure: no clock, no I/O. A Position is never changed in place.
+// The package uses no clock and does no I/O. A Position is immutable.
 package group

@@ -3,10 +3,9 @@ package group
 import "errors"
 
 var (
-	// ErrDefinition says what is wrong with a group's definition, for the person who
-	// wrote it.
-	ErrDefinition = errors.New("not a consumer group")
-	// ErrPosition goes to readers of what is no Position; they pass it over.
+	// ErrDefinition indicates an invalid group definition.
+	ErrDefinition = errors.New("invalid consumer group")
+	// ErrPosition indicates a malformed Position. Readers skip it.
 	ErrPosition = errors.New("not a position")
 )
 

@@ -77,7 +77,7 @@ func (e Expiry) Confirm(purged geo.Offset) Expiry {
 	return e
 }
 
-// compare orders the values of one turn totally, so that merging is commutative.
+// compare totally orders the values within one assignment, so that merging is commutative.
 func (e Expiry) compare(f Expiry) int {
 	return cmp.Or(cmp.Compare(e.Lost, f.Lost), cmp.Compare(e.Version, f.Version), cmp.Compare(e.Checked, f.Checked),
 		cmp.Compare(e.Suspected, f.Suspected), cmp.Compare(e.SuspectedThrough, f.SuspectedThrough),

@@ -2,28 +2,27 @@ package group
 
 import "geomq/geo"
 
-// Interim is the work of others since a region was given up that had the turn and did not
-// hand it over. Its members may have gone on, or their last acknowledgements were not heard
-// of: when it has the turn again, it tells which entries were worked on twice. An Interim is
-// never changed in place.
+// Interim records what other regions have processed since the assigned region was declared down without a handover.
+// That region's members may have continued, or their last acknowledgements may have been lost. When it is assigned
+// again, it uses the Interim to count duplicates. An Interim is immutable.
 type Interim struct {
-	// From is that region.
+	// From is the region that was declared down.
 	From geo.Region `json:"from,omitempty"`
-	// Given is what others did not do themselves, Worked what they did.
+	// Given holds the offsets that the other regions inherited, and Worked those that they processed.
 	Given  Position `json:"given,omitempty"`
 	Worked Position `json:"worked,omitempty"`
-	// Over says that From has compared. Nothing else is known then.
+	// Over is set once From has called Compare. The other fields are then empty.
 	Over bool `json:"over,omitempty"`
 }
 
 func (i *Interim) lasts() bool { return i != nil && !i.Over }
 
-// Take gives self the next turn, which nobody handed over.
+// Take assigns the part to self without a handover.
 func (p Progress) Take(self geo.Region) Progress {
 	next := Interim{From: p.Turn.Region, Given: p.Done}
 	if p.Interim.lasts() {
 		next = *p.Interim
-		if next.From != self { // who had the turn in between can't tell any more
+		if next.From != self { // the intermediate region can no longer report its work
 			next.Worked = next.Worked.Union(p.Done.Without(next.Given))
 		}
 	}
@@ -31,8 +30,7 @@ func (p Progress) Take(self geo.Region) Progress {
 	return p
 }
 
-// HandOver gives the next turn to another region. Here is what this one's consumer is done
-// with.
+// HandOver assigns the part to another region. here is the position of the local consumer.
 func (p Progress) HandOver(to geo.Region, here Position) Progress {
 	if p.Interim.lasts() {
 		next := *p.Interim
@@ -43,7 +41,7 @@ func (p Progress) HandOver(to geo.Region, here Position) Progress {
 	return p
 }
 
-// Give notes that a consumer that is done with here gets the whole position.
+// Give records that a consumer at position here is advanced to the merged position.
 func (p Progress) Give(here Position) Progress {
 	if p.Interim.lasts() {
 		next := *p.Interim
@@ -53,18 +51,18 @@ func (p Progress) Give(here Position) Progress {
 	return p
 }
 
-// Owes tells whether self was given up, and has yet to Compare.
+// Owes reports whether self was declared down and has yet to call Compare.
 func (p Progress) Owes(self geo.Region) bool { return p.Interim.lasts() && p.Interim.From == self }
 
-// Compare ends the Interim in the region that was given up, before its consumer, which is
-// done with here, gets the position. It tells which entries were worked on twice.
+// Compare ends the Interim, and returns the offsets that were processed twice. The region that was declared down calls
+// it with its consumer's position, before advancing the consumer.
 func (p Progress) Compare(here Position) (next Progress, twice Position) {
 	twice = here.Without(here.Without(p.Interim.Worked))
 	p.Interim, p.Twice = &Interim{Over: true}, p.Twice+geo.Ranges(twice).Len()
 	return p, twice
 }
 
-// merge joins what is known of an Interim in one turn.
+// merge combines two Interims of the same assignment.
 func (i *Interim) merge(j *Interim) *Interim {
 	switch {
 	case i.knows(j):
@@ -75,7 +73,7 @@ func (i *Interim) merge(j *Interim) *Interim {
 	return &Interim{From: max(i.From, j.From), Given: i.Given.Union(j.Given), Worked: i.Worked.Union(j.Worked)}
 }
 
-// knows tells whether a merge with j would change nothing.
+// knows reports whether merging j would change nothing.
 func (i *Interim) knows(j *Interim) bool {
 	if i == nil || j == nil || i.Over || j.Over {
 		return j == nil || i != nil && i.Over

@@ -10,8 +10,8 @@ import (
 	"geomq/geo"
 )
 
-// workOn gives a region's member an entry, or has it finish the oldest it has, and notes that.
-// What a member finishes after its region has compared is nobody's to know.
+// workOn randomly delivers a message to a region's member or completes its oldest one, and records completions.
+// Completions after Compare cannot be counted, and are not simulated.
 func (w *world) workOn(t *rapid.T, p *place, finished map[geo.Region]map[geo.Offset]bool) {
 	if rapid.Bool().Draw(t, "next") {
 		w.deliver(p)
@@ -27,9 +27,8 @@ func (w *world) workOn(t *rapid.T, p *place, finished map[geo.Region]map[geo.Off
 	}
 }
 
-// TestWhatTwoRegionsWorkedOnIsCounted: a is cut off, and its members go on. So do those of b,
-// and perhaps those of c after them. When a has its turn again, it knows how many entries
-// were finished on both sides.
+// TestDuplicateProcessingIsCounted partitions a while its members continue. b and perhaps c take over. When a is
+// assigned again, it must count the messages completed on both sides.
 func TestWhatTwoRegionsWorkedOnIsCounted(t *testing.T) {
 	counted := 0
 	rapid.Check(t, func(t *rapid.T) {
@@ -52,7 +51,7 @@ func TestWhatTwoRegionsWorkedOnIsCounted(t *testing.T) {
 		a.alive, b.worker, c.worker = false, "b", "b"
 		run(rapid.IntRange(0, 60).Draw(t, "apart"), true)
 		if rapid.Bool().Draw(t, "moved on") {
-			c.known = c.known.Merge(b.known) // a vote has one region stand in at a time
+			c.known = c.known.Merge(b.known) // the election allows one failover region at a time
 			b.worker, c.worker = "c", "c"
 			run(rapid.IntRange(0, 60).Draw(t, "apart with c"), true)
 		}
@@ -73,6 +72,6 @@ func TestWhatTwoRegionsWorkedOnIsCounted(t *testing.T) {
 		counted += int(both)
 	})
 	if counted == 0 {
-		t.Error("nothing was ever worked on twice")
+		t.Error("no message was ever processed twice")
 	}
 }

@@ -2,56 +2,54 @@ package group
 
 import "geomq/geo"
 
-// Here is the group's consumer on a part in this region.
+// Here is the state of the group's local consumer on a part.
 type Here struct {
 	Exists bool
-	// Paused consumers deliver nothing; acknowledgements still count.
+	// Paused consumers deliver nothing, but still accept acknowledgements.
 	Paused bool
-	// Life and Turn are those for which it was given its position. Done counts only
-	// where Life is that of the Progress.
+	// Life and Turn are the incarnation and assignment for which it was positioned. Done is valid only if Life matches
+	// the Progress.
 	Life, Turn uint64
 	Done       Position
-	// Open is how many entries were delivered and are not acknowledged.
+	// Open is the number of unacknowledged deliveries.
 	Open int
 }
 
-// View is all that Next goes by.
+// View is the input of Next.
 type View struct {
 	Self geo.Region
-	// Worker is the region that should work on the part, as things are.
+	// Worker is the region that should currently process the part.
 	Worker geo.Region
-	// Gone tells that the region whose turn it is can't hand over: it has been given
-	// up, or had its time.
+	// Gone is set if the assigned region cannot hand over: it was declared down, or timed out.
 	Gone bool
-	// Settled tells that this region's members had their time for what they were given
-	// before the consumer was paused.
+	// Settled is set once local members have had time to finish the messages delivered before the pause.
 	Settled bool
-	// Waits tells that strict order wants another part finished first.
+	// Waits is set if strict ordering requires another part to finish first.
 	Waits    bool
 	Progress Progress
 	Here     Here
-	// End is the last offset that this region has of the log.
+	// End is the last offset of the local copy of the log.
 	End geo.Offset
 }
 
-// Step is what to do next about a part.
+// Step is the next action for a part.
 type Step int
 
 const (
-	// Rest is to do nothing.
+	// Rest does nothing.
 	Rest Step = iota
-	// Make is to create the consumer, paused.
+	// Make creates the consumer, paused.
 	Make
-	// Hold is to pause it.
+	// Hold pauses the consumer.
 	Hold
-	// Serve is to give the paused consumer the position, to mark it with life and turn,
-	// and to let it deliver, in this order: broken off anywhere, it is done again.
+	// Serve positions the paused consumer, labels it with the incarnation and assignment, and resumes it. In this
+	// order, it is safely repeated after an interruption.
 	Serve
-	// Resume is to let the paused consumer go on as it is.
+	// Resume resumes the consumer without repositioning it.
 	Resume
-	// HandOver is to give the next turn to Worker.
+	// HandOver assigns the part to Worker.
 	HandOver
-	// Take is to take the next turn without having been given it.
+	// Take assigns the part to this region without a handover.
 	Take
 )
 
@@ -59,7 +57,7 @@ var steps = [...]string{"rest", "make", "hold", "serve", "resume", "hand over", 
 
 func (s Step) String() string { return steps[s] }
 
-// Next says what a region has to do about a part.
+// Next returns a region's next action for a part.
 func Next(v View) Step {
 	mine := v.Progress.Turn.Region == v.Self
 	switch {
@@ -77,12 +75,12 @@ func Next(v View) Step {
 	return Rest
 }
 
-// begun tells whether the consumer has worked in this turn.
+// begun reports whether the consumer was started for the current assignment.
 func (v *View) begun() bool {
 	return v.Here.Life == v.Progress.Life && v.Here.Turn == v.Progress.Turn.Number
 }
 
-// Own is what this region's consumer is done with, as far as that counts.
+// Own returns the local consumer's position, or nil if it belongs to another incarnation.
 func (v *View) Own() Position {
 	if v.Here.Life != v.Progress.Life {
 		return nil
@@ -90,11 +88,10 @@ func (v *View) Own() Position {
 	return v.Here.Done
 }
 
-// work keeps the consumer going. One that has nothing under way is brought up to what
-// others have done meanwhile. So is one that rests and whose members had their time: if its
-// disk is an older one, it has entries under way that were finished long ago. Where others have
-// done more than is here, there is nothing to do until it comes: a consumer that went on now
-// would deliver it again.
+// work returns the next action in the assigned region. A consumer with nothing in flight is advanced to what other
+// regions have completed. So is a paused and settled one: after a disk rollback, it may have long-finished messages in
+// flight. If the committed offset is beyond the local copy, the consumer waits for replication, since it would
+// otherwise redeliver those messages.
 func (v *View) work() Step {
 	if v.Waits && v.Here.Paused {
 		return Rest

@@ -10,17 +10,17 @@ import (
 	"geomq/geo"
 )
 
-// place is a region with its consumer, as dumb as it can be.
+// region is a simulated region with a minimal consumer.
 type place struct {
 	name   geo.Region
 	alive  bool
 	end    geo.Offset // of its replica
 	known  Progress
-	worker geo.Region // who should work, as this region has it
+	worker geo.Region // the region that it thinks should work
 
 	exists, paused bool
 	life, turn     uint64
-	next           geo.Offset // to deliver
+	next           geo.Offset // next offset to deliver
 	open           map[geo.Offset]bool
 }
 
@@ -39,15 +39,15 @@ func (p *place) here() Here {
 	return h
 }
 
-// world is the regions that work on one part, first the origin.
+// world holds the regions that process one part, origin first.
 type world struct {
 	places []*place
-	starts []Start                       // of each life, from the first on
-	acked  map[Start]map[geo.Offset]bool // by any member, in the life that its consumer was in
-	begun  map[geo.Offset]int            // how often an entry was given to a member
+	starts []Start                       // one per incarnation
+	acked  map[Start]map[geo.Offset]bool // acks by any member, per incarnation
+	begun  map[geo.Offset]int            // deliveries per offset
 }
 
-// reset has the group begin anew behind floor, as an order that p reads first.
+// reset resets the group to floor, by an operation that p sees first.
 func (w *world) reset(p *place, floor geo.Offset) {
 	start := Start{Life: uint64(len(w.starts) + 1), Floor: floor}
 	w.starts, w.acked[start] = append(w.starts, start), map[geo.Offset]bool{}
@@ -73,7 +73,7 @@ func (w *world) place(name geo.Region) *place {
 	return w.places[at]
 }
 
-// look has a region see its own consumer and do the next step.
+// look has a region read its consumer's state and execute the next step.
 func (w *world) look(p *place, settled bool) Step {
 	if h := p.here(); h.Exists && h.Life == p.known.Life {
 		p.known = p.known.Merge(Progress{Life: h.Life, Done: h.Done})
@@ -107,7 +107,7 @@ func (w *world) look(p *place, settled bool) Step {
 	return step
 }
 
-// deliver gives the next entry to a member.
+// deliver delivers the next message to a member.
 func (w *world) deliver(p *place) {
 	if p.exists && !p.paused && p.next <= p.end {
 		p.open[p.next] = true
@@ -125,19 +125,19 @@ func (w *world) ack(p *place, o geo.Offset) {
 	}
 }
 
-// check: I6, a position has nothing that no client acknowledged.
+// check verifies I6: a position contains only acknowledged offsets.
 func (w *world) check(t *rapid.T) {
 	for _, p := range w.places {
 		start := w.start(p.known.Life)
 		for o := range set(p.known.Done) {
 			if o > start.Floor && !w.acked[start][o] {
-				t.Fatalf("%s takes %d for done, and nobody acknowledged it", p.name, o)
+				t.Fatalf("%s considers %d done, but it was never acknowledged", p.name, o)
 			}
 		}
 	}
 }
 
-// settle lets all regions hear each other and work until nothing is left.
+// settle connects all regions and runs until all messages are processed.
 func (w *world) settle(t *rapid.T, end geo.Offset) {
 	for _, p := range w.places {
 		p.alive, p.worker, p.end = true, "b", end
@@ -158,7 +158,7 @@ func (w *world) settle(t *rapid.T, end geo.Offset) {
 	start := w.starts[len(w.starts)-1]
 	for o := start.Floor + 1; o <= end; o++ {
 		if !w.acked[start][o] {
-			t.Fatalf("nobody worked on %d of %d: %v", o, end, w.place("b").known)
+			t.Fatalf("offset %d of %d was never processed: %v", o, end, w.place("b").known)
 		}
 	}
 	for _, p := range w.places {
@@ -168,8 +168,8 @@ func (w *world) settle(t *rapid.T, end geo.Offset) {
 	}
 }
 
-// TestNothingIsSkipped: regions die, are taken for dead, disagree on who should work,
-// lose news and consumers, and the group is reset; in the end every entry was worked on.
+// TestNothingIsSkipped checks that every message is processed despite crashes, false suspicions, conflicting
+// assignments, lost updates and consumers, and resets.
 func TestNothingIsSkipped(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld()
@@ -212,7 +212,7 @@ func TestNothingIsSkipped(t *testing.T) {
 	})
 }
 
-// TestAHandOverRepeatsNothing: whoever has the turn lets its members finish first.
+// TestHandoverRedeliversNothing checks that the assigned region lets its members finish first.
 func TestAHandOverRepeatsNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld()
@@ -241,20 +241,20 @@ func TestAHandOverRepeatsNothing(t *testing.T) {
 		}
 		for o, times := range w.begun {
 			if times > 1 {
-				t.Fatalf("%d was worked on %d times", o, times)
+				t.Fatalf("offset %d was delivered %d times", o, times)
 			}
 		}
 	})
 }
 
-// TestAConsumerFromAnOlderDisk had entries under way when its image was taken. It gets the
-// position that other regions know, and does not go on where it was.
+// TestRolledBackConsumerIsRepositioned covers a consumer that had messages in flight when its disk image was taken. It
+// must adopt the position that other regions know.
 func TestAConsumerFromAnOlderDisk(t *testing.T) {
 	here := Here{Exists: true, Paused: true, Life: 1, Done: Except(12, []geo.Offset{11, 12}), Open: 2}
 	for known, want := range map[geo.Offset]Step{10: Resume, 1000: Serve} {
 		progress := Progress{Life: 1, Turn: Turn{Region: "a"}, Done: UpTo(known)}
 		if next := Next(View{Self: "a", Worker: "a", Settled: true, Progress: progress, Here: here, End: 1000}); next != want {
-			t.Errorf("where everything up to %d is done, it is to %s, not to %s", known, want, next)
+			t.Errorf("with everything through %d done: want step %s, got %s", known, want, next)
 		}
 	}
 }
@@ -288,8 +288,8 @@ func TestNewsMergeInAnyOrder(t *testing.T) {
 	})
 }
 
-// A restarted region with outdated region states can take the turn and return it at once. The
-// members of the region that was interrupted still have messages in flight.
+// A restarted region with outdated region states can take the assignment and return it at once. The members of the
+// region that was interrupted still have messages in flight.
 func TestReturnedTurnWaitsForMessagesInFlight(t *testing.T) {
 	interrupted := View{
 		Self: "a", Worker: "a", End: 100,

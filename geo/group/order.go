@@ -7,19 +7,20 @@ import (
 	"geomq/geo"
 )
 
-// Strict order is that of offsets: a queue has one entry under way, and whoever has one key publishes into
-// one queue. When a region is lost its producers go on in the log of another one. So its own log is finished first
-// as far as it is there, then what that one took meanwhile, and then what they publish at home again.
+// Strict ordering follows offsets: a queue has one message in flight, and a key always maps to one queue. When a region
+// fails, its producers continue in the failover region's log. The order is therefore the failed region's log, as far as
+// it was replicated, then the messages that the failover region accepted meanwhile, and then those published after
+// failback.
 
-// Ahead is what goes before a part whose work has come home, but for its entries up to From: all that the
-// region that did it had taken itself by then, through an offset of its own log.
+// Ahead is the ordering constraint of a part after failback: its messages after From must wait until the log of Origin,
+// the failover region, is processed through the offset Through.
 type Ahead struct {
 	Origin  geo.Region `json:"origin"`
 	Through geo.Offset `json:"through"`
 	From    geo.Offset `json:"from"`
 }
 
-// covers tells whether a merge with b would change nothing.
+// covers reports whether merging b would change nothing.
 func (a *Ahead) covers(b *Ahead) bool {
 	return b == nil || a != nil && cmp.Or(cmp.Compare(a.Through, b.Through), cmp.Compare(a.From, b.From), cmp.Compare(a.Origin, b.Origin)) >= 0
 }
@@ -31,19 +32,19 @@ func (a *Ahead) merge(b *Ahead) *Ahead {
 	return b
 }
 
-// Line is one origin's part of a queue, as a region sees it.
+// Line is one origin's part of a queue, as seen by a region.
 type Line struct {
 	Origin, StandIn geo.Region
 	Progress        Progress
-	// Last is the newest entry for the group that this region has, End where its copy ends.
+	// Last is the newest local message for the group, and End the end of the local copy.
 	Last, End geo.Offset
 }
 
-// Lines are those of all origins.
+// Lines holds the Line of every origin.
 type Lines []Line
 
-// AtHome tells whether nobody waits, whatever the lines hold: no region is lost, and all is done that went
-// ahead of those that were.
+// AtHome reports whether no line can be blocked: no region is failed over, and all constraints from earlier failovers
+// are satisfied.
 func (l Lines) AtHome() bool {
 	done := map[geo.Region]geo.Offset{}
 	for _, line := range l {
@@ -55,9 +56,8 @@ func (l Lines) AtHome() bool {
 	})
 }
 
-// First names the origin whose line a group of strict order has to finish before it goes on with that of
-// origin; nothing if it may go on. Of lines that wait for each other, as when a region is lost again before
-// all was finished, one always may.
+// First returns the origin whose line an ordered group must finish before it continues with origin, or "" if it may
+// continue. If lines wait for each other in a cycle, as after repeated failovers, one of them may always continue.
 func (l Lines) First(origin geo.Region) geo.Region {
 	self := slices.IndexFunc(l, func(line Line) bool { return line.Origin == origin })
 	if self < 0 {
@@ -71,10 +71,11 @@ func (l Lines) First(origin geo.Region) geo.Region {
 	return ""
 }
 
-// waits tells whether line i is to go on behind line j.
+// waits reports whether line i must wait for line j.
 func (l Lines) waits(i, j int) bool { return l.waitsAtHome(i, j) || l.waitsAsHeir(i, j) }
 
-// waitsAsHeir is for the line of who does a lost region's work, or did it and left some.
+// waitsAsFailover reports whether i is or was the failover region of j, and j has unprocessed messages from before the
+// failover.
 func (l Lines) waitsAsHeir(i, j int) bool {
 	lost, through := &l[j], l[j].Last
 	if a := lost.Progress.Ahead; lost.StandIn == lost.Origin && a != nil && a.Origin == l[i].Origin {
@@ -85,21 +86,21 @@ func (l Lines) waitsAsHeir(i, j int) bool {
 	return i != j && lost.Progress.Done.Floor() < through
 }
 
-// waitsAtHome is for the line of who was lost.
+// waitsAfterFailback reports whether i has failed back, and must wait for the messages that j accepted meanwhile.
 func (l Lines) waitsAtHome(i, j int) bool {
 	a, other := l[i].Progress.Ahead, &l[j]
 	if i == j || a == nil || a.Origin != other.Origin || l[i].Progress.Done.Floor() < min(a.From, l[i].Last) {
 		return false
 	}
 	through := a.Through
-	if other.End >= through || other.StandIn != other.Origin { // else the rest is still to come
-		through = min(through, other.Last) // what was behind it is gone
+	if other.End >= through || other.StandIn != other.Origin { // otherwise the rest has not been replicated yet
+		through = min(through, other.Last) // later messages are lost
 	}
 	return other.Progress.Done.Floor() < through
 }
 
-// leads tells whether line i goes on although it waits for j: they are in a circle, and of that it is
-// the first. Who only stands in comes before who is at home, as before the second loss.
+// leads reports whether line i may continue although it waits for j, because it is first in their cycle. Lines that
+// wait only as a failover region come before those that have failed back, as they did before the second failure.
 func (l Lines) leads(i, j int) bool {
 	if !l.reaches(j, i, nil) {
 		return false
@@ -121,7 +122,7 @@ func (l Lines) leads(i, j int) bool {
 	return true
 }
 
-// reaches tells whether line i waits for j, or for one that does.
+// reaches reports whether line i waits for j, directly or transitively.
 func (l Lines) reaches(i, j int, seen []int) bool {
 	if slices.Contains(seen, i) {
 		return false

@@ -9,10 +9,10 @@ import (
 	"geomq/geo"
 )
 
-// market is a queue in three regions whose producers have one key. Who is lost has its work done by the next.
+// orderedQueue simulates one queue in three regions, whose producers use one key.
 type market struct {
 	lines   Lines
-	entries [][]int // by line: what was published there, numbered in this order
+	entries [][]int // per line, the sequence numbers published there
 	worked  []int
 	number  int
 }
@@ -29,7 +29,7 @@ func (m *market) at(r geo.Region) int {
 	return slices.IndexFunc(m.lines, func(l Line) bool { return l.Origin == r })
 }
 
-// publish is done by a's producer, wherever it is now.
+// publish publishes the next message in the producer's current region.
 func (m *market) publish(to geo.Region) {
 	i := m.at(to)
 	m.number++
@@ -38,12 +38,12 @@ func (m *market) publish(to geo.Region) {
 	m.lines[i].End++
 }
 
-// work has the group do the next entry of a line, if it may, and tells whether it did.
+// work processes the next message of a line if allowed, and reports whether it did.
 func (m *market) work(i int) bool {
 	l := &m.lines[i]
 	next, first := l.Progress.Done.Floor()+1, m.lines.First(l.Origin)
 	if first != "" && m.lines.AtHome() {
-		panic("somebody waits, and all are at home")
+		panic("a line is blocked although AtHome is true")
 	}
 	if next > l.Last || first != "" {
 		return false
@@ -53,7 +53,7 @@ func (m *market) work(i int) bool {
 	return true
 }
 
-// lose has the work of a region done by another one, that serves.
+// failOver moves a region's work to a serving region.
 func (m *market) lose(i, heir int) {
 	for j := range m.lines {
 		if j == i || m.lines[j].StandIn == m.lines[i].Origin {
@@ -62,8 +62,8 @@ func (m *market) lose(i, heir int) {
 	}
 }
 
-// home brings it back.
-func (m *market) home(i int) {
+// failBack reverses failOver.
+func (m *market) failBack(i int) {
 	l := &m.lines[i]
 	heir := m.lines[m.at(l.StandIn)]
 	ahead := &Ahead{Origin: heir.Origin, Through: heir.Last, From: l.Last}
@@ -72,7 +72,7 @@ func (m *market) home(i int) {
 	l.Progress.Ahead = ahead
 }
 
-// finish works until nothing moves any more, and wants nothing to be left.
+// finish runs until no line can proceed, and requires that all messages were processed.
 func (m *market) finish(t *rapid.T) {
 	for moved := true; moved; {
 		moved = false
@@ -81,12 +81,11 @@ func (m *market) finish(t *rapid.T) {
 		}
 	}
 	if len(m.worked) != m.number {
-		t.Fatalf("%d of %d were worked on, and nobody goes on: %+v", len(m.worked), m.number, m.lines)
+		t.Fatalf("%d of %d were processed, and all lines are blocked: %+v", len(m.worked), m.number, m.lines)
 	}
 }
 
-// TestOrderHoldsThroughALossAndBack: whoever works when, and however much is left when a region is lost or
-// comes home.
+// TestOrderHoldsAcrossFailover uses random interleavings and backlogs at failover and failback.
 func TestOrderHoldsThroughALossAndBack(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := newMarket()
@@ -103,17 +102,17 @@ func TestOrderHoldsThroughALossAndBack(t *testing.T) {
 			some("a")
 			m.lose(0, 1)
 			some("b")
-			m.home(0)
+			m.failBack(0)
 			some("a")
 			m.finish(t)
 		}
 		if !slices.IsSorted(m.worked) {
-			t.Fatalf("worked on in this order: %v", m.worked)
+			t.Fatalf("processed in this order: %v", m.worked)
 		}
 	})
 }
 
-// TestOrderNeverStopsTheWork: regions are lost and come home again and again, before anything is finished.
+// TestOrderingNeverDeadlocks fails regions over and back repeatedly, before their backlogs are processed.
 func TestOrderNeverStopsTheWork(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := newMarket()
@@ -134,7 +133,7 @@ func TestOrderNeverStopsTheWork(t *testing.T) {
 				}
 			case 4:
 				if !serves(i) {
-					m.home(i)
+					m.failBack(i)
 				}
 			}
 		}
@@ -142,7 +141,7 @@ func TestOrderNeverStopsTheWork(t *testing.T) {
 	})
 }
 
-// TestOrderDoesNotWaitForWhatIsGone: entries are removed before anybody has worked on them.
+// TestOrderingSkipsRemovedMessages covers messages that are removed before they are processed.
 func TestOrderDoesNotWaitForWhatIsGone(t *testing.T) {
 	home := Line{Origin: "a", StandIn: "a", Progress: Progress{Ahead: &Ahead{Origin: "b", Through: 9}}, Last: 5, End: 5}
 	for name, c := range map[string]struct {

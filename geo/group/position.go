@@ -8,14 +8,14 @@ import (
 	"geomq/geo"
 )
 
-// maxStretches bounds a written Position. What is left out is worked on again.
+// maxRanges limits an encoded Position. Omitted offsets are processed again.
 const maxStretches = 4096
 
-// Position is the set of offsets of one CommitLog with which a group is done: in
-// ascending stretches that neither overlap nor touch.
+// Position is the set of offsets of one CommitLog that a group has completed, as ascending ranges that neither overlap
+// nor touch.
 type Position geo.Ranges
 
-// UpTo is the position that has everything up to floor.
+// UpTo returns the position that contains all offsets through floor.
 func UpTo(floor geo.Offset) Position {
 	if floor == 0 {
 		return nil
@@ -23,7 +23,7 @@ func UpTo(floor geo.Offset) Position {
 	return Position{{First: 1, Last: floor}}
 }
 
-// Except is everything up to last but the open offsets, which ascend.
+// Except returns all offsets through last, except those in open, which must be ascending.
 func Except(last geo.Offset, open []geo.Offset) Position {
 	var p Position
 	next := geo.Offset(1)
@@ -42,7 +42,7 @@ func Except(last geo.Offset, open []geo.Offset) Position {
 	return p
 }
 
-// Floor is the offset up to which nothing is open.
+// Floor returns the committed offset: all offsets through it are complete.
 func (p Position) Floor() geo.Offset {
 	if len(p) == 0 || p[0].First != 1 {
 		return 0
@@ -50,7 +50,7 @@ func (p Position) Floor() geo.Offset {
 	return p[0].Last
 }
 
-// Last is the highest offset in p, 0 if there is none.
+// Last returns the highest offset in p, or 0 if p is empty.
 func (p Position) Last() geo.Offset {
 	if len(p) == 0 {
 		return 0
@@ -58,13 +58,13 @@ func (p Position) Last() geo.Offset {
 	return p[len(p)-1].Last
 }
 
-// Above is how many offsets p has beyond its floor.
+// Above returns the number of offsets in p beyond the committed offset.
 func (p Position) Above() uint64 { return geo.Ranges(p).Len() - uint64(p.Floor()) }
 
-// Contains tells whether the group is done with o.
+// Contains reports whether o is in p.
 func (p Position) Contains(o geo.Offset) bool { return geo.Ranges(p).Contains(o) }
 
-// Union is what is in p, in q, or in both.
+// Union returns the offsets in p or q.
 func (p Position) Union(q Position) Position {
 	merged := make(Position, 0, max(len(p), len(q)))
 	for len(p) > 0 || len(q) > 0 {
@@ -82,7 +82,7 @@ func (p Position) Union(q Position) Position {
 	return merged
 }
 
-// Covers tells whether everything in q is in p.
+// Covers reports whether q is a subset of p.
 func (p Position) Covers(q Position) bool {
 	for _, r := range q {
 		for len(p) > 0 && p[0].Last < r.First {
@@ -95,7 +95,7 @@ func (p Position) Covers(q Position) bool {
 	return true
 }
 
-// Without is what of p is not in q.
+// Without returns the offsets in p but not in q.
 func (p Position) Without(q Position) (left Position) {
 	for _, r := range p {
 		left = append(left, geo.Ranges(q).Without(r)...)
@@ -103,13 +103,13 @@ func (p Position) Without(q Position) (left Position) {
 	return left
 }
 
-// Within is what of p lies up to end.
+// Within returns the offsets in p through end.
 func (p Position) Within(end geo.Offset) Position {
 	return Position(geo.Ranges(p).Intersect(geo.Range{First: 1, Last: end}))
 }
 
-// MarshalJSON writes how many offsets from 1 on are done, how many behind them are
-// open, how many behind those are done, and so on; of a long position the beginning.
+// MarshalJSON encodes p as alternating run lengths of completed and pending offsets, starting at offset 1. A long
+// position is truncated.
 func (p Position) MarshalJSON() ([]byte, error) {
 	runs, end := []uint64{}, geo.Offset(0)
 	for i, r := range p[:min(len(p), maxStretches)] {
@@ -125,7 +125,7 @@ func (p Position) MarshalJSON() ([]byte, error) {
 	return json.Marshal(runs)
 }
 
-// UnmarshalJSON reads what MarshalJSON wrote. The error wraps ErrPosition.
+// UnmarshalJSON decodes the output of MarshalJSON. The error wraps ErrPosition.
 func (p *Position) UnmarshalJSON(b []byte) error {
 	var runs []uint64
 	if err := json.Unmarshal(b, &runs); err != nil {
@@ -135,7 +135,7 @@ func (p *Position) UnmarshalJSON(b []byte) error {
 	end := uint64(0)
 	for i, n := range runs {
 		if n == 0 && i > 0 || n > math.MaxInt64-end {
-			return fmt.Errorf("%w: stretch %d has %d offsets behind %d", ErrPosition, i+1, n, end)
+			return fmt.Errorf("%w: run %d has %d offsets after %d", ErrPosition, i+1, n, end)
 		}
 		if i%2 == 0 && n > 0 {
 			read = append(read, geo.Range{First: geo.Offset(end + 1), Last: geo.Offset(end + n)})

@@ -11,7 +11,7 @@ import (
 	"geomq/geo"
 )
 
-// set is a Position as a dumb set.
+// set converts a Position to a map.
 func set(p Position) map[geo.Offset]bool {
 	all := map[geo.Offset]bool{}
 	for _, r := range p {
@@ -47,7 +47,7 @@ func TestPositionsAreSets(t *testing.T) {
 		}
 		for i, r := range both {
 			if r.Len() == 0 || i > 0 && r.First <= both[i-1].Last+1 {
-				t.Fatalf("%v is not in its one form", both)
+				t.Fatalf("%v is not canonical", both)
 			}
 		}
 		floor := geo.Offset(0)
@@ -86,8 +86,7 @@ func TestWhatIsOpenIsNotDone(t *testing.T) {
 	})
 }
 
-// TestALongPositionIsCutAtItsEnd: what is left out is worked on again, and nothing is
-// left out of the work.
+// TestLongPositionIsTruncated checks that truncation only causes reprocessing, and never skips a message.
 func TestALongPositionIsCutAtItsEnd(t *testing.T) {
 	var p Position
 	for o := geo.Offset(1); o <= 3*maxStretches; o += 2 {
@@ -96,7 +95,7 @@ func TestALongPositionIsCutAtItsEnd(t *testing.T) {
 	text, err := json.Marshal(p)
 	var again Position
 	if err != nil || json.Unmarshal(text, &again) != nil || len(again) != maxStretches || !p.Covers(again) {
-		t.Fatalf("%d stretches are read as %d, %v", len(p), len(again), err)
+		t.Fatalf("%d ranges are read as %d, %v", len(p), len(again), err)
 	}
 }
 

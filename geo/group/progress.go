@@ -6,49 +6,46 @@ import (
 	"geomq/geo"
 )
 
-// Turn says which region works on a part. Of two the one with the higher number
-// counts.
+// Turn is the assignment of a part to a region. The higher number wins.
 type Turn struct {
 	Number uint64     `json:"number"`
 	Region geo.Region `json:"region"`
 }
 
-// Compare orders turns.
+// Compare orders assignments.
 func (t Turn) Compare(u Turn) int {
 	return cmp.Or(cmp.Compare(t.Number, u.Number), cmp.Compare(t.Region, u.Region))
 }
 
-// Next is the turn of region behind t.
+// Next returns the assignment to region that follows t.
 func (t Turn) Next(region geo.Region) Turn { return Turn{Number: t.Number + 1, Region: region} }
 
-// Progress is what is known of a group's work on one part.
+// Progress is a group's replicated state for one part.
 type Progress struct {
-	// Life is that of the Start it began with.
+	// Life is the incarnation of its Start.
 	Life uint64   `json:"life"`
 	Turn Turn     `json:"turn"`
 	Done Position `json:"done"`
-	// Repeats is how many offsets of Done nobody has worked on here, since the group had
-	// finished the same message in the log of another origin.
+	// Repeats counts the offsets in Done that were skipped because the group had completed the same message in another
+	// origin's log.
 	Repeats uint64 `json:"repeats,omitempty"`
-	// Interim is nil where no region was given up. Twice is how many offsets were worked on
-	// by one that was and by others, too.
+	// Interim is nil unless the assigned region was declared down. Twice counts the offsets that both it and another
+	// region processed.
 	Interim *Interim `json:"interim,omitempty"`
 	Twice   uint64   `json:"twice,omitempty"`
-	// Ahead goes with the turn, where the group has strict order.
+	// Ahead belongs to the assignment, and is used only by ordered groups.
 	Ahead *Ahead `json:"ahead,omitempty"`
-	// Expiry is that of the latest turn: a region that missed a failover may have counted messages
-	// that were processed elsewhere.
+	// Expiry is that of the latest assignment: a region that missed a failover may have counted messages that were
+	// processed elsewhere.
 	Expiry Expiry `json:"expiry,omitzero"`
 }
 
-// Begin is the Progress of a part on which nobody has worked: the first turn is that
-// of its first region.
+// Begin returns the initial Progress of a part, assigned to first.
 func Begin(s Start, first geo.Region) Progress {
 	return Progress{Life: s.Life, Turn: Turn{Region: first}, Done: UpTo(s.Floor)}
 }
 
-// Merge joins what two regions know. The order doesn't matter, nor how often it is
-// done.
+// Merge combines the state of two regions. It is commutative and idempotent.
 func (p Progress) Merge(q Progress) Progress {
 	switch {
 	case p.Life > q.Life:
@@ -72,7 +69,7 @@ func (p Progress) Merge(q Progress) Progress {
 	return p
 }
 
-// Knows tells whether a Merge with q would change nothing.
+// Knows reports whether merging q would change nothing.
 func (p Progress) Knows(q Progress) bool {
 	if p.Life != q.Life {
 		return p.Life > q.Life

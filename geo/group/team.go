@@ -7,26 +7,25 @@ import (
 	"geomq/geo/states"
 )
 
-// Team is who could work on a CommitLog, as Self sees it.
+// Team describes the regions that could process a CommitLog, as seen by Self.
 type Team struct {
 	Self, Origin geo.Region
 	// Regions hold the log.
 	Regions []geo.Region
-	// Holder is the region whose turn it is.
+	// Holder is the assigned region.
 	Holder geo.Region
-	// Members are the regions with members at work, or waiting for some.
+	// Members are the regions with members that are processing or waiting for messages.
 	Members []geo.Region
-	// Silent don't answer.
+	// Silent are the unreachable regions.
 	Silent []geo.Region
 	States states.Table
 	// Sticky keeps the work at the Holder while no region has members, for applications that pull only now and then.
 	Sticky bool
 }
 
-// Worker is the region that should work: the origin or who stands in for it, unless it
-// has no members and another region has. Only the Holder goes by members, which others
-// may know differently. gone tells that the Holder can't hand over: it was given up, or it was
-// drained and stopped before it could.
+// Worker returns the region that should process the log: the origin or its failover region, unless only other regions
+// have members. Only the Holder considers members, because regions may disagree about them. gone is set if the Holder
+// cannot hand over, because it was declared down, or was drained and stopped too early.
 func (t *Team) Worker() (worker geo.Region, gone bool) {
 	first := t.first()
 	state := t.States.Of(t.Holder).State
@@ -48,8 +47,8 @@ func (t *Team) Worker() (worker geo.Region, gone bool) {
 	return first, gone
 }
 
-// first does the origin's work. Where that is a region without the log, the first one
-// that serves does it.
+// first returns the origin or its failover region. If that region does not have the log, it returns the first serving
+// region that does.
 func (t *Team) first() geo.Region {
 	first := t.States.Of(t.Origin).StandIn
 	if slices.Contains(t.Regions, first) {

@@ -18,19 +18,19 @@ func TestWhoShouldWork(t *testing.T) {
 		want                       geo.Region
 		gone                       bool
 	}{
-		{"nobody is there", "us", "us", "", nil, "us", false},
+		{"no members", "us", "us", "", nil, "us", false},
 		{"the origin has members", "us", "us", "ap us", nil, "us", false},
 		{"only another region has members", "us", "us", "ap", nil, "ap", false},
 		{"others leave that to the origin", "ap", "us", "ap", nil, "us", false},
-		{"members are where the turn is", "ap", "ap", "ap", nil, "ap", false},
-		{"members come home", "ap", "ap", "ap us", nil, "us", false},
-		{"the origin is lost", "eu", "us", "ap us", down, "eu", true},
-		{"its stand-in has no members", "eu", "eu", "ap", down, "ap", false},
+		{"the assigned region has members", "ap", "ap", "ap", nil, "ap", false},
+		{"the origin has members again", "ap", "ap", "ap us", nil, "us", false},
+		{"the origin is down", "eu", "us", "ap us", down, "eu", true},
+		{"its failover region has no members", "eu", "eu", "ap", down, "ap", false},
 		{"the origin's work is handed over", "us", "us", "ap us", draining, "ap", false},
-		{"the origin learns that it is taken for dead", "us", "us", "us", down, "eu", true},
+		{"the origin learns that it was declared down", "us", "us", "us", down, "eu", true},
 		{"the origin was drained, and hands over", "eu", "us", "us", drained, "eu", false},
 		{"the origin was drained, and stopped at once", "eu", "us", "us -us", drained, "eu", true},
-		{"the stand-in does not hold the log", "ap", "us", "", states.Table{"us": {Region: "us", State: states.Down, StandIn: "sa"}}, "ap", true},
+		{"the failover region does not have the log", "ap", "us", "", states.Table{"us": {Region: "us", State: states.Down, StandIn: "sa"}}, "ap", true},
 	} {
 		team := Team{
 			Self: geo.Region(c.self), Origin: "us", Regions: []geo.Region{"us", "eu", "ap"}, Holder: geo.Region(c.holder), States: c.table,

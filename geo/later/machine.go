@@ -7,35 +7,34 @@ import (
 	"geomq/geo"
 )
 
-// AskTimes is how often a producer is asked before its message is given up.
+// AskTimes is how often a producer is queried about a transaction before its message lapses.
 const AskTimes = 15
 
-// AskAfter is how long a producer has to commit before it is asked, and AskPause parts two questions; tests have them be
-// less.
+// AskAfter is how long a producer has to commit before the first query, and AskPause is the interval between queries.
+// Tests shorten them.
 var AskAfter, AskPause = 6 * time.Second, 30 * time.Second
 
-// Machine knows which messages wait. The zero Machine has read nothing.
+// Machine tracks pending messages. The zero value is ready to use.
 type Machine struct {
 	origins map[geo.Region]*origin
-	// early is what was said of messages that are yet to be read, and swept how many of them there were when those
-	// were taken out that are no messages.
+	// early holds decisions about messages that have not been read yet. swept is its size after the last sweep.
 	early map[Place]Word
 	swept int
-	// intents has the places of the open Intent records of each message, and copies the copies of each message.
+	// intents holds the positions of each message's open Intent records, and copies the copies of each message.
 	intents, copies map[Place][]Place
 }
 
-// Task is what is to be done about a message. Word is Sent, Dropped, Lapsed or Ask: the record that tells of it.
+// Task is a due action for a message. Word is the record to append afterwards: Sent, Dropped, Lapsed or Ask.
 type Task struct {
 	Place
 	Word Word
 }
 
-// Take reads an entry of a region's log.
+// Take applies an entry of a region's log.
 func (m *Machine) Take(region geo.Region, at geo.Offset, r Record) {
 	o := m.origin(region)
 	if at <= o.last {
-		return // it comes again
+		return // a duplicate
 	}
 	o.last = at
 	if r.Word == Hold {
@@ -69,16 +68,16 @@ func (m *Machine) Take(region geo.Region, at geo.Offset, r Record) {
 	}
 }
 
-// Read is up to which offset a region's log was read.
+// Read returns the last applied offset of a region's log.
 func (m *Machine) Read(region geo.Region) geo.Offset {
-	if o := m.origins[region]; o != nil { // clients name regions that don't exist
+	if o := m.origins[region]; o != nil { // clients may name regions that do not exist
 		return o.last
 	}
 	return 0
 }
 
-// Wrote is when a region recorded last what has become of messages. What it published of them since is close behind
-// that.
+// Wrote returns when a region last recorded an outcome. Any message that it published without a record was published
+// shortly after that.
 func (m *Machine) Wrote(region geo.Region) time.Time { return m.origin(region).wrote }
 
 func (m *Machine) origin(region geo.Region) *origin {
@@ -105,7 +104,7 @@ func (m *Machine) hold(o *origin, p Place, r Record) {
 	}
 }
 
-// say has a word count for a message, which may be yet to be read.
+// apply applies a Commit, Drop or Ask to a message that may not have been read yet.
 func (m *Machine) say(p Place, w Word, at time.Time) {
 	o := m.origin(p.Origin)
 	if p.Offset <= o.last {
@@ -118,7 +117,7 @@ func (m *Machine) say(p Place, w Word, at time.Time) {
 	}
 }
 
-// sweep forgets what was said of places at which there is no message.
+// sweep removes decisions about positions that turned out not to hold a message.
 func (m *Machine) sweep() {
 	if len(m.early) < 2*m.swept+1000 {
 		return
@@ -131,7 +130,7 @@ func (m *Machine) sweep() {
 	m.swept = len(m.early)
 }
 
-// Due gives out what is to be done by now about messages of one origin, at most so much, the oldest first.
+// Due returns a limited number of due tasks for one origin, oldest first.
 func (m *Machine) Due(now time.Time, region geo.Region, most int) (tasks []Task) {
 	o := m.origin(region)
 	for len(tasks) < most {
@@ -148,7 +147,7 @@ func (m *Machine) Due(now time.Time, region geo.Region, most int) (tasks []Task)
 	return tasks
 }
 
-// Again takes back a task that could not be done, until a moment.
+// Again reschedules a task that could not be executed.
 func (m *Machine) Again(p Place, at time.Time) { m.origin(p.Origin).again(p.Offset, at) }
 
 // Retry puts a failed task back at its original position in the order.
@@ -174,7 +173,7 @@ func (m *Machine) FirstNeeded(region geo.Region) geo.Offset {
 	return first
 }
 
-// Next is when something is to be done about a message of an origin; false if there is none.
+// Next returns when an origin's next task is due. It reports false if there is none.
 func (m *Machine) Next(region geo.Region) (time.Time, bool) {
 	o := m.origin(region)
 	for len(o.timers) > 0 {
@@ -186,23 +185,23 @@ func (m *Machine) Next(region geo.Region) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// Waiting is one message that waits.
+// Waiting describes a pending message.
 type Waiting struct {
 	Place
-	// Due is when it goes on; for a Half, when its producer is asked.
+	// Due is the delivery time or, if Half is set, the time of the next query to the producer.
 	Due time.Time
-	// Half says that it waits for a commit. Its producer was asked so often.
+	// Half is set if the message awaits a commit. Asked counts the queries to its producer.
 	Half  bool
 	Asked int
 }
 
-// Count is how many messages of an origin wait.
+// Count returns the number of an origin's pending messages.
 func (m *Machine) Count(region geo.Region) int {
 	o := m.origin(region)
 	return len(o.slots) - o.gone
 }
 
-// Find tells of one message; false if it doesn't wait.
+// Find returns a pending message. It reports false if the message is not pending.
 func (m *Machine) Find(p Place) (Waiting, bool) {
 	if o := m.origins[p.Origin]; o != nil {
 		if s := o.find(p.Offset); s != nil {
@@ -212,7 +211,7 @@ func (m *Machine) Find(p Place) (Waiting, bool) {
 	return Waiting{}, false
 }
 
-// All are the messages of an origin that wait, by their offsets.
+// All iterates over an origin's pending messages in offset order.
 func (m *Machine) All(region geo.Region) iter.Seq[Waiting] {
 	return func(yield func(Waiting) bool) {
 		for _, s := range m.origin(region).slots {

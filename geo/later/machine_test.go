@@ -12,7 +12,7 @@ import (
 
 var noon = time.Date(2026, 12, 24, 12, 0, 0, 0, time.UTC)
 
-// reader reads the log of us-east, in which everything is written.
+// reader is a Machine that reads a single log, that of us-east.
 type reader struct {
 	Machine
 	t  *testing.T
@@ -58,7 +58,6 @@ func TestMessagesAreDueInTheOrderOfTheirTimes(t *testing.T) {
 	}
 }
 
-// TestTheFirstWordCounts: whoever comes second finds what has become of the message.
 func TestTheFirstWordCounts(t *testing.T) {
 	r := &reader{t: t}
 	commits, drops, recalled := r.hold(AskAfter, true), r.hold(AskAfter, true), r.hold(time.Hour, false)
@@ -68,9 +67,9 @@ func TestTheFirstWordCounts(t *testing.T) {
 	r.due(0, Task{commits, Sent}, Task{drops, Dropped}, Task{recalled, Dropped})
 	sent := r.hold(0, false)
 	r.due(0, Task{sent, Sent})
-	r.say(0, Drop, sent) // it is on its way
+	r.say(0, Drop, sent) // already dispatched
 	r.due(time.Hour)
-	r.Again(sent, noon) // and did not arrive
+	r.Again(sent, noon) // the publish failed
 	r.due(0, Task{sent, Dropped})
 }
 
@@ -79,7 +78,7 @@ func TestProducersAreAskedUntilTheyAnswer(t *testing.T) {
 	silent, answers := r.hold(AskAfter, true), r.hold(AskAfter, true)
 	r.due(AskAfter - time.Millisecond)
 	r.due(AskAfter, Task{silent, Ask}, Task{answers, Ask})
-	r.say(AskAfter, Commit, answers) // in the moment in which it is asked
+	r.say(AskAfter, Commit, answers) // concurrent with the query
 	r.say(AskAfter, Ask, silent, answers)
 	r.due(AskAfter, Task{answers, Sent})
 	at := AskAfter
@@ -92,7 +91,7 @@ func TestProducersAreAskedUntilTheyAnswer(t *testing.T) {
 	r.due(at+AskPause, Task{silent, Lapsed})
 }
 
-// TestLogsAreReadInAnyOrder: what is said of a message may be read before the message.
+// TestLogsAreReadInAnyOrder checks that a decision may be read before its message.
 func TestLogsAreReadInAnyOrder(t *testing.T) {
 	var m Machine
 	places := []Place{{"us-east", 1}, {"us-east", 2}, {"us-east", 3}}
@@ -111,11 +110,11 @@ func TestLogsAreReadInAnyOrder(t *testing.T) {
 	}
 }
 
-// TestAskingLeavesNothing: clients may name any region.
+// TestLookupsCreateNoState matters because clients may name any region.
 func TestAskingLeavesNothing(t *testing.T) {
 	var m Machine
 	if _, waits := m.Find(Place{"nowhere", 1}); waits || m.Read("nowhere") != 0 || len(m.origins) > 0 {
-		t.Errorf("%v is known of regions of which nothing was read", m.origins)
+		t.Errorf("state was created for unknown regions: %v", m.origins)
 	}
 }
 
@@ -147,7 +146,6 @@ func TestPlaces(t *testing.T) {
 	}
 }
 
-// TestManyWait in little memory.
 func TestManyWait(t *testing.T) {
 	const n = 100_000
 	var m Machine
@@ -176,7 +174,7 @@ func TestManyWait(t *testing.T) {
 	}
 }
 
-// BenchmarkFourMillionWait says how much memory they take.
+// BenchmarkFourMillionWait reports the memory used by four million pending messages.
 //
 //	go test -run - -bench FourMillion -benchtime 1x ./geo/later
 func BenchmarkFourMillionWait(b *testing.B) {

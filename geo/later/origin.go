@@ -8,13 +8,13 @@ import (
 	"geomq/geo"
 )
 
-// origin is what is known of one region's messages. There may be millions, so that both lists hold no pointers.
+// origin tracks one region's messages. There may be millions, so slots and timers contain no pointers.
 type origin struct {
-	last   geo.Offset // of its log that was read
-	wrote  time.Time  // the last record there that ends something
+	last   geo.Offset // last applied offset
+	wrote  time.Time  // time of the last outcome record
 	slots  []slot     // ascending
-	gone   int        // how many of them
-	timers []timer    // a heap: what is due first stands first. Some are outdated, and passed over
+	gone   int        // number of finished slots
+	timers []timer    // min-heap by due time; stale timers are skipped
 
 	first             geo.Offset // the first retained offset
 	claimed, released geo.Offset // of the newest Claim and Release
@@ -23,34 +23,34 @@ type origin struct {
 	unswept           int // additions to index since its last sweep
 }
 
-// slot is one message.
+// slot is one pending message.
 type slot struct {
 	offset geo.Offset
 	state  state
 }
 
-// state is when something is to be done about a message, in milliseconds since 1970, above how often its producer
-// was asked, above these.
+// state packs, from high to low bits, the due time in Unix milliseconds, the number of queries to the producer, and
+// flags.
 type state int64
 
 const (
-	half      state = 1 << iota // it waits for a commit
-	committed                   // which has come
-	dropped                     // it is to be left out
-	given                       // its task is given out
+	half      state = 1 << iota // needs a commit
+	committed                   // was committed
+	dropped                     // must be dropped
+	given                       // its task was returned by Due
 
-	asked     state = 1 << 4 // one question
+	asked     state = 1 << 4 // unit of the query count
 	mostAsked state = 15
 	dueAt     state = 1 << 8
 
-	gone state = -1 // something has become of it
+	gone state = -1 // finished
 )
 
 func (s state) at() int64        { return int64(s / dueAt) }
 func (s state) times() int       { return int(s / asked & mostAsked) }
 func (s state) has(f state) bool { return s&f != 0 }
 
-// until is the state with another moment.
+// withDue returns s with another due time.
 func (s state) until(at int64) state { return s&(dueAt-1) | state(max(at, 0))*dueAt }
 
 func (s slot) waiting(origin geo.Region) Waiting {
@@ -59,7 +59,7 @@ func (s slot) waiting(origin geo.Region) Waiting {
 	}
 }
 
-// timer is when a message is to be looked at.
+// timer is the due time of a message.
 type timer struct {
 	at     int64
 	offset geo.Offset
@@ -88,14 +88,14 @@ func (o *origin) add(offset geo.Offset, due time.Time, waits bool) {
 	o.schedule(&o.slots[len(o.slots)-1], due)
 }
 
-// schedule has something done about a message at a moment, and not before.
+// schedule sets the due time of a message's next task.
 func (o *origin) schedule(s *slot, at time.Time) {
 	s.state = (s.state &^ given).until(at.UnixMilli())
 	o.push(timer{s.state.at(), s.offset})
 }
 
-// say has a word count for a message that was read. The first of Commit and Drop does. One whose task is given out
-// stays so: its record will come, or the task back.
+// apply applies a Commit, Drop or Ask to a message that was read. The first of Commit and Drop wins. A message with a
+// dispatched task stays dispatched until its record arrives or the task is returned.
 func (o *origin) say(offset geo.Offset, w Word, at time.Time) {
 	s := o.find(offset)
 	if s == nil {
@@ -128,7 +128,7 @@ func (o *origin) remove(offset geo.Offset) {
 	}
 }
 
-// shrink gives back the room of messages that wait no more, once that is most of it.
+// shrink frees the slots of finished messages once they are the majority.
 func (o *origin) shrink() {
 	if o.gone < 1000 || o.gone < len(o.slots)/2 {
 		return
@@ -140,18 +140,18 @@ func (o *origin) shrink() {
 		}
 	}
 	o.slots, o.gone = left, 0
-	// Where another region does the work, nobody passes over what is outdated.
+	// If another region executes the tasks, nothing else removes stale timers.
 	o.timers = slices.Clone(slices.DeleteFunc(o.timers, func(t timer) bool { return !o.counts(t) }))
 	slices.SortFunc(o.timers, timer.compare)
 }
 
-// counts tells whether a timer is not outdated.
+// valid reports whether a timer is current.
 func (o *origin) counts(t timer) bool {
 	s := o.find(t.offset)
 	return s != nil && s.state.at() == t.at && !s.state.has(given)
 }
 
-// next gives out the first task that is due.
+// next dispatches the first due task.
 func (o *origin) next(now time.Time) (offset geo.Offset, word Word, due bool) {
 	for len(o.timers) > 0 && o.timers[0].at <= now.UnixMilli() {
 		t := o.pop()
@@ -165,7 +165,7 @@ func (o *origin) next(now time.Time) (offset geo.Offset, word Word, due bool) {
 	return 0, "", false
 }
 
-// task is what is to be done about a message when its moment has come.
+// task returns the action for a message that is due.
 func (s state) task() Word {
 	switch {
 	case s.has(dropped):

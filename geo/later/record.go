@@ -13,22 +13,22 @@ import (
 	"geomq/geo"
 )
 
-// Word is what a Record says.
+// Word is the type of a Record.
 type Word string
 
-// The words. Those of records are part of the stored form: none is renamed, and who doesn't know one passes over it.
+// The record types. They are part of the stored format: they are never renamed, and readers skip unknown ones.
 const (
-	// Hold: a message waits. It stands in the log as its producer sent it.
+	// Hold is a pending message, stored as its producer sent it.
 	Hold Word = "hold"
 
-	// Commit and Drop are what clients say of messages.
+	// Commit and Drop are a client's decisions about messages.
 	Commit Word = "commit"
 	Drop   Word = "drop"
 
-	// Ask: the messages' producers are asked for their word.
+	// Ask records that the producers were queried for their decision.
 	Ask Word = "ask"
 
-	// Sent, Dropped and Lapsed are what has become of messages. Lapsed are those of whose producers nothing was heard.
+	// Sent, Dropped and Lapsed are outcomes. A message lapses if its producer never responds.
 	Sent    Word = "sent"
 	Dropped Word = "dropped"
 	Lapsed  Word = "lapsed"
@@ -38,18 +38,18 @@ const (
 	// Cancelled is a region's promise not to publish the messages, unless an Intent precedes it.
 	Cancelled Word = "cancelled"
 	// Claim announces that the region may publish other regions' messages, until its next Release. A witness repeats
-	// the claim in its own log, with the place of the original.
+	// the claim in its own log, with the position of the original.
 	Claim   Word = "claim"
 	Release Word = "release"
 )
 
-// Ends tells whether a word is the last one about a message.
+// Ends reports whether w is an outcome.
 func (w Word) Ends() bool { return w == Sent || w == Dropped || w == Lapsed }
 
-// Record is what an entry of a region's log of waiting messages says.
+// Record is an entry in a region's log of pending messages.
 type Record struct {
 	Word Word `json:"word"`
-	// Messages are those that the word is about, by the regions in whose logs they wait; none for Hold.
+	// Messages are the offsets to which the record applies, by origin. It is empty for Hold.
 	Messages map[geo.Region][]geo.Offset `json:"messages,omitempty"`
 	// Sending are the messages of an Intent or of its withdrawal. A withdrawal also has the offset of the intent.
 	Sending map[geo.Region][]geo.Offset `json:"sending,omitempty"`
@@ -57,29 +57,29 @@ type Record struct {
 
 	// At is when the entry was stored.
 	At time.Time `json:"-"`
-	// Due is when a message goes on, or its producer is asked for the first time; Half says that it waits for a
-	// commit. Both are for Hold.
+	// Due is the delivery time, or the time of the first query if Half is set. Half means that the message awaits a
+	// commit. Both apply only to Hold.
 	Due  time.Time `json:"-"`
 	Half bool      `json:"-"`
 	// Fingerprint identifies the message of a Hold.
 	Fingerprint Fingerprint `json:"-"`
 }
 
-// Encode is the body under which the record is stored.
+// Encode returns the stored form of r.
 func (r Record) Encode() []byte {
-	b, _ := json.Marshal(r) // names and numbers: can't fail
+	b, _ := json.Marshal(r) // strings and numbers always marshal
 	return b
 }
 
-// Decode reads what Encode has written.
+// Decode parses the output of Encode.
 func Decode(body []byte) (r Record, err error) {
 	if err = json.Unmarshal(body, &r); err == nil && (r.Word == "" || r.Word == Hold) {
-		err = errors.New("it says nothing")
+		err = errors.New("the record has no valid type")
 	}
 	return r, err
 }
 
-// About has a word said of places.
+// About returns a record of type w about the given messages.
 func About(w Word, places ...Place) Record {
 	r := Record{Word: w, Messages: map[geo.Region][]geo.Offset{}}
 	for _, p := range places {
@@ -91,7 +91,7 @@ func About(w Word, places ...Place) Record {
 	return r
 }
 
-// Intent returns the record that precedes the publishing of messages. Release 673c428 reads it as an empty Sent record,
+// Intent returns the record that precedes the publishing of messages. Older versions read it as an empty Sent record,
 // which also marks where to search for unrecorded messages.
 func Intent(places ...Place) Record {
 	return Record{Word: Sent, Sending: About(Sent, places...).Messages}
@@ -117,19 +117,19 @@ func places(messages map[geo.Region][]geo.Offset) iter.Seq[Place] {
 	}
 }
 
-// Place is where a message waits: in the log of a region, at an offset.
+// Place identifies a pending message by its origin and offset.
 type Place struct {
 	Origin geo.Region
 	Offset geo.Offset
 }
 
-// String is e.g. "us-east/17".
+// String formats p as in "us-east/17".
 func (p Place) String() string { return fmt.Sprintf("%s/%d", p.Origin, p.Offset) }
 
-// ErrPlace goes to who names a message in another way than its acknowledgement does.
-var ErrPlace = errors.New("not where a message waits: write the stream and the sequence of its acknowledgement, such as SHOP-LATER@us-east/17")
+// ErrPlace indicates an invalid reference to a pending message.
+var ErrPlace = errors.New("invalid message reference: use the stream and sequence from its acknowledgement, such as SHOP-LATER@us-east/17")
 
-// ParsePlace reads what String writes, and the same behind the name of a log and "@", which must be log then.
+// ParsePlace parses the output of String, optionally prefixed with log and "@".
 func ParsePlace(text string, log geo.LogName) (Place, error) {
 	stream, number, _ := strings.Cut(text, "/")
 	if name, region, named := strings.Cut(stream, "@"); named {

@@ -13,26 +13,26 @@ import (
 
 var regions = []geo.Region{"ap-south", "eu-west", "us-east"}
 
-// world is a deployment whose regions die, return and hear late. Each does what the package wants of whoever gives
-// out tasks, and may die between any two steps.
+// world simulates regions that crash, restart and replicate late. Each executes tasks as the package requires, and may
+// crash between any two steps.
 type world struct {
 	t       *rapid.T
 	now     time.Time
 	places  map[geo.Region]*place
-	decided []map[geo.Region]geo.Region // who stands in for whom, the newest decision last
+	decided []map[geo.Region]geo.Region // failover assignments, newest last
 	held    []Place
-	sent    map[Place]bool // what stands in any log
-	parted  bool           // somebody has died in the middle of its work, or was taken for dead
+	sent    map[Place]bool // messages published in any log
+	parted  bool           // a region crashed mid-task, or was wrongly declared down
 }
 
-// place is one region. What is volatile is made anew when it returns.
+// region is one simulated region. Its volatile state is reset on restart.
 type place struct {
 	name  geo.Region
-	clock time.Duration // how far it is ahead of others
-	// Of all regions' logs, the own one included, what is here.
+	clock time.Duration // clock skew
+	// The local copies of all regions' logs.
 	later map[geo.Region][]Record
 	shop  map[geo.Region][]publication
-	heard int // decisions
+	heard int // index of the last decision seen
 
 	dead    bool
 	machine *Machine
@@ -77,10 +77,10 @@ func (w *world) any(label string, fit func(*place) bool) *place {
 
 func lives(p *place) bool { return !p.dead }
 
-// at is the time by a region's clock.
+// at returns the time on a region's clock.
 func (w *world) at(p *place) time.Time { return w.now.Add(p.clock) }
 
-// write is durable at once.
+// write appends a record, which is durable at once.
 func (w *world) write(p *place, r Record) {
 	r.At = w.at(p)
 	p.later[p.name] = append(p.later[p.name], r)
@@ -89,7 +89,7 @@ func (w *world) write(p *place, r Record) {
 	}
 }
 
-// copy brings some of what one region has to another one.
+// copy replicates some entries from one region to another.
 func (w *world) copy(to, from *place, some int) {
 	for _, r := range regions {
 		if r == to.name {
@@ -103,7 +103,7 @@ func (w *world) copy(to, from *place, some int) {
 	to.heard = min(max(to.heard, from.heard), to.heard+some)
 }
 
-// read has the machine know what is here.
+// read feeds the local logs to the machine.
 func (p *place) read() {
 	for _, r := range regions {
 		for i := int(p.machine.Read(r)); i < len(p.later[r]); i++ {
@@ -112,7 +112,7 @@ func (p *place) read() {
 	}
 }
 
-// knows tells whether a region has all that those who live have written or decided.
+// knows reports whether a region has all records and decisions of the live regions.
 func (w *world) knows(p *place) bool {
 	for _, r := range regions {
 		other := w.places[r]
@@ -131,7 +131,7 @@ func (w *world) knows(p *place) bool {
 	return true
 }
 
-// act does what is due, as far as the region gets. It dies before a step if steps are used up.
+// act executes the due tasks. The region crashes after the given number of steps.
 func (w *world) act(p *place, steps int) {
 	p.read()
 	table := w.decided[p.heard]
@@ -183,7 +183,7 @@ func (w *world) act(p *place, steps int) {
 	}
 }
 
-// unrecorded is what any region has published, and not written down as far as is known here.
+// unrecorded returns the messages that were published but have no known outcome record.
 func (p *place) unrecorded() (found []Place) {
 	for _, r := range regions {
 		for _, e := range p.shop[r] {
@@ -195,7 +195,7 @@ func (p *place) unrecorded() (found []Place) {
 	return found
 }
 
-// decide has the next region that lives stand in for those that are dead, or cut off, and others home.
+// decide fails dead or partitioned regions over to the next live one, and the others back.
 func (w *world) decide(cut geo.Region) {
 	next := map[geo.Region]geo.Region{}
 	for i, r := range regions {
@@ -207,13 +207,13 @@ func (w *world) decide(cut geo.Region) {
 	w.decided = append(w.decided, next)
 	for _, r := range regions {
 		if !w.places[r].dead && r != cut {
-			w.places[r].heard = len(w.decided) - 1 // the others hear it from there
+			w.places[r].heard = len(w.decided) - 1 // the others learn it by replication
 			break
 		}
 	}
 }
 
-// TestNoMessageIsLostOrSentTwice into one log, whoever dies or is cut off when, and however far clocks are apart.
+// TestNoMessageIsLostOrSentTwice checks each log under random crashes, partitions and clock skew.
 func TestNoMessageIsLostOrSentTwice(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t)
@@ -264,7 +264,7 @@ func TestNoMessageIsLostOrSentTwice(t *testing.T) {
 	})
 }
 
-// settle has all regions return, and do what there is to do.
+// settle restarts all regions and runs all remaining tasks.
 func (w *world) settle() {
 	for _, r := range regions {
 		if w.places[r].dead {
@@ -272,7 +272,7 @@ func (w *world) settle() {
 		}
 	}
 	w.decide("")
-	w.now = w.now.Add(2 * time.Hour) // all that waits is due by any clock
+	w.now = w.now.Add(2 * time.Hour) // everything is due on every clock
 	for range 3 * (AskTimes + 3) {
 		w.now = w.now.Add(AskPause)
 		for range 3 {
@@ -292,15 +292,15 @@ func (w *world) once() {
 		seen := map[Place]bool{}
 		for _, e := range w.places[r].shop[r] {
 			if seen[e.Place] {
-				w.t.Fatalf("%s stands twice in the log of %s", e.Place, r)
+				w.t.Fatalf("%s is in the log of %s twice", e.Place, r)
 			}
 			seen[e.Place], w.sent[e.Place] = true, true
 		}
 	}
 }
 
-// all checks that something became of each message, and that all regions know it. Who stands in for a region that died
-// behind publishing a message, or was cut off, may drop it before that is known.
+// all checks that each message has an outcome that all regions know. A failover region may drop a message that a
+// crashed or partitioned region has already published.
 func (w *world) all() {
 	ended := map[Place][]Word{}
 	for _, r := range regions {
@@ -317,13 +317,13 @@ func (w *world) all() {
 	for _, p := range w.held {
 		sent := slices.Contains(ended[p], Sent)
 		if len(ended[p]) == 0 || sent && !w.sent[p] || !sent && w.sent[p] && !w.parted {
-			w.t.Fatalf("%s: %v is written down of it, and that it was sent is %v", p, ended[p], w.sent[p])
+			w.t.Fatalf("%s: recorded outcomes %v, but sent is %v", p, ended[p], w.sent[p])
 		}
 	}
 	for _, r := range regions {
 		for _, origin := range regions {
 			if n := w.places[r].machine.Count(origin); n > 0 {
-				w.t.Fatal(fmt.Sprintf("%s takes %d messages of %s for waiting", r, n, origin))
+				w.t.Fatal(fmt.Sprintf("%s has %d pending messages of %s", r, n, origin))
 			}
 		}
 	}

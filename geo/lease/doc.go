@@ -1,56 +1,43 @@
-// Package lease counts leases: on the side of who holds one, and on the side of
-// each voter that has granted its part.
+// Package lease implements quorum leases, for both the holder and the voters that grant them.
 //
 // # Guarantees
 //
-// Two things together keep two holders apart, whatever is lost, late or twice on
-// the way, and without ever comparing the clocks of two machines:
+// Two rules ensure mutual exclusion despite lost, delayed or duplicated messages, without comparing the clocks of
+// different machines:
 //
-//   - A Holder counts Terms.Length from when it SENT the request that a voter
-//     granted, on its own clock. It holds the lease while a quorum's parts last.
-//   - A Granter counts Terms.Wait from when it sent the grant, on its own clock,
-//     before it lets go. That is Length, longer by as much as both clocks' rates
-//     may be off: the holder's slow, the voter's fast.
+//   - A Holder counts Terms.Length on its own clock from when it sent the request that a voter granted. It holds the
+//     lease while the grants of a quorum are valid.
+//   - A Granter counts Terms.Wait on its own clock from when it sent the grant. Wait is Length plus the worst-case
+//     drift of a slow holder and a fast voter.
 //
-// The request was sent before the grant, so the holder's part ends first. A voter
-// that has forgotten what it granted, because its process is new, lets go of
-// nothing before it has run for Terms.Wait. Package vote adds the rest: voters
-// that have let go, and voted for another, grant no more.
+// The request is sent before the grant, so a grant always expires at the holder first. A restarted voter has forgotten
+// its grants, and therefore waits for Terms.Wait before it votes for anyone. Package vote adds the last rule: a voter
+// that has voted for another candidate stops granting.
 //
-// Terms.Drift is an assumption about the hardware, and the only one: a clock
-// whose rate is off by more breaks the lease. Quartz is off by up to 0.01 %, a
-// clock that is being slewed by NTP by 0.05 % more, a virtual machine that is
-// migrated by more for a moment; 1 % is ample.
+// Terms.Drift is the only assumption about hardware: a clock with a larger rate error breaks the lease. Quartz drifts
+// by up to 0.01%, NTP slewing adds 0.05%, and live migration of a virtual machine briefly adds more. 1% is ample.
 //
 // # Guard
 //
-// A Guard is what everything that serves asks: Valid is one atomic load and one
-// reading of the clock (measured: 1.4 µs in a sandbox that intercepts system
-// calls). Having said no it says yes again only after an Extend, and it needs no
-// goroutine to have run: a process that was stopped for 30 s finds
-// at the first call after waking that its lease has lapsed.
+// Code that serves under a lease calls Guard.Valid, which is one atomic load and one clock reading (1.4 µs in a
+// sandbox that intercepts system calls). Once false, it stays false until Extend. It depends on no goroutine, so a
+// process that was stopped for 30 s sees the expiry on its first call.
 //
-// What is left is the time between Valid and what rests on it. Who asks before an
-// act may be stopped in between, and acts late: nothing bounds that. So ask after
-// the act and before it is told, where that can be.
+// A process can be paused for any time between Valid and the action that depends on it. Where possible, check after the
+// action and before acknowledging it.
 //
-// NATS clients have their acks from the broker, which asks nobody. A process that
-// wakes with publishes in its sockets' buffers stores and acknowledges them until
-// its fence stands: for the time to the caller's next look at the Guard (its tick)
-// plus that of the fence's update. Those entries are
-// beyond what the process had promised as its end, under an older epoch: they go
-// to the ledger. Their number is at most what the socket buffers held plus what
-// arrives in that time.
+// The broker acknowledges NATS publishes without consulting the Guard. A process that resumes with publishes in its
+// socket buffers stores and acknowledges them until it is fenced, which takes one tick of the caller plus the fence
+// update. These entries lie beyond the end that the process had promised, in an older epoch, and are moved to the
+// ledger. Their number is bounded by the socket buffers plus what arrives during that time.
 //
-// # Concurrency and failure
+// # Concurrency
 //
-// Holder and Granter are pure, know no clock and are used from one goroutine. A
-// Guard may be used from any number. Nothing here fails.
+// Holder and Granter are pure, take the time as an argument, and are not safe for concurrent use. Guard is safe for
+// concurrent use; tests drive it with clock.Manual.
 //
-// # Testing against it
+// # References
 //
-// Pass times; clock.Manual moves a Guard. Sources: C. Gray and D. Cheriton,
-// Leases (SOSP 1989), for leases without common clocks; M. Burrows, Chubby
-// (OSDI 2006), and M. Trencseni et al., PaxosLease (2012), for leases by a
-// majority without a disk and a wait after a restart.
+// C. Gray and D. Cheriton, Leases (SOSP 1989), for leases without synchronized clocks. M. Burrows, Chubby (OSDI 2006),
+// and M. Trencseni et al., PaxosLease (2012), for diskless majority leases with a wait after a restart.
 package lease

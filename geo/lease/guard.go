@@ -7,21 +7,19 @@ import (
 	"geomq/geo/lease/clock"
 )
 
-// Guard says whether a lease is held at this moment.
+// Guard reports whether a lease is currently held.
 type Guard struct {
 	clock clock.Clock
 	until atomic.Int64
 }
 
-// NewGuard guards a lease that is not held yet, counted on this clock.
+// NewGuard returns a Guard that uses c and does not hold a lease yet.
 func NewGuard(c clock.Clock) *Guard { return &Guard{clock: c} }
 
-// Valid tells whether the lease is held. See the package's comment for what may
-// rest on the answer.
+// Valid reports whether the lease is held. See the package comment for the limits of this check.
 func (g *Guard) Valid() bool { return g.clock.Now() < time.Duration(g.until.Load()) }
 
-// Extend moves the end of the lease on to until, a reading of the guard's clock.
-// It never shortens a lease; Fence ends one.
+// Extend extends the lease to until, a reading of the guard's clock. It never shortens the lease.
 func (g *Guard) Extend(until time.Duration) {
 	for {
 		old := g.until.Load()
@@ -34,7 +32,7 @@ func (g *Guard) Extend(until time.Duration) {
 // Fence ends the lease at once.
 func (g *Guard) Fence() { g.until.Store(0) }
 
-// Left is for how long the lease is still held, 0 if it is not.
+// Left returns the remaining time of the lease, or 0 if it is not held.
 func (g *Guard) Left() time.Duration {
 	return max(time.Duration(g.until.Load())-g.clock.Now(), 0)
 }

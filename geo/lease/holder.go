@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// history is how many requests may be under way before the oldest is forgotten.
+// history is the number of recent requests that a Holder remembers.
 const history = 64
 
-// Holder counts one lease on the side of who holds it.
+// Holder tracks a lease on the holder's side.
 type Holder struct {
 	terms  Terms
 	last   uint64
-	asks   [history]ask // by number
-	grants []Grant      // one per voter and configuration, the newest
+	asks   [history]ask // ring buffer, indexed by request number
+	grants []Grant      // the newest for each voter and configuration
 }
 
 type ask struct {
@@ -22,31 +22,30 @@ type ask struct {
 	scope  uint64
 }
 
-// Grant is a voter's answer to a request.
+// Grant is a voter's response to a request.
 type Grant struct {
 	Voter string
-	// Under is the configuration that the voter votes under.
+	// Under is the version of the voter's configuration.
 	Under uint64
-	// Number is that of the request.
+	// Number identifies the request.
 	Number uint64
 
 	sent  time.Duration
 	scope uint64
 }
 
-// NewHolder is a lease that nobody has granted.
+// NewHolder returns a Holder without grants.
 func NewHolder(terms Terms) *Holder { return &Holder{terms: terms} }
 
-// Ask numbers a request that is sent now. Scope is what the holder asks for
-// besides time: a greater scope contains a smaller one.
+// Ask records a request that is sent now, and returns its number. scope is an additional value to be granted; a greater
+// scope includes all smaller ones.
 func (h *Holder) Ask(now time.Duration, scope uint64) uint64 {
 	h.last++
 	h.asks[h.last%history] = ask{h.last, now, scope}
 	return h.last
 }
 
-// Granted takes a voter's answer. Answers may be late, twice and out of order;
-// those to requests that are not remembered count for nothing.
+// Granted records a grant. Grants may be late, duplicated or reordered. Those for forgotten requests are ignored.
 func (h *Holder) Granted(g Grant) {
 	a := h.asks[g.Number%history]
 	if g.Number == 0 || a.number != g.Number {
@@ -63,11 +62,11 @@ func (h *Holder) Granted(g Grant) {
 	old.sent, old.scope = max(old.sent, g.sent), max(old.scope, g.scope)
 }
 
-// Quorum tells whether these voters are enough.
+// Quorum reports whether a set of voters is sufficient.
 type Quorum func(has func(voter string) bool) bool
 
-// Until is when the lease ends, on the holder's clock, as far as a quorum of
-// voters of one configuration has granted it. It is 0 if none has.
+// Until returns when the lease that a quorum of one configuration has granted expires, on the holder's clock. It
+// returns 0 if no quorum has granted it.
 func (h *Holder) Until(under uint64, enough Quorum) time.Duration {
 	sent, ok := best(h.grants, under, enough, func(g Grant) time.Duration { return g.sent })
 	if !ok {
@@ -76,13 +75,13 @@ func (h *Holder) Until(under uint64, enough Quorum) time.Duration {
 	return sent + h.terms.Length
 }
 
-// Scope is the greatest scope that a quorum has granted at any time.
+// Scope returns the greatest scope that a quorum has ever granted.
 func (h *Holder) Scope(under uint64, enough Quorum) uint64 {
 	scope, _ := best(h.grants, under, enough, func(g Grant) uint64 { return g.scope })
 	return scope
 }
 
-// best is the greatest value that a quorum has reached.
+// best returns the greatest value that a quorum has reached.
 func best[T ~int64 | ~uint64](grants []Grant, under uint64, enough Quorum, value func(Grant) T) (best T, ok bool) {
 	for _, candidate := range grants {
 		reached := func(voter string) bool {

@@ -24,9 +24,7 @@ func majorityOf(voters ...string) Quorum {
 	}
 }
 
-// TestTheHoldersPartEndsFirst plays one request, its answer, and the clocks of
-// both sides: whatever their rates and the time on the way, the voter lets go when
-// the holder has stopped.
+// TestHolderExpiresBeforeVoter checks one request and grant with random clock rates and network delay.
 func TestTheHoldersPartEndsFirst(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		rate := rapid.Float64Range(1-terms.Drift, 1+terms.Drift)
@@ -43,11 +41,11 @@ func TestTheHoldersPartEndsFirst(t *testing.T) {
 
 		ends := time.Duration(float64(h.Until(1, majorityOf("a"))) / holderRate)
 		if early := ends - time.Microsecond; g.Lapsed(clockOf(voterRate, early), "another") {
-			t.Fatalf("the voter has let go at %v, the holder serves until %v", early, ends)
+			t.Fatalf("the grant expires at the voter at %v, but the holder serves until %v", early, ends)
 		}
 		late := sent + way + time.Duration(float64(terms.Wait())/(1-terms.Drift)) + time.Microsecond
 		if !g.Lapsed(clockOf(voterRate, late), "another") {
-			t.Fatalf("the voter does not let go by %v", late)
+			t.Fatalf("the grant has not expired at the voter by %v", late)
 		}
 	})
 }
@@ -63,7 +61,7 @@ func TestALeaseLastsAsLongAsAQuorumsParts(t *testing.T) {
 	second := h.Ask(500*time.Millisecond, 2)
 	grant("b", second, 1)
 	if got := h.Until(1, enough); got != 2100*time.Millisecond {
-		t.Errorf("it lasts until %v: the older of two parts counts", got)
+		t.Errorf("it lasts until %v: the older of two grants applies", got)
 	}
 	grant("a", second, 1)
 	grant("a", first, 1) // late, and twice
@@ -76,7 +74,7 @@ func TestALeaseLastsAsLongAsAQuorumsParts(t *testing.T) {
 	grant("c", 77, 1)
 	grant("c", 0, 1)
 	if got := h.Until(1, majorityOf("c")); got != 0 {
-		t.Errorf("an answer to nothing counts until %v", got)
+		t.Errorf("a grant for an unknown request is valid until %v", got)
 	}
 	grant("c", second, 2)
 	if got := h.Until(2, enough); got != 0 {
@@ -103,27 +101,27 @@ func TestRequestsThatAreForgottenCountForNothing(t *testing.T) {
 func TestAVoterThatHasForgottenWaits(t *testing.T) {
 	g := NewGranter(terms, 10*time.Second)
 	if g.Lapsed(10*time.Second+terms.Wait()-1, "a") {
-		t.Error("it votes before everything it may have granted has lapsed")
+		t.Error("it votes before all possible earlier grants have expired")
 	}
 	if !g.Lapsed(10*time.Second+terms.Wait(), "a") {
 		t.Error("it waits for ever")
 	}
 	g.Grant(20*time.Second, "a")
 	if !g.Lapsed(20*time.Second, "a") || g.Lapsed(20*time.Second, "b") {
-		t.Error("the holder itself may claim anew, nobody else")
+		t.Error("only the holder itself may claim again")
 	}
 	if left, holder := g.Left(21 * time.Second); left != terms.Wait()-time.Second || holder != "a" {
 		t.Errorf("%v of %s", left, holder)
 	}
 	if g.Release(21*time.Second, "b"); g.Lapsed(21*time.Second, "b") {
-		t.Error("another's word frees it")
+		t.Error("a release by another node freed the grant")
 	}
 	if g.Release(21*time.Second, "a"); !g.Lapsed(21*time.Second, "b") {
-		t.Error("a lease that was given back is kept")
+		t.Error("a released grant is still held")
 	}
 }
 
-// TestAMasterThatWasStoppedSeesItFirst: nothing has to run for a Guard to notice.
+// TestGuardExpiresDuringPause checks that expiry needs no goroutine to run.
 func TestAMasterThatWasStoppedSeesItFirst(t *testing.T) {
 	var c clock.Manual
 	g := NewGuard(&c)
@@ -131,18 +129,18 @@ func TestAMasterThatWasStoppedSeesItFirst(t *testing.T) {
 		t.Error("valid before anything was granted")
 	}
 	g.Extend(2 * time.Second)
-	g.Extend(time.Second) // an older word comes late
+	g.Extend(time.Second) // a late, older extension
 	c.Advance(1999 * time.Millisecond)
 	if !g.Valid() || g.Left() != time.Millisecond {
 		t.Errorf("it has lapsed early, %v are left", g.Left())
 	}
 	c.Advance(30 * time.Second) // SIGSTOP
 	if g.Valid() || g.Left() != 0 {
-		t.Error("it serves upon waking")
+		t.Error("it is valid after the pause")
 	}
 	g.Extend(40 * time.Second)
 	if g.Fence(); g.Valid() {
-		t.Error("it serves behind its fence")
+		t.Error("it is valid after Fence")
 	}
 }
 

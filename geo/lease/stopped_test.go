@@ -15,8 +15,7 @@ import (
 	"geomq/geo/lease/clock"
 )
 
-// stoppedChild is the environment variable that makes this program the child of
-// TestAStoppedProcessSeesThatItsLeaseHasLapsed.
+// stoppedChild makes the test binary run as the child of TestLeaseExpiresWhileProcessIsStopped.
 const stoppedChild = "LEASE_TEST_CHILD"
 
 func TestMain(m *testing.M) {
@@ -27,8 +26,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// serveUntilLapsed asks its guard as fast as it can, renewing nothing, and tells
-// whether a long time lay between its last yes and the no.
+// serveUntilLapsed polls its guard without renewing, and prints whether a long time passed between the last valid check
+// and the first invalid one.
 func serveUntilLapsed() {
 	c := clock.Boot()
 	g := NewGuard(c)
@@ -41,9 +40,8 @@ func serveUntilLapsed() {
 	fmt.Println(c.Now()-last > 250*time.Millisecond)
 }
 
-// TestAStoppedProcessSeesThatItsLeaseHasLapsed: what a process that was stopped
-// for longer than its lease finds first is that it is no longer valid, without
-// any other part of it having run.
+// TestLeaseExpiresWhileProcessIsStopped stops a process for longer than its lease. Its first check afterwards must
+// fail.
 func TestAStoppedProcessSeesThatItsLeaseHasLapsed(t *testing.T) {
 	child := exec.Command(os.Args[0])
 	child.Env = append(os.Environ(), stoppedChild+"=1")
@@ -67,6 +65,6 @@ func TestAStoppedProcessSeesThatItsLeaseHasLapsed(t *testing.T) {
 		t.Fatal(err)
 	}
 	if line, err := lines.ReadString('\n'); err != nil || strings.TrimSpace(line) != "true" {
-		t.Errorf("it went on serving when it woke: %q, %v", line, err)
+		t.Errorf("it kept serving after it resumed: %q, %v", line, err)
 	}
 }

@@ -6,24 +6,22 @@ import (
 	"time"
 )
 
-// ErrTerms goes to who configures leases; the text says what is wrong with the
-// terms. Nothing may run with them.
-var ErrTerms = errors.New("impossible terms of a lease")
+// ErrTerms indicates invalid lease options.
+var ErrTerms = errors.New("invalid lease options")
 
-// maxDrift is where a clock is broken rather than inexact.
+// maxDrift is the drift beyond which a clock is considered broken.
 const maxDrift = 0.2
 
-// Terms are what all voters and holders of a target agree on. Changing them needs
-// all of them stopped for the longer of both Waits.
+// Terms are the lease options, which all voters and holders of a target must share. To change them, stop all nodes for
+// the longer of the old and new Wait.
 type Terms struct {
-	// Length is how long a grant lasts, on the holder's clock, from when the
-	// request was sent. None means that the target knows no leases.
+	// Length is the duration of a grant on the holder's clock, from when the request was sent. Zero disables leases.
 	Length time.Duration
-	// Drift is by how much the rate of any one clock may be off: 0.01 is 1 %.
+	// Drift is the maximum rate error of any clock; 0.01 is 1%.
 	Drift float64
 }
 
-// Wait is how long a voter does not let go of what it granted, on its own clock.
+// Wait returns how long a voter honours a grant, on its own clock.
 func (t Terms) Wait() time.Duration {
 	if t.Length <= 0 {
 		return 0
@@ -31,13 +29,13 @@ func (t Terms) Wait() time.Duration {
 	return time.Duration(float64(t.Length)*(1+t.Drift)/(1-t.Drift)) + time.Nanosecond
 }
 
-// Validate says what can't be kept; the error wraps ErrTerms.
+// Validate returns an error wrapping ErrTerms if t is invalid.
 func (t Terms) Validate() error {
 	switch {
 	case t.Length < 0:
-		return fmt.Errorf("%w: a length of %v", ErrTerms, t.Length)
+		return fmt.Errorf("%w: the length is %v", ErrTerms, t.Length)
 	case !(t.Drift >= 0 && t.Drift <= maxDrift):
-		return fmt.Errorf("%w: a drift of %v, 0 to %v are possible", ErrTerms, t.Drift, maxDrift)
+		return fmt.Errorf("%w: the drift is %v, but must be 0 to %v", ErrTerms, t.Drift, maxDrift)
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ func TestRestoredLogSkipsItsUnknownGrowth(t *testing.T) {
 		floor  geo.Offset
 		number uint64
 	}{
-		"the holder is silent":           {time.Hour, Tick{time.Minute}, 46_000_100, hint},
+		"the holder is unreachable":      {time.Hour, Tick{time.Minute}, 46_000_100, hint},
 		"the holder has no copy":         {time.Hour, Told{Region: "eu-west"}, 46_000_100, hint},
 		"the holder was restored too":    {time.Hour, holder(nil), 46_000_100, hint},
 		"the holder followed the origin": {time.Hour, holder(&geo.LastWord{At: now.Add(-time.Minute), Last: 70_000}), 10_670_000, 2},

@@ -6,110 +6,95 @@ import (
 	"geomq/geo"
 )
 
-// Decision is what the caller has to do next. Exactly one holds at a time.
+// Decision is the caller's next action. Exactly one applies at a time.
 type Decision interface {
-	// String says it to people: what happened to which log, what is awaited, and
-	// what they can do about it.
+	// String describes the decision for operators: what happened to which log, what it waits for, and what they can do.
 	String() string
 }
 
 type (
-	// Wait means that nothing is done but asking the regions in For, again and
-	// again, until one of them tells or Until has passed since the Machine was
-	// made.
+	// Wait means to keep querying the regions in For, until one responds or Until has elapsed since the Machine was
+	// created.
 	Wait struct {
 		Until time.Duration
 		For   []geo.Region
-		said
+		description
 	}
-	// PullBack means to fetch entries into the origin's own stream, which is
-	// fenced, until it ends at Through. Entries are on disk before an epoch table
-	// that counts on them is recorded.
+	// PullBack means to fetch entries into the origin's fenced stream until it ends at Through. Entries must be on disk
+	// before an epoch table that depends on them is recorded.
 	PullBack struct {
-		// From are the holders that have everything up to Through, the one to try
-		// first in front.
+		// From are the holders that have everything up to Through, in order of preference.
 		From []geo.Region
-		// First is the offset to begin with: the one behind the stream's end, where
-		// Table is nil.
+		// First is the first offset to fetch. If Table is nil, it directly follows the stream's end.
 		//
-		// Otherwise no holder has that offset any more: retention had removed at the
-		// origin all that is before First. Before the pull the stream is emptied
-		// (trimmed to its end + 1), records Table, and skips to First−1, in this
-		// order: interrupted anywhere, it is decided anew. Where retention has
-		// removed everything, Through is First−1 and that is all.
+		// Otherwise no holder has that offset any more, because retention removed everything before First. The caller
+		// then empties the stream (trims it to its end + 1), records Table, and skips to First−1. In this order,
+		// recovery can restart after an interruption at any point. If retention has removed everything, Through is
+		// First−1 and there is nothing to fetch.
 		Table          geo.Epochs
 		First, Through geo.Offset
-		said
+		description
 	}
-	// NewEpoch means to retire, to record Table, and to skip, in this order, with
-	// everything in the stream written to disk before Table is.
+	// NewEpoch means to move Retire to the ledger, record Table, and skip Skip, in this order. The stream must be
+	// fsynced before Table is recorded.
 	NewEpoch struct {
-		// Epoch is the new one, the last of Table. Table extends what the stream
-		// records now.
+		// Epoch is the new epoch, the last in Table. Table extends the stream's current table.
 		Epoch geo.Epoch
 		Table geo.Epochs
-		// Retire are entries of the origin's stream that an epoch it had lost
-		// leaves out; they go to the ledger. Mostly none.
+		// Retire are the origin's entries that an epoch unknown to it has excluded. It is usually empty.
 		Retire geo.Ranges
-		// Skip are the offsets behind the stream's end that become holes; it may
-		// be empty.
+		// Skip are the offsets after the stream's end that become holes. It may be empty.
 		Skip geo.Range
-		// Lacking are offsets of earlier epochs that nobody who was asked has, and
-		// that no epoch explains. Mostly none.
+		// Lacking are offsets of earlier epochs that no reachable region has, and that no epoch explains. It is usually
+		// empty.
 		Lacking geo.Ranges
 		Lost    Lost
-		// Nowhere are offsets in the middle of the log that were written off just now;
-		// Lost counts their entries, too.
+		// Nowhere are the offsets in the middle of the log that this recovery wrote off. Lost includes them.
 		Nowhere geo.Ranges
-		// Why says what made the new epoch necessary.
+		// Why is the reason for the new epoch.
 		Why string
-		said
+		description
 	}
-	// Finish means to skip up to Through: an earlier opening recorded its epoch
-	// and was interrupted before the holes were made.
+	// Finish means to skip up to Through. An earlier recovery recorded its epoch, but was interrupted before it skipped
+	// the offsets.
 	Finish struct {
 		Through geo.Offset
-		said
+		description
 	}
-	// WriteOff means to record, as deletions of the log, that the entries at Offsets
-	// are lost: all regions have told, and none has them. Numbers are given to these
-	// deletions only where every region has told those that it knows.
+	// WriteOff means to record the entries at Offsets as deleted, because all regions have responded and none has them.
+	// The deletions may be numbered only after every region has reported the deletions that it knows.
 	WriteOff struct {
 		Offsets geo.Ranges
-		said
+		description
 	}
-	// Anew means to put the origin's own entries at Keep into the ledger, then to
-	// remove its stream with its seals, and to make an empty one: others have entries
-	// at the offsets Lacking, in the middle of the log, and serve them. Interrupted
-	// anywhere, it is decided anew, or the stream is gone and gets all back.
+	// Anew means to rebuild the log: save the entries at Keep in the ledger, delete the stream and its seals, and
+	// create an empty stream. Other regions can serve the offsets Lacking, which are missing in the middle of the log.
+	// After an interruption, either the decision is made again, or the stream is gone and everything is fetched.
 	Anew struct {
 		Lacking, Keep geo.Ranges
-		// From are the regions that have the rest. They are asked again before anything
-		// is removed.
+		// From are the regions that have the remaining entries. They are queried again before anything is deleted.
 		From []geo.Region
-		said
+		description
 	}
-	// PutBack means to append entries that an Anew has set aside at their offsets.
-	// Before, Table is recorded unless it is nil, and what lies between the stream's
-	// end and Range is skipped.
+	// PutBack means to append the entries that an Anew saved, at their original offsets. First, the caller records
+	// Table unless it is nil, and skips from the stream's end to Range.
 	PutBack struct {
 		Table geo.Epochs
 		Range geo.Range
-		said
+		description
 	}
 	// Open means that producers may write.
-	Open struct{ said }
+	Open struct{ description }
 )
 
-// Lost counts entries that were acknowledged and that nobody who was asked has.
+// Lost bounds the number of acknowledged entries that no reachable region has.
 type Lost struct {
-	// Known says whether the counts mean anything: without a note of its own an
-	// origin can't tell.
+	// Known is set if the bounds are valid. They require the origin's checkpoint.
 	Known           bool
 	AtLeast, AtMost uint64
 }
 
-// said is a decision in words.
-type said string
+// description is the human-readable text of a decision.
+type description string
 
-func (s said) String() string { return string(s) }
+func (s description) String() string { return string(s) }

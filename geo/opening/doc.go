@@ -1,77 +1,56 @@
-// Package opening decides how an origin opens one of its logs: what has to be
-// fetched back from other regions, whom to wait for, and whether the log goes on
-// in its epoch or begins a new one.
+// Package opening decides how an origin recovers one of its logs at startup: which entries to fetch from other regions,
+// which regions to wait for, and whether to start a new epoch.
 //
-// # Purpose
-//
-// After a start an origin can't always know that its log still ends where it
-// used to: a power cut takes what was not yet written down, a restored image
-// takes more, a new disk takes everything. Producers and consumers have seen the
-// offsets that are gone, and other regions may hold their entries. Writing there
-// again would give an offset a second entry.
+// After a restart, a log may be shorter than it was. A power failure loses unsynced writes, a restored image loses
+// more, and a new disk loses everything. Clients have seen the lost offsets, and other regions may hold their entries,
+// so writing there again would reuse offsets.
 //
 // # Guarantees
 //
-//   - Nothing is written to a log before everybody has told where their copy
-//     ends, unless the tail is known to be safe or Facts.OpenWait has passed.
-//   - What a region that told still has, and the log has not, is fetched back at
-//     the same offsets first.
-//   - Where offsets are lacking in the middle of a log whose tail may be lost, what
-//     others have of them comes back, nothing leaves the log that is nowhere else, and
-//     only what all regions lack is written off.
-//   - Where the tail may be lost the log goes on in a new epoch, always. It
-//     begins behind every offset that somebody told of and every one that the
-//     origin's own note promised, so that no offset is used twice; what may have
-//     been acknowledged and is nowhere is counted.
-//   - The new epoch extends the longest table that agrees with the origin's own.
-//     Where somebody could not be asked, or contradicts, its number is taken from
-//     Facts.Hint, so that two lives of one log never share an epoch: they
-//     contradict each other at their first meeting and are never merged.
+//   - A log accepts no writes until all regions have reported where their copies end, unless its tail is known to be
+//     intact or Facts.OpenWait has passed.
+//   - Entries that a responding region has and the origin does not are first fetched at their original offsets.
+//   - If a log with a doubtful tail has gaps in the middle, they are filled from other regions. No entry that exists
+//     only at the origin is discarded, and only entries that no region has are written off.
+//   - If the tail may be lost, the log always continues in a new epoch. It starts after every offset that a region
+//     reported or the origin's checkpoint reserved, so no offset is reused. Entries that may have been acknowledged and
+//     are lost are counted.
+//   - The new epoch extends the longest table that is consistent with the origin's. If a region is unreachable or has
+//     diverged, the epoch number comes from Facts.Hint. Two incarnations of a log therefore never share an epoch: they
+//     conflict on first contact and are never merged.
 //
-// What can't be guaranteed: a log of which the origin has lost everything, its
-// note included, while the only region that has a copy stays silent for longer
-// than OpenWait. It begins again at offset 1, and the copy's holder will refuse
-// it.
+// One case cannot be handled: the origin has lost the log and its checkpoint, and the only region with a copy is
+// unreachable for longer than OpenWait. The log then restarts at offset 1, and that region will reject it.
 //
-// # Use
+// # Usage
 //
-// The caller keeps the log closed, asks the regions in Facts.Others for their
-// standing, and keeps asking those it got no answer from. It takes every event to
-// Machine.Step and does what the Decision says; the outcome is the next event:
+// The caller keeps the log closed, and queries the regions in Facts.Others until they respond. It passes every event to
+// Machine.Step and executes the Decision, whose outcome is the next event:
 //
-//	Wait      ─ ask again, Tick ────▶ Told, Silent, Tick
-//	PullBack  ─ run a link ─────────▶ PulledBack or PullFailed
-//	NewEpoch  ─ retire, table, skip ▶ Made
-//	Finish    ─ skip ───────────────▶ Made
-//	WriteOff  ─ record deletions ───▶ Surveyed
-//	Anew      ─ keep, remove, make ─▶ Surveyed
-//	PutBack   ─ append ─────────────▶ Returned
-//	Open      ─ let producers in
+//	Wait      query again, tick     ▶ Told, Silent, Tick
+//	PullBack  run a link            ▶ PulledBack or PullFailed
+//	NewEpoch  retire, record, skip  ▶ Made
+//	Finish    skip                  ▶ Made
+//	WriteOff  record deletions      ▶ Surveyed
+//	Anew      save, delete, create  ▶ Surveyed
+//	PutBack   append                ▶ Returned
+//	Open      admit producers
 //
-// Where Machine.Unsurveyed says so, the caller first looks what its own stream lacks and
-// tells that by Surveyed.
+// If Machine.Unsurveyed is true, the caller first scans its stream for gaps and sends Surveyed.
 //
-// A tail counts as safe only if the log was open here since whatever put it in
-// doubt. So the caller keeps a record per log that survives a crash: it is set
-// when the log has been opened, and taken back before a decision is carried out
-// while Machine.Doubt says something. A process that dies half way must not take
-// what it finds for a safe tail. Before Open lets producers in, the caller writes
-// the note that Facts.Note brings back next time.
+// A tail is intact only if the log has been open since the event that made it doubtful. The caller therefore keeps a
+// durable flag per log. It sets the flag once the log is open, and clears it before executing a decision while
+// Machine.Doubt is not empty, so that an interrupted recovery is not mistaken for an intact tail. Before it admits
+// producers, it writes the checkpoint that becomes Facts.Note at the next start.
 //
-// The same goes for what others told: while Machine.Doubt says something, the note
-// has to promise Machine.Floor before a decision is carried out, or the next opening,
-// without a region that told, would begin its epoch too low. And where
-// Machine.Forgetful, deletions are fetched and carried out before producers are let
-// in, and no number is given to a new one until all regions have told theirs.
+// Likewise, while Machine.Doubt is not empty, the checkpoint must reserve Machine.Floor before a decision is executed.
+// Otherwise a later recovery that cannot reach the same regions would start its epoch too low. If Machine.Forgetful is
+// true, the caller fetches and applies deletions before it admits producers, and numbers no new deletion until all
+// regions have reported theirs.
 //
 // # Concurrency and failure
 //
-// A Machine knows no clock and does no I/O, is used from one goroutine, and can't
-// fail: whatever it is told, it decides. Decisions repeat until an event changes
-// them, so a lost outcome is mended by telling it again.
-//
-// # Testing against it
-//
-// Feed events, compare decisions; see the tests. A crash is a new Machine with
-// the facts as they are then.
+// A Machine uses no clock, does no I/O and never fails. It is not safe for concurrent use. A decision repeats until an
+// event changes it, so a lost outcome can simply be sent again. Tests simulate a crash by creating a new Machine from
+// the current facts.
 package opening

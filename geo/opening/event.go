@@ -6,73 +6,66 @@ import (
 	"geomq/geo"
 )
 
-// Event is something that the caller learnt or did.
+// Event is an input to a Machine.
 type Event interface{ event() }
 
 type (
-	// Told is a region's answer to an ask. A region that answers again replaces
-	// its answer.
+	// Told is a region's response to a query. A later response replaces it.
 	Told struct {
 		Region geo.Region
-		// Exists says whether the region has a copy, Extent what is in it.
+		// Exists is set if the region has a copy, which Extent describes.
 		Exists bool
 		Extent geo.Extent
 		// Deletions is the number of the last deletion that it knows.
 		Deletions uint64
-		// Ready says that the region serves the log to others.
+		// Ready is set if the region serves the log to other regions.
 		Ready bool
-		// Looked says that the region has looked for holes in its copy that nothing
-		// explains, Lacking are these.
+		// Looked is set if the region has scanned its copy for unexplained gaps. Lacking holds the result.
 		Looked  bool
 		Lacking geo.Ranges
-		// Heard is the last word that the region had of the origin, nil where it knows
-		// of none. It changes what people are told, no decision.
+		// Heard is the last heartbeat that the region received from the origin, or nil.
 		Heard *geo.LastWord
-		// Problem says why the region could not tell, e.g. that its broker is
-		// starting; then the rest means nothing and the region is asked again.
+		// Problem is set if the region could not answer, e.g. because its broker is starting. The other fields are then
+		// invalid, and the region is queried again.
 		Problem string
 	}
-	// Silent says that an ask was not answered, and why if that is known.
+	// Silent reports an unanswered query, with the reason if known.
 	Silent struct {
 		Region geo.Region
 		Reason string
 	}
-	// PulledBack says that a PullBack reached its end; Own is what the origin's
-	// stream holds now.
+	// PulledBack reports that a PullBack has completed. Own is the stream's new extent.
 	PulledBack struct{ Own geo.Extent }
-	// PullFailed says that a PullBack came to nothing, or not to its end.
+	// PullFailed reports that a PullBack did not complete.
 	PullFailed struct {
 		// Region is the holder that failed.
 		Region geo.Region
-		// Contradicts says that trying again can't help: the holder's entries or
-		// epochs don't fit the origin's.
+		// Contradicts is set if a retry cannot help, because the holder's entries or epochs have diverged from the
+		// origin's.
 		Contradicts bool
 		Reason      string
-		// Own is what the origin's stream holds now.
+		// Own is the stream's current extent.
 		Own geo.Extent
 	}
-	// Made says that a NewEpoch or a Finish has been carried out; Own is what the
-	// origin's stream holds now.
+	// Made reports that a NewEpoch or Finish has completed. Own is the stream's new extent.
 	Made struct{ Own geo.Extent }
-	// Surveyed is a look at the origin's own stream and records: the answer to
-	// Machine.Unsurveyed, and the outcome of a WriteOff and of an Anew.
+	// Surveyed is the result of scanning the origin's stream and records. It is sent when Machine.Unsurveyed is true,
+	// and after a WriteOff or Anew.
 	Surveyed struct {
 		Own geo.Extent
-		// Lacking are the offsets within Own that hold no entry, and no epoch, no
-		// deletion and no order of an operator explains it.
+		// Lacking are the gaps within Own that no epoch, deletion or operation explains.
 		Lacking geo.Ranges
-		// Lost are those that were written off at any time.
+		// Lost are all offsets that were ever written off.
 		Lost geo.Ranges
-		// Kept are entries that were set aside by an Anew and have not been put back.
+		// Kept are the entries that an Anew saved and that have not been put back.
 		Kept []Kept
-		// Refused says why a WriteOff or an Anew could not be carried out; the log is as
-		// it was then.
+		// Refused is the reason why a WriteOff or Anew failed. The log is then unchanged.
 		Refused string
 	}
-	// Returned says that a PutBack has ended; Own is what the origin's stream holds
-	// now. Where that is no more than before, the rest stays where it is kept.
+	// Returned reports that a PutBack has ended. Own is the stream's new extent. If it has not grown, the remaining
+	// entries stay in the ledger.
 	Returned struct{ Own geo.Extent }
-	// Tick tells the time since the Machine was made.
+	// Tick reports the time since the Machine was created.
 	Tick struct{ Elapsed time.Duration }
 )
 
@@ -85,7 +78,7 @@ func (Surveyed) event()   {}
 func (Returned) event()   {}
 func (Tick) event()       {}
 
-// Kept are entries of one epoch that stand in a row and are kept beside the log.
+// Kept is a range of entries of one epoch that is saved outside the log.
 type Kept struct {
 	Epoch uint64
 	Range geo.Range

@@ -6,78 +6,68 @@ import (
 	"geomq/geo"
 )
 
-// MinMargin is the least number of offsets that a new epoch keeps between itself
-// and everything known.
+// MinMargin is the minimum gap between all known offsets and a new epoch.
 const MinMargin = 10_000
 
-// beyond is an offset and maxNumber an epoch's number that no log reaches. Who
-// tells of one is not believed.
+// maxOffset and maxNumber exceed any real offset and epoch number. Reports that reach them are rejected.
 const (
 	beyond    = geo.Offset(1) << 60
 	maxNumber = uint64(1) << 60
 )
 
-// Facts are what an origin knows by itself when it opens a log.
+// Facts are the origin's local knowledge at the start of recovery.
 type Facts struct {
 	Log geo.CommitLog
-	// Own is what the origin's stream holds. An empty table counts as that of a
-	// log that has just been created.
+	// Own is the extent of the origin's stream. An empty table is treated as that of a new log.
 	Own geo.Extent
-	// Fresh says that there was no such stream here when the broker started, or
-	// an empty one that was never open (an earlier first opening was interrupted).
-	// Own is empty, or the zero Extent.
+	// Fresh is set if the stream did not exist when the broker started, or is empty and was never open. Own is then
+	// empty or zero.
 	Fresh bool
-	// TailSafe says that nothing acknowledged can be missing at the end of Own;
-	// Doubt why it may, as a clause ("its machine lost power"). A fresh log's
-	// tail is never safe.
+	// TailSafe is set if no acknowledged entry can be missing at the end of Own. Otherwise Doubt gives the reason as a
+	// clause ("its machine lost power"). The tail of a fresh log is never safe.
 	TailSafe bool
 	Doubt    string
 	// Deletions is the number of the last deletion that the origin has recorded.
 	Deletions uint64
-	// Note is the origin's own promise, written down with fsync. A log that was
-	// ever open here has one: it is written before producers are let in.
+	// Note is the origin's fsynced checkpoint. It is written before producers are admitted, so every log that was ever
+	// open here has one.
 	Note Note
 	// Others are the other regions that should hold the log.
 	Others []geo.Region
-	// AskWait is how long regions are waited for that can only confirm a safe
-	// tail, OpenWait how long where the tail may be lost.
+	// AskWait bounds the wait for other regions if the tail is intact, and OpenWait if it may be lost.
 	AskWait, OpenWait time.Duration
-	// Margin is the least distance of a new epoch from everything known: what
-	// may be acknowledged in 10 s at peak rate. Less than MinMargin counts as
-	// MinMargin.
+	// Margin is the minimum gap before a new epoch: the entries that can be acknowledged in 10 s at peak rate. It is
+	// raised to MinMargin.
 	Margin uint64
 	// RestoredFrom is the time of the backup or disk image that the log comes from, or zero. A new epoch then skips
-	// geo.GrowthBound for the time between the last news of the log and Now.
+	// geo.GrowthBound for the time between the log's last known state and Now.
 	RestoredFrom, Now time.Time
 	// Backup means that the log comes from a backup and has not been open since.
 	Backup bool
-	// Hint is a number that no earlier opening was given, e.g. the seconds since
-	// 1970. It becomes an epoch's number where not everybody could be asked.
+	// Hint is a number that no earlier recovery has used, e.g. the Unix time. It becomes the epoch number if some
+	// regions are unreachable.
 	Hint uint64
-	// Least is the least number of the epoch that the log goes on in: a new master
-	// was elected to begin that one. 0 has the log go on in its own where it can.
+	// Least is the minimum epoch number, which a newly elected master was given. If it is 0, the log stays in its epoch
+	// where possible.
 	Least uint64
-	// Opened are epochs that earlier masters were allowed to begin. Those that nobody
-	// tells of come into the table all the same: who still has entries of theirs finds
-	// out from it where they ended.
+	// Opened are the epochs that earlier masters were allowed to start. They are added to the table even if no region
+	// reports them, so that a holder of their entries can find out where they ended.
 	Opened geo.Epochs
-	// Fed says that the log takes nothing from producers until it has taken over a stream of
-	// another server: whatever it lacks at its end comes from there again, the same entries at the
-	// same offsets. So it goes on in its epoch.
+	// Fed is set while the log is being migrated from another server's stream and accepts no producers. A lost tail is
+	// copied again, with the same entries at the same offsets, so the log stays in its epoch.
 	Fed bool
 }
 
-// Note is what an origin wrote down about its log while it was running.
+// Note is the checkpoint that an origin writes while its log is open.
 type Note struct {
 	Known bool
-	// Seen is where the log ended when the note was written: everything up to it
-	// had been acknowledged. Nothing behind Ceiling had.
+	// Seen is the log's end at the checkpoint; all entries through it were acknowledged. None after Ceiling was.
 	Seen, Ceiling geo.Offset
-	// Flushed says that everything acknowledged was on the origin's disk before.
+	// Flushed is set if entries were fsynced before they were acknowledged.
 	Flushed bool
-	// Stale says that the note comes from a restored folder: the log went on
-	// behind it for an unknown time.
+	// Stale is set if the checkpoint comes from a restored directory, so the log continued after it for an unknown
+	// time.
 	Stale bool
-	// Removed says that an order removed the log here since: what it had is not lost.
+	// Removed is set if an operator has since removed the log here, so its entries do not count as lost.
 	Removed bool
 }

@@ -7,30 +7,30 @@ import (
 	"geomq/geo"
 )
 
-// holder is another region, as far as it has told.
+// holder is the reported state of another region.
 type holder struct {
 	region geo.Region
-	// told says that extent is an answer to go by; known that there was ever
-	// one. A region that told and then failed has to tell again.
-	told, known bool
-	exists      bool
-	extent      geo.Extent
-	deletions   uint64
-	// ready says that it serves the log, looked that it told what its copy lacks.
+	// current is set while extent is valid, and known once the region has ever responded. After a failure, it has to
+	// respond again.
+	current, known bool
+	exists         bool
+	extent         geo.Extent
+	deletions      uint64
+	// ready is set if it serves the log, and scanned if it has reported its gaps.
 	ready, looked bool
 	lacking       geo.Ranges
 	heard         *geo.LastWord
-	// asked says that an ask was not answered, silence why.
+	// unanswered is set after a failed query, and failure is the reason.
 	asked   bool
 	silence string
-	// contradicts says what of the region's copy can't be reconciled with the
-	// origin's log, found out by a link; clash the same, found out from tables.
+	// contradicts and conflict describe how the copy has diverged from the origin's log, as detected by a link and from
+	// the epoch tables, respectively.
 	contradicts, clash string
-	// spent says that a pull from it failed when there was no time left.
+	// exhausted is set if a pull from it failed after the timeout.
 	spent bool
 }
 
-// agrees tells whether the holder's copy and the origin's are one log.
+// agrees reports whether the holder's copy is consistent with the origin's.
 func (h *holder) agrees() bool {
 	return h.known && h.exists && h.contradicts == "" && h.clash == ""
 }
@@ -49,20 +49,20 @@ func (m *Machine) told(e Told) {
 	switch {
 	case h == nil:
 	case e.Problem != "":
-		h.told, h.asked, h.silence = false, true, e.Problem
+		h.current, h.asked, h.silence = false, true, e.Problem
 	default:
-		h.told, h.known, h.exists, h.extent, h.deletions = true, true, e.Exists, e.Extent, e.Deletions
+		h.current, h.known, h.exists, h.extent, h.deletions = true, true, e.Exists, e.Extent, e.Deletions
 		h.ready, h.looked, h.lacking, h.heard = e.Ready, e.Looked, e.Lacking, e.Heard
 	}
 }
 
-// awaited are the regions that have not told.
+// awaited returns the regions that have not responded.
 func (m *Machine) awaited() []*holder {
-	return slices.DeleteFunc(slices.Clone(m.holders), func(h *holder) bool { return h.told })
+	return slices.DeleteFunc(slices.Clone(m.holders), func(h *holder) bool { return h.current })
 }
 
-// judge finds the table that the log goes by, which is that of its latest life,
-// who contradicts it, and whether what was told speaks against a safe tail.
+// evaluate selects the newest consistent epoch table, marks diverged holders, and checks the responses for evidence of
+// a lost tail.
 func (m *Machine) judge() {
 	m.table = m.own.Epochs
 	for _, h := range m.holders {
@@ -70,7 +70,7 @@ func (m *Machine) judge() {
 		if h.agrees() {
 			h.clash = clash(h.extent, m.own)
 			if before := m.holes.epochs; h.clash == "" && !before.Extends(h.extent.Epochs) && !h.extent.Epochs.Extends(before) {
-				h.clash = fmt.Sprintf("its epochs %s contradict the origin's %s", h.extent.Epochs, before)
+				h.clash = fmt.Sprintf("its epochs %s conflict with the origin's %s", h.extent.Epochs, before)
 			}
 		}
 	}
@@ -82,7 +82,7 @@ func (m *Machine) judge() {
 	m.table = m.withOpened(m.table)
 	for _, h := range m.holders {
 		if h.agrees() && !m.table.Extends(h.extent.Epochs) {
-			h.clash = fmt.Sprintf("its epochs %s contradict %s", h.extent.Epochs, m.table)
+			h.clash = fmt.Sprintf("its epochs %s conflict with %s", h.extent.Epochs, m.table)
 		}
 	}
 	if m.doubt == "" && !m.made {
@@ -90,9 +90,8 @@ func (m *Machine) judge() {
 	}
 }
 
-// withOpened adds the epochs that were allowed and that nobody tells of, as far as
-// what is here reaches up to them: with their table and without the entries before
-// them the log would have a gap.
+// withOpened appends the epochs of Facts.Opened that no region reported, as far as the local log reaches them. Adding
+// one without the preceding entries would leave a gap.
 func (m *Machine) withOpened(table geo.Epochs) geo.Epochs {
 	for _, e := range m.facts.Opened {
 		switch latest := table.Latest(); {
@@ -106,13 +105,13 @@ func (m *Machine) withOpened(table geo.Epochs) geo.Epochs {
 	return table
 }
 
-// clash says why a holder's copy and the origin's can't be one log.
+// conflict returns why a holder's copy cannot be the origin's log, or "".
 func clash(theirs, own geo.Extent) string {
 	if err := theirs.Epochs.Validate(); err != nil {
 		return err.Error()
 	}
 	if latest := theirs.Epochs.Latest(); latest.Number >= maxNumber || latest.First >= beyond {
-		return fmt.Sprintf("its epochs %s are impossible", theirs.Epochs)
+		return fmt.Sprintf("its epochs %s are invalid", theirs.Epochs)
 	}
 	if theirs.Last >= beyond || theirs.First > theirs.Last+1 {
 		return fmt.Sprintf("it claims to hold %d to %d", theirs.First, theirs.Last)
@@ -120,21 +119,21 @@ func clash(theirs, own geo.Extent) string {
 	a, b := theirs.Epochs, own.Epochs
 	switch {
 	case !a.Extends(b) && !b.Extends(a):
-		return fmt.Sprintf("its epochs %s contradict the origin's %s", a, b)
+		return fmt.Sprintf("its epochs %s conflict with the origin's %s", a, b)
 	case len(a) > len(b) && own.Last >= a[len(b)].First:
 		return fmt.Sprintf("its epoch %d begins at %d, and the origin reached %d without it", a[len(b)].Number, a[len(b)].First, own.Last)
 	}
 	return ""
 }
 
-// refuted says what speaks against a safe tail, or nothing.
+// tailLossEvidence returns evidence that the tail is lost, or "".
 func (m *Machine) refuted() string {
 	if m.facts.Fresh {
 		if h := m.someone(func(h *holder) bool { return h.known && h.exists }); h != nil {
 			if h.extent.Last == 0 {
-				return fmt.Sprintf("this region holds nothing of it, and %s has an empty replica", h.region)
+				return fmt.Sprintf("this region has no copy of it, and %s has an empty replica", h.region)
 			}
-			return fmt.Sprintf("this region holds nothing of it, but %s does", h.region)
+			return fmt.Sprintf("this region has no copy of it, but %s does", h.region)
 		}
 		return ""
 	}
@@ -150,8 +149,8 @@ func (m *Machine) refuted() string {
 	if h := m.someone(func(h *holder) bool { return h.agrees() && m.position(h.extent) > m.position(m.own) }); h != nil {
 		return fmt.Sprintf("it ends at %d, but %s has it up to %d", m.own.Last, h.region, m.reach(h.extent))
 	}
-	// Deletions are recorded at the origin first, and flushed: its disk is an older
-	// one, and of what was written since nobody may have heard.
+	// The origin fsyncs deletions before anyone else sees them, so its disk has been rolled back. Later entries may be
+	// lost without any region having seen them.
 	if h := m.someone(func(h *holder) bool { return h.agrees() && h.deletions > m.facts.Deletions }); h != nil {
 		return fmt.Sprintf("it has records of %d deletions, but %s knows of %d", m.facts.Deletions, h.region, h.deletions)
 	}
@@ -165,8 +164,8 @@ func (m *Machine) someone(is func(*holder) bool) *holder {
 	return nil
 }
 
-// reach is how far a copy belongs to the log: what it has behind the end of an
-// epoch that it knows as its last, and the log knows more, does not.
+// reach returns the last valid offset of a copy. If the copy missed an epoch change, its entries after the end of its
+// last epoch are not valid.
 func (m *Machine) reach(e geo.Extent) geo.Offset {
 	if len(e.Epochs) < len(m.table) {
 		return min(e.Last, m.table[len(e.Epochs)].PrevEnd)
@@ -174,7 +173,7 @@ func (m *Machine) reach(e geo.Extent) geo.Offset {
 	return e.Last
 }
 
-// position is reach where holes count as there: they can be made anywhere.
+// position is like reach, but also skips the gaps between epochs, which any holder can create.
 func (m *Machine) position(e geo.Extent) geo.Offset {
 	at := m.reach(e)
 	for _, epoch := range m.table {

@@ -7,28 +7,26 @@ import (
 	"geomq/geo"
 )
 
-// What a power cut leaves of a log may have a hole in its middle: the file of an
-// older block was not on the disk yet, that of a newer one was. Nothing can be put
-// there again in place, so what others have of it makes the stream be made anew.
+// A power failure can leave a hole in the middle of a log, if a newer block file reached the disk and an older one did
+// not. JetStream cannot insert entries, so the stream is rebuilt if other regions have them.
 
-// survey is what a look at the origin's own stream and records has brought.
+// survey is the result of scanning the origin's stream and records.
 type survey struct {
 	done bool
-	// lacking are the offsets that hold no entry for no known reason.
+	// missing are the unexplained gaps.
 	lacking geo.Ranges
-	// lost are those that were written off, ever; nowhere those since the Machine was
-	// made.
+	// lost are all offsets ever written off, and nowhere those written off by this Machine.
 	lost, nowhere geo.Ranges
 	kept          []Kept
-	// left says why what is lacking stays as it is.
+	// left is the reason why the gaps cannot be repaired.
 	left string
-	// first, last and epochs are those of the stream before it was removed.
+	// first, last and epochs describe the stream before it was deleted.
 	first, last geo.Offset
 	epochs      geo.Epochs
 }
 
-// surveyed takes in a look. Before a stream is removed it is remembered where it
-// began, and by which epochs it went: the new one knows neither.
+// surveyed records a scan. If the stream was deleted, it remembers the old start and epochs, which the new stream does
+// not have.
 func (m *Machine) surveyed(e Surveyed) {
 	s := &m.holes
 	if m.own.Last > 0 && e.Own.Last == 0 {
@@ -43,21 +41,20 @@ func (m *Machine) surveyed(e Surveyed) {
 	}
 	s.done, s.lacking, s.lost, s.kept = true, e.Lacking, e.Lost, e.Kept
 	if e.Refused != "" {
-		s.left = fmt.Sprintf("and stay so, since %s: links that need them halt with cause gap. Start the origin's node again when that is mended", e.Refused)
+		s.left = fmt.Sprintf("and cannot be repaired, because %s: links that need them halt with cause gap. Fix that, then restart the origin's node", e.Refused)
 	}
 	m.stand(e.Own)
 }
 
-// Unsurveyed tells whether the caller has to look what the origin's stream lacks: it
-// has to where the tail may be lost, once.
+// Unsurveyed reports whether the caller must scan the origin's stream for gaps. This is needed once if the tail may be
+// lost.
 func (m *Machine) Unsurveyed() bool { return m.doubt != "" && !m.holes.done && !m.made }
 
-// Left are the offsets within the log that stay without an entry for no known reason,
-// and why.
+// Left returns the unexplained gaps that remain in the log, and the reason.
 func (m *Machine) Left() (geo.Ranges, string) { return m.holes.lacking, m.holes.left }
 
-// mend decides what becomes of holes in the middle; ok is false where there are none,
-// or nothing can be done.
+// repair decides how to handle gaps in the middle of the log. It reports false if there are none, or nothing can be
+// done.
 func (m *Machine) mend() (decision Decision, ok bool) {
 	lacking := m.holes.lacking
 	if m.doubt == "" || len(lacking) == 0 || m.holes.left != "" {
@@ -67,7 +64,7 @@ func (m *Machine) mend() (decision Decision, ok bool) {
 	unserved := without(lacking, m.copies(func(h *holder) bool { return h.ready }))
 	unasked := m.unasked(len(nowhere) == 0)
 	if len(unasked) > 0 && m.elapsed < m.facts.OpenWait {
-		return Wait{Until: m.facts.OpenWait, For: regions(unasked), said: m.sayHoles(unasked)}, true
+		return Wait{Until: m.facts.OpenWait, For: regions(unasked), description: m.sayHoles(unasked)}, true
 	}
 	switch odd := m.someone(func(h *holder) bool { return h.known && h.exists && !h.agrees() }); {
 	case odd != nil:
@@ -75,28 +72,26 @@ func (m *Machine) mend() (decision Decision, ok bool) {
 	case len(nowhere) > 0 && len(unasked) > 0, len(nowhere) == 0 && len(unserved) > 0:
 		m.holes.left = m.sayUnasked(unasked)
 	case len(nowhere) > 0 && m.facts.Fed:
-		m.holes.left = "and can't be put there again, since JetStream inserts nothing: take the stream over into another log"
+		m.holes.left = "and cannot be restored, because JetStream cannot insert entries: migrate the stream into another log"
 	case len(nowhere) > 0:
-		return WriteOff{Offsets: nowhere, said: m.sayWriteOff(nowhere)}, true
+		return WriteOff{Offsets: nowhere, description: m.sayWriteOff(nowhere)}, true
 	default:
 		return m.anew(), true
 	}
 	return nil, false
 }
 
-// unasked are the regions that have not said what their copies lack, or have and don't
-// serve it yet.
+// unasked returns the regions that have not reported their gaps or, if serve is set, do not serve the log yet.
 func (m *Machine) unasked(serve bool) []*holder {
 	return slices.DeleteFunc(slices.Clone(m.holders), func(h *holder) bool {
-		return h.told && (!h.exists || h.looked && (h.ready || !serve))
+		return h.current && (!h.exists || h.looked && (h.ready || !serve))
 	})
 }
 
-// copies are the offsets at which somebody among those that are meant has an entry
-// of this log.
+// copies returns the offsets that any of the selected holders has.
 func (m *Machine) copies(meant func(*holder) bool) (have geo.Ranges) {
 	for _, h := range m.holders {
-		if !h.told || !h.looked || !h.agrees() || !meant(h) {
+		if !h.current || !h.looked || !h.agrees() || !meant(h) {
 			continue
 		}
 		for _, r := range h.lacking.Without(geo.Range{First: h.extent.First, Last: m.reach(h.extent)}) {
@@ -106,16 +101,16 @@ func (m *Machine) copies(meant func(*holder) bool) (have geo.Ranges) {
 	return have
 }
 
-// anew keeps what nobody else has.
+// rebuild returns an Anew that saves the entries that no other region has.
 func (m *Machine) anew() Anew {
 	own := geo.Ranges(nil).Add(geo.Range{First: m.own.First, Last: m.own.Last})
 	keep := without(without(own, m.copies(func(h *holder) bool { return h.ready })), m.own.Epochs.Skipped())
-	from := slices.DeleteFunc(slices.Clone(m.holders), func(h *holder) bool { return !h.told || !h.looked || !h.ready || !h.agrees() })
-	return Anew{Lacking: m.holes.lacking, Keep: keep, From: regions(from), said: m.sayAnew(keep)}
+	from := slices.DeleteFunc(slices.Clone(m.holders), func(h *holder) bool { return !h.current || !h.looked || !h.ready || !h.agrees() })
+	return Anew{Lacking: m.holes.lacking, Keep: keep, From: regions(from), description: m.sayAnew(keep)}
 }
 
-// putBack tells whether the next entry is one that was set aside. It may be the first
-// one of an epoch that the new stream does not know yet.
+// putBack returns a PutBack if the next entry is one that was saved. It may start an epoch that the new stream does not
+// have yet.
 func (m *Machine) putBack() (PutBack, bool) {
 	known := m.table
 	if m.holes.epochs.Extends(known) {
@@ -132,7 +127,7 @@ func (m *Machine) putBack() (PutBack, bool) {
 	for _, kept := range m.holes.kept {
 		if kept.Range.Contains(next) && kept.Epoch == table.At(next) && (n == len(known) || next <= known[n].PrevEnd) {
 			back := PutBack{Range: geo.Range{First: next, Last: kept.Range.Last}}
-			if back.said = m.sayPutBack(back.Range); n > len(m.own.Epochs) {
+			if back.description = m.sayPutBack(back.Range); n > len(m.own.Epochs) {
 				back.Table = table
 			}
 			return back, true
@@ -141,7 +136,7 @@ func (m *Machine) putBack() (PutBack, bool) {
 	return PutBack{}, false
 }
 
-// putBackDone takes a put-back that brought nothing for the last one.
+// putBackDone records the result of a PutBack. One that made no progress is not retried.
 func (m *Machine) putBackDone(e Returned) {
 	if e.Own.Last <= m.own.Last {
 		m.holes.kept = nil
@@ -150,7 +145,7 @@ func (m *Machine) putBackDone(e Returned) {
 	m.stand(e.Own)
 }
 
-// gives is how far a copy can be pulled from: to where it lacks something itself.
+// gives returns the last offset that can be pulled from a copy before its own first gap.
 func (m *Machine) gives(h *holder) geo.Offset {
 	reach, next := m.reach(h.extent), m.own.Last+1
 	for _, r := range h.lacking {
@@ -163,7 +158,7 @@ func (m *Machine) gives(h *holder) geo.Offset {
 	return reach
 }
 
-// without are the offsets of all that are not in some.
+// without returns the offsets in all but not in some.
 func without(all, some geo.Ranges) (left geo.Ranges) {
 	for _, r := range all {
 		for _, part := range some.Without(r) {

@@ -7,26 +7,25 @@ import (
 	"geomq/geo"
 )
 
-// Machine decides how one log is opened. It is used from one goroutine.
+// Machine decides how one log is recovered. It is not safe for concurrent use.
 type Machine struct {
 	facts   Facts
 	own     geo.Extent
 	holders []*holder // in the order of Facts.Others
 	elapsed time.Duration
-	// doubt says why the tail may be lost, nothing if it is safe. What once
-	// refuted a safe tail goes on refuting it.
+	// doubt is why the tail may be lost, or "" if it is intact. Once set, it is never cleared.
 	doubt string
-	// table is the longest that agrees with the origin's own.
+	// table is the longest epoch table that is consistent with the origin's.
 	table geo.Epochs
-	// decided is the table of the last NewEpoch, until it is made.
+	// decided is the table of the last NewEpoch.
 	decided geo.Epochs
-	// made says that the stream stands where a decision has put it.
+	// made is set once that decision has been executed.
 	made   bool
 	pulled bool
 	holes  survey
 }
 
-// New takes the facts as they are when the broker has started.
+// New returns a Machine for the facts at broker startup.
 func New(facts Facts) *Machine {
 	facts.Margin = max(facts.Margin, MinMargin)
 	m := &Machine{facts: facts}
@@ -53,14 +52,13 @@ func firstDoubt(f Facts) string {
 	return f.Doubt
 }
 
-// Step takes note of an event and decides anew. Regions that are not among
-// Facts.Others have no say.
+// Step applies an event and returns the current decision. Regions that are not in Facts.Others are ignored.
 func (m *Machine) Step(event Event) Decision {
 	switch e := event.(type) {
 	case Told:
 		m.told(e)
 	case Silent:
-		if h := m.holder(e.Region); h != nil && !h.told {
+		if h := m.holder(e.Region); h != nil && !h.current {
 			h.asked, h.silence = true, e.Reason
 		}
 	case PulledBack:
@@ -80,7 +78,7 @@ func (m *Machine) Step(event Event) Decision {
 	return m.Decision()
 }
 
-// Decision is the one that holds now.
+// Decision returns the current decision.
 func (m *Machine) Decision() Decision {
 	if !m.made {
 		if mend, ok := m.mend(); ok {
@@ -111,37 +109,35 @@ func (m *Machine) Decision() Decision {
 	return m.open()
 }
 
-// Doubt says why the log's tail may be lost; it is empty where nothing speaks
-// against a safe tail. What it says has to survive a crash of the process.
+// Doubt returns why the log's tail may be lost, or "" if it is intact. The caller must persist a non-empty result
+// across crashes.
 func (m *Machine) Doubt() string { return m.doubt }
 
-// Forgetful tells whether the origin may have forgotten what it recorded beside the
-// log, such as deletions: only the other regions know then.
+// Forgetful reports whether the origin may have lost its other records about the log, such as deletions. They must then
+// be fetched from other regions.
 func (m *Machine) Forgetful() bool { return m.lost() }
 
-// Floor is the last offset that is known to have been somebody's, or promised. It is
-// written down with fsync before a decision is carried out: whoever told of it may
-// be silent when a broken-off opening begins anew.
+// Floor returns the highest offset known to be used or reserved. The caller must fsync it before executing a decision,
+// because the region that reported it may be unreachable when an interrupted recovery restarts.
 func (m *Machine) Floor() geo.Offset { return m.floor() }
 
-// Told are the regions that have told where they stand.
+// Told returns the regions that have responded.
 func (m *Machine) Told() (told []geo.Region) {
 	for _, h := range m.holders {
-		if h.told {
+		if h.current {
 			told = append(told, h.region)
 		}
 	}
 	return told
 }
 
-// lost tells whether the log can't go on in its epoch: its tail may be missing,
-// or it was never here and not everybody has told whether it exists, or its master
-// is a new one.
+// needsNewEpoch reports whether the log cannot continue in its epoch: its tail may be lost, it is new here and some
+// regions have not responded, or it has a new master.
 func (m *Machine) lost() bool {
 	return m.doubt != "" || m.facts.Fresh && len(m.awaited()) > 0 || m.table.Latest().Number < m.facts.Least
 }
 
-// patience is how long regions are waited for.
+// timeout returns how long to wait for other regions.
 func (m *Machine) patience() time.Duration {
 	if !m.facts.Fed && (m.doubt != "" || m.facts.Fresh) {
 		return m.facts.OpenWait
@@ -149,8 +145,8 @@ func (m *Machine) patience() time.Duration {
 	return m.facts.AskWait
 }
 
-// wait tells whether somebody is worth waiting for. Where the tail is safe, who
-// could not be reached once is not.
+// wait returns a Wait if any region is still worth waiting for. If the tail is intact, one failed query is enough to
+// stop waiting for a region.
 func (m *Machine) wait(patience time.Duration) (Wait, bool) {
 	awaited := m.awaited()
 	if patience <= m.facts.AskWait {
@@ -159,16 +155,16 @@ func (m *Machine) wait(patience time.Duration) (Wait, bool) {
 	if len(awaited) == 0 || m.elapsed >= patience {
 		return Wait{}, false
 	}
-	return Wait{Until: patience, For: regions(awaited), said: m.sayWait(awaited, patience)}, true
+	return Wait{Until: patience, For: regions(awaited), description: m.sayWait(awaited, patience)}, true
 }
 
 func (m *Machine) finish(through geo.Offset) Finish {
-	return Finish{Through: through, said: m.sayFinish(through)}
+	return Finish{Through: through, description: m.sayFinish(through)}
 }
 
 func (m *Machine) open() Open { return Open{m.sayOpen()} }
 
-// stand notes what the origin's stream holds.
+// setOwn records the extent of the origin's stream.
 func (m *Machine) stand(own geo.Extent) {
 	if len(own.Epochs) == 0 {
 		own.Epochs = geo.FirstEpochs()
@@ -176,18 +172,17 @@ func (m *Machine) stand(own geo.Extent) {
 	m.own = own
 }
 
-// pulledBack takes a pull that brought nothing for one that failed.
+// pulledBack records a completed pull. One that made no progress counts as failed.
 func (m *Machine) pulledBack(e PulledBack) {
 	if e.Own.Last <= m.own.Last {
-		m.pullFailed(PullFailed{Reason: "it ended its link early", Own: e.Own})
+		m.pullFailed(PullFailed{Reason: "it closed the link early", Own: e.Own})
 		return
 	}
 	m.pulled = true
 	m.stand(e.Own)
 }
 
-// pullFailed gives up a holder for good, or until it tells again. One that brought
-// something is tried on.
+// pullFailed excludes a holder, permanently or until it responds again. A holder that made progress is retried.
 func (m *Machine) pullFailed(e PullFailed) {
 	h := m.holder(e.Region)
 	if pull, ok := m.pullBack(); ok && h == nil {
@@ -201,7 +196,7 @@ func (m *Machine) pullFailed(e PullFailed) {
 	case e.Contradicts:
 		h.contradicts = e.Reason
 	case !progress:
-		h.told, h.asked, h.silence = false, false, e.Reason
+		h.current, h.asked, h.silence = false, false, e.Reason
 		h.spent = m.elapsed >= m.facts.OpenWait
 	}
 }

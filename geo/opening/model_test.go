@@ -10,18 +10,15 @@ import (
 	"geomq/geo"
 )
 
-// TestNoOffsetIsGivenTwiceWhateverHappens lives through power cuts, kills at any
-// moment, restored images, wiped disks, and regions that are away, with an origin
-// that opens its log as the Machine decides. It checks that
+// TestRecoveryNeverReusesOffsets runs an origin through power failures, kills, restored images, wiped disks and
+// unreachable regions. It checks that:
 //
-//   - an offset that was acknowledged never gets another entry, and every link
-//     goes on, as long as the origin's disk and note are its own, however much
-//     of the tail is gone and whoever is silent;
-//   - what a region that told still had is in the log afterwards;
-//   - a hole in the middle is filled by what others have, nothing leaves the log
-//     that is not with others or in the ledger, and what is written off is nowhere;
-//   - where the disk is not the origin's own, what is found out late is found
-//     out: copies that agree in their epochs agree in their entries.
+//   - as long as the origin keeps its own disk and checkpoint, an acknowledged offset is never reused and no link
+//     halts, however much of the tail is lost;
+//   - entries that a responding region had are in the log afterwards;
+//   - a hole in the middle is filled from other regions, no entry is discarded unless it is in another region or the
+//     ledger, and only entries that no region has are written off;
+//   - with a replaced disk, divergence is always detectable: copies with the same epochs have the same entries.
 func TestNoOffsetIsGivenTwiceWhateverHappens(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld()
@@ -78,8 +75,7 @@ func (w *world) relay(t *rapid.T) {
 	}
 }
 
-// halt notes that a link stands. Retention may be the reason; anything else means
-// that an offset has two entries, or one is missing.
+// halt records a halted link. Any cause but retention means a reused or missing offset.
 func (w *world) halt(t *rapid.T, h *stored, cause string) {
 	h.halted = cause
 	if cause != "" && cause != "trimmed" && !w.amnesia && !(cause == "gap" && w.brittle) {
@@ -106,8 +102,8 @@ func (w *world) powerCut(t *rapid.T) {
 	}
 }
 
-// hole is a power cut that takes the end of an older block, too, maybe in two regions.
-// The replica gets back what the origin has once that is open.
+// hole is a power failure that also loses the end of an older block, possibly in two regions. The replica is repaired
+// from the origin once that is open.
 func (w *world) hole(t *rapid.T) {
 	if w.open, w.settled = false, false; rapid.Bool().Draw(t, "tail") {
 		w.powerCut(t)
@@ -134,7 +130,7 @@ func (w *world) hole(t *rapid.T) {
 	}
 }
 
-// punch takes entries between first and end, at which something is left.
+// punch removes a random range from first up to, but not including, end.
 func (c *stored) punch(t *rapid.T, first, end geo.Offset) {
 	if first = max(first, c.first+1); first < end {
 		from := rapid.Uint64Range(uint64(first), uint64(end-1)).Draw(t, "from")
@@ -143,7 +139,7 @@ func (c *stored) punch(t *rapid.T, first, end geo.Offset) {
 	}
 }
 
-// restore brings an image of the disk back, and the node notices.
+// restore restores a disk image, and the node detects it.
 func (w *world) restore(t *rapid.T) {
 	if w.image == nil {
 		return
@@ -153,8 +149,8 @@ func (w *world) restore(t *rapid.T) {
 	w.run(t)
 }
 
-// rollback does the same where nobody notices. It has a chance only where the
-// other regions have everything and can tell.
+// rollback restores a disk image undetected. Recovery can succeed only if all other regions are reachable and caught
+// up.
 func (w *world) rollback(t *rapid.T) {
 	if w.image == nil || !w.image.settled || !w.open || w.amnesia {
 		return
@@ -175,23 +171,23 @@ func (w *world) wipe(t *rapid.T) {
 	w.run(t)
 }
 
-// run starts the origin until it opens its log or has crashed three times.
+// run restarts the origin until its log is open, with at most three crashes.
 func (w *world) run(t *rapid.T) {
 	for try := 0; !w.open && try < 4; try++ {
 		w.start(t, try == 3)
 	}
 }
 
-// start is one opening, which may crash at any step unless it is the last.
+// start runs one recovery, which may crash at any step unless last is set.
 func (w *world) start(t *rapid.T, last bool) {
 	m := New(w.facts())
 	d := m.Decision()
 	for step := 0; !w.open; step++ {
 		if step > 200 {
-			t.Fatalf("never ends: %s: %s", d, w)
+			t.Fatalf("recovery does not terminate: %s: %s", d, w)
 		}
 		if d.String() == "" {
-			t.Fatalf("%T says nothing", d)
+			t.Fatalf("%T has no description", d)
 		}
 		switch rapid.IntRange(0, 19).Draw(t, "crash") {
 		case 0:
@@ -243,7 +239,7 @@ func (w *world) carryOut(t *rapid.T, m *Machine, d Decision) Decision {
 	return d
 }
 
-// news is what becomes known while the log waits.
+// nextEvent returns a random event while the log waits.
 func (w *world) news(t *rapid.T, d Wait) Event {
 	h := w.holder(rapid.SampledFrom(d.For).Draw(t, "asked"))
 	switch {
@@ -285,7 +281,7 @@ func (w *world) writeOff(t *rapid.T, m *Machine, d WriteOff) Decision {
 	return m.Step(w.survey())
 }
 
-// anew may be broken off before the stream is gone, and behind.
+// rebuild may crash before or after the stream is deleted.
 func (w *world) anew(t *rapid.T, m *Machine, d Anew) Decision {
 	if w.ledger == nil {
 		w.ledger = map[geo.Offset]aside{}
@@ -294,7 +290,7 @@ func (w *world) anew(t *rapid.T, m *Machine, d Anew) Decision {
 		if d.Keep.Contains(o) {
 			w.ledger[o] = aside{id, w.log.table.At(o)}
 		} else if !slices.ContainsFunc(d.From, func(r geo.Region) bool { return w.holder(r).entries[o] == id }) && !w.amnesia {
-			t.Fatalf("entry %d at %d leaves the log and is nowhere: %s", id, o, w)
+			t.Fatalf("entry %d at %d is discarded and has no other copy: %s", id, o, w)
 		}
 	}
 	switch rapid.IntRange(0, 5).Draw(t, "crash") {
@@ -327,7 +323,7 @@ func (w *world) putBack(t *rapid.T, m *Machine, d PutBack) Decision {
 	}
 	for o := d.Range.First; o <= d.Range.Last; o++ {
 		if o != w.log.last+1 || w.ledger[o].epoch != w.log.table.At(o) {
-			t.Fatalf("%d is put behind %d: %s", o, w.log.last, w)
+			t.Fatalf("%d is appended after %d: %s", o, w.log.last, w)
 		}
 		w.log.entries[o], w.log.last = w.ledger[o].id, o
 	}
@@ -371,7 +367,7 @@ func (w *world) pull(t *rapid.T, d PullBack) Event {
 	return PulledBack{w.log.extent()}
 }
 
-// begin carries a new epoch out, with a crash between its steps now and then.
+// begin executes a NewEpoch, sometimes crashing between its steps.
 func (w *world) begin(t *rapid.T, m *Machine, d NewEpoch) Decision {
 	w.check(t, m, d)
 	for _, r := range d.Retire {
@@ -389,44 +385,44 @@ func (w *world) begin(t *rapid.T, m *Machine, d NewEpoch) Decision {
 
 func (w *world) check(t *rapid.T, m *Machine, d NewEpoch) {
 	if err := d.Table.Validate(); err != nil || !d.Table.Extends(w.log.table) || d.Table.Latest() != d.Epoch {
-		t.Fatalf("%s behind %s: %v", d.Table, w.log.table, err)
+		t.Fatalf("%s after %s: %v", d.Table, w.log.table, err)
 	}
 	if lacking := d.Table.Skipped().Without(d.Skip); lacking.Len() != d.Lacking.Len() || lacking.Len() > 0 && !w.brittle && !w.amnesia {
-		t.Fatalf("lacks %v, said %v: %s", lacking, d.Lacking, w)
+		t.Fatalf("missing %v, reported %v: %s", lacking, d.Lacking, w)
 	}
 	w.brittle = w.brittle || d.Lacking.Len() > 0
 	for _, h := range m.holders {
-		if copied := w.holder(h.region); h.told && copied.exists && d.Epoch.First <= copied.last {
-			t.Fatalf("epoch at %d, %s told of %d", d.Epoch.First, h.region, copied.last)
+		if copied := w.holder(h.region); h.current && copied.exists && d.Epoch.First <= copied.last {
+			t.Fatalf("epoch at %d, but %s reported %d", d.Epoch.First, h.region, copied.last)
 		}
-		if h.told && h.agrees() && m.furthest(h) > m.position(m.own) && !h.spent && m.start(h) <= m.gives(h) {
-			t.Fatalf("%s is ahead and not asked for it: %s", h.region, w)
+		if h.current && h.agrees() && m.furthest(h) > m.position(m.own) && !h.spent && m.start(h) <= m.gives(h) {
+			t.Fatalf("%s is ahead, but was not pulled from: %s", h.region, w)
 		}
 	}
 	if d.Epoch.First <= w.newest() && !w.unsure {
 		t.Fatalf("epoch at %d, %d was acknowledged: %s", d.Epoch.First, w.newest(), w)
 	}
-	// Who was not asked may know epochs that this one contradicts.
+	// An unreachable region may know epochs that conflict with this one.
 	silent := slices.ContainsFunc(m.awaited(), func(h *holder) bool { return w.holder(h.region).exists })
 	w.amnesia = w.amnesia || w.unsure && (silent || d.Epoch.First <= w.newest())
-	// Nor does a log come back that was removed to be made anew: its table went with it.
+	// A log that was deleted for a rebuild has lost its epoch table too.
 	w.brittle = w.brittle || w.bare && silent
 }
 
-// admit opens the log, when it holds what those who told of it had.
+// admit opens the log, and checks that it has all entries of the responding regions.
 func (w *world) admit(t *rapid.T, m *Machine) {
 	if w.unsure && w.log.last < w.newest() {
-		w.amnesia = true // nobody who told has ever heard of what was here
+		w.amnesia = true // no responding region knew the lost entries
 	}
 	lacking, left := m.Left()
 	for _, r := range w.log.lacking() {
 		if (left == "" || !lacking.Covers(r)) && m.Doubt() != "" && !w.brittle && !w.amnesia {
-			t.Fatalf("opens without %s, and nothing is said: %s", r, w)
+			t.Fatalf("it opens without %s, and does not report it: %s", r, w)
 		}
 	}
 	w.brittle, w.bare = w.brittle || len(w.log.lacking()) > 0, false
 	for _, h := range m.holders {
-		if !h.told || !h.exists {
+		if !h.current || !h.exists {
 			continue
 		}
 		if !h.agrees() {
@@ -438,7 +434,7 @@ func (w *world) admit(t *rapid.T, m *Machine) {
 		}
 		copied, reach := w.holder(h.region), m.reach(h.extent)
 		if len(h.lacking) > 0 {
-			reach = min(reach, w.log.table.Latest().PrevEnd) // behind what it lacks nobody gets
+			reach = min(reach, w.log.table.Latest().PrevEnd) // entries after its own gap cannot be pulled
 		}
 		for o, id := range copied.entries {
 			if own, there := w.log.entries[o]; o <= reach && o >= w.log.first && o >= w.trimmed && own != id && (there || !w.brittle) {
@@ -447,7 +443,7 @@ func (w *world) admit(t *rapid.T, m *Machine) {
 		}
 	}
 	if len(w.log.table) == 1 && w.unsure {
-		w.image = nil // of an earlier epoch 1, if any: only digests could tell them apart
+		w.image = nil // an image of an earlier epoch 1 could be detected only by digests
 	}
 	w.open, w.settled, w.stale, w.unnoticed = true, true, false, false
 	w.promise()

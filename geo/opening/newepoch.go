@@ -6,14 +6,14 @@ import (
 	"geomq/geo"
 )
 
-// newEpoch plans the epoch in which the log goes on.
+// newEpoch plans the next epoch.
 func (m *Machine) newEpoch() NewEpoch {
 	epoch := geo.Epoch{
 		Number:  m.number(),
 		PrevEnd: max(m.own.Last, m.table.Latest().First-1),
 		First:   1,
 	}
-	// A log that nobody asked has ever heard of begins at its beginning.
+	// A log that no responding region knows starts at offset 1.
 	if floor := m.floor(); floor > 0 || m.doubt != "" {
 		epoch.First = floor + geo.Offset(m.facts.Margin) + 1
 	}
@@ -25,15 +25,13 @@ func (m *Machine) newEpoch() NewEpoch {
 		Lacking: table.Skipped().Without(geo.Range{First: m.own.Last + 1, Last: epoch.First - 1}),
 		Lost:    m.count(), Nowhere: m.holes.nowhere, Why: m.why(),
 	}
-	decision.said = m.sayNewEpoch(decision)
+	decision.description = m.sayNewEpoch(decision)
 	return decision
 }
 
-// giveUp parts with holders whose epochs count on entries that could not be
-// fetched. With the table and without the entries the origin would seem to have
-// trimmed what it never had, and make every holder trim it. Left to contradict,
-// they halt and keep everything. It tells whether there was one: without it, another
-// may fit.
+// dropIncomplete marks holders as diverged if their epochs depend on entries that could not be fetched. Adopting their
+// table without those entries would look like a trim, which every holder would follow. As diverged copies, they halt
+// and keep their entries. It reports whether it marked any, in which case another holder may now be usable.
 func (m *Machine) giveUp() bool {
 	gave := false
 	for _, h := range m.holders {
@@ -42,7 +40,7 @@ func (m *Machine) giveUp() bool {
 		}
 		if e := h.extent.Epochs.Latest(); m.position(m.own) < e.First-1 {
 			gave = true
-			h.contradicts = fmt.Sprintf("its epoch %d begins behind %d, and not everything up to there could be fetched", e.Number, e.PrevEnd)
+			h.contradicts = fmt.Sprintf("its epoch %d begins after %d, and not all entries up to there could be fetched", e.Number, e.PrevEnd)
 			if h.silence != "" {
 				h.contradicts += " (" + h.silence + ")"
 			}
@@ -52,13 +50,12 @@ func (m *Machine) giveUp() bool {
 	return gave
 }
 
-// number is above all that anybody knows. Where somebody could not be asked or
-// contradicts, the same number may stand elsewhere for another life of the log:
-// then it is one that only this opening was given.
+// number returns an epoch number above all known ones. If a region is unreachable or has diverged, another incarnation
+// of the log may use the next number, so it returns one that is unique to this recovery.
 func (m *Machine) number() uint64 {
 	number, certain := m.table.Latest().Number, !m.mayRepeatRestore()
 	for _, h := range m.holders {
-		certain = certain && h.told && (!h.exists || h.agrees())
+		certain = certain && h.current && (!h.exists || h.agrees())
 		if !h.known || !h.exists {
 			continue
 		}
@@ -83,7 +80,7 @@ func (m *Machine) mayRepeatRestore() bool {
 	return !m.facts.RestoredFrom.IsZero() && m.someone((*holder).agrees) == nil
 }
 
-// floor is the last offset that somebody has or was promised.
+// floor returns the highest offset that is used or reserved.
 func (m *Machine) floor() geo.Offset {
 	floor := max(m.own.Last, m.holes.last, m.table.Latest().First-1)
 	for _, h := range m.holders {
@@ -103,7 +100,7 @@ func (m *Machine) floor() geo.Offset {
 	return floor
 }
 
-// retired are the origin's own entries that epochs it had lost leave out.
+// retired returns the origin's entries that an epoch unknown to it has excluded.
 func (m *Machine) retired() geo.Ranges {
 	if len(m.own.Epochs) == len(m.table) {
 		return nil
@@ -112,7 +109,7 @@ func (m *Machine) retired() geo.Ranges {
 	return geo.Ranges(nil).Add(geo.Range{First: max(next.PrevEnd+1, m.own.First), Last: min(m.own.Last, next.First-1)})
 }
 
-// count says how many entries were acknowledged and are with nobody who told.
+// count bounds the acknowledged entries that no responding region has.
 func (m *Machine) count() Lost {
 	note, end := m.facts.Note, m.kept()
 	if note.Removed {
@@ -132,7 +129,7 @@ func (m *Machine) count() Lost {
 	return lost
 }
 
-// kept is how far the log is with anybody who told.
+// kept returns the end of the most complete consistent copy.
 func (m *Machine) kept() geo.Offset {
 	end := m.position(m.own)
 	for _, h := range m.holders {
@@ -148,7 +145,7 @@ func (m *Machine) why() string {
 	case m.doubt != "":
 		return m.doubt
 	case len(m.awaited()) == 0:
-		return "its master is a new one"
+		return "it has a new master"
 	}
-	return "nothing of it is here, and not every region told whether it has a copy"
+	return "this region has no copy of it, and not every region has reported whether it has one"
 }

@@ -7,13 +7,13 @@ import (
 	"geomq/geo"
 )
 
-// pullBack tells whether somebody has what the origin lacks, and whom to fetch it
-// from: all who have everything up to the furthest end.
+// pullBack returns a PullBack if any holder has entries that the origin is missing. The sources are the holders that
+// reach furthest.
 func (m *Machine) pullBack() (PullBack, bool) {
 	next := m.own.Last + 1
 	ahead := slices.DeleteFunc(slices.Clone(m.holders), func(h *holder) bool {
-		return !h.told || h.spent || !h.agrees() || m.furthest(h) <= m.position(m.own) ||
-			m.start(h) > m.gives(h)+1 // what it has is of no epoch any more
+		return !h.current || h.spent || !h.agrees() || m.furthest(h) <= m.position(m.own) ||
+			m.start(h) > m.gives(h)+1 // its entries no longer belong to any epoch
 	})
 	connects := func(h *holder) bool { return m.start(h) <= next }
 	if slices.ContainsFunc(ahead, connects) {
@@ -36,12 +36,12 @@ func (m *Machine) pullBack() (PullBack, bool) {
 		pull.Table = begun(ahead[0].extent.Epochs, pull.First)
 		ahead = slices.DeleteFunc(ahead, func(h *holder) bool { return len(h.extent.Epochs) < len(pull.Table) })
 	}
-	pull.From, pull.said = regions(ahead), m.sayPullBack(ahead, pull)
+	pull.From, pull.description = regions(ahead), m.sayPullBack(ahead, pull)
 	return pull, true
 }
 
-// begun are the epochs of table that begin at first or before. Later ones count on
-// entries that have yet to be fetched; the link adopts them on its way.
+// begun returns the epochs of table that start at or before first. Later ones depend on entries that have not been
+// fetched; the link adopts them as it goes.
 func begun(table geo.Epochs, first geo.Offset) geo.Epochs {
 	n := 1
 	for n < len(table) && table[n].First <= first {
@@ -50,13 +50,13 @@ func begun(table geo.Epochs, first geo.Offset) geo.Epochs {
 	return table[:n:n]
 }
 
-// start is the first offset that the holder can give of those that are still to come.
-// What retention had removed here before the stream was made anew is not fetched.
+// start returns the first needed offset that the holder has. Entries that retention had removed here before a rebuild
+// are not fetched.
 func (m *Machine) start(h *holder) geo.Offset {
 	return max(m.own.Last+1, h.extent.First, m.holes.first)
 }
 
-// furthest is position where what the holder lacks itself is not there.
+// furthest is like position, but stops at the holder's own first gap.
 func (m *Machine) furthest(h *holder) geo.Offset {
 	if given := m.gives(h); given < m.reach(h.extent) {
 		return given

@@ -7,40 +7,40 @@ import (
 	"geomq/geo"
 )
 
-func (m *Machine) sayHoles(unasked []*holder) said {
-	return said(fmt.Sprintf("%s is closed: %s, and offsets %s are lacking in its middle. It waits for %s to tell who has them, up to %s in all (open_wait). Bring them up or mend the path.",
+func (m *Machine) sayHoles(unasked []*holder) description {
+	return description(fmt.Sprintf("%s is closed: %s, and offsets %s are missing in the middle. It waits for %s to report whether they have them, up to %s in total (open_wait). Start them or repair the network.",
 		m.facts.Log, m.why(), list(m.holes.lacking), names(unasked), m.facts.OpenWait))
 }
 
-// sayOdd and sayUnasked say why holes are left as they are, and what to do.
+// describeDiverged and describeUnasked explain why gaps are not repaired, and what to do.
 func (m *Machine) sayOdd(odd *holder) string {
-	return fmt.Sprintf("and stay so, since what %s has contradicts the log (%s%s): links that need them halt with cause gap. Repair that replica (geomq log repair), then start the origin's node again",
+	return fmt.Sprintf("and cannot be repaired, because the copy in %s has diverged (%s%s): links that need them halt with cause gap. Repair that replica (geomq log repair), then restart the origin's node",
 		odd.region, odd.contradicts, odd.clash)
 }
 
 func (m *Machine) sayUnasked(unasked []*holder) string {
-	return fmt.Sprintf("and %s did not tell whether it has and serves them: links that need them halt with cause gap. Bring it up, then start the origin's node again: it fetches them, or writes them off if nobody has them (or give them up, region by region: geomq link accept-gap)", names(unasked))
+	return fmt.Sprintf("and %s did not report whether it can serve them: links that need them halt with cause gap. Start it, then restart the origin's node, which fetches them or writes them off if no region has them (or skip them in each region: geomq link accept-gap)", names(unasked))
 }
 
-func (m *Machine) sayWriteOff(nowhere geo.Ranges) said {
-	return said(fmt.Sprintf("%s is closed: %s, which took %d acknowledged entries in the middle of the log, at offsets %s. All regions have told, and none has them: their loss is recorded as deletions, so that links go on. It opens by itself.",
+func (m *Machine) sayWriteOff(nowhere geo.Ranges) description {
+	return description(fmt.Sprintf("%s is closed: %s, which destroyed %d acknowledged entries in the middle of the log, at offsets %s. All regions have responded, and none has them: the loss is recorded as deletions, so that links continue. It opens automatically.",
 		m.facts.Log, m.why(), nowhere.Len(), list(nowhere)))
 }
 
-func (m *Machine) sayAnew(keep geo.Ranges) said {
-	text := fmt.Sprintf("%s is closed: %s, and offsets %s are lacking in its middle, which other regions have. The log is made anew from them.",
+func (m *Machine) sayAnew(keep geo.Ranges) description {
+	text := fmt.Sprintf("%s is closed: %s, and offsets %s are missing in the middle, but other regions have them. The log is rebuilt from those regions.",
 		m.facts.Log, m.why(), list(m.holes.lacking))
 	if n := keep.Len(); n > 0 {
-		text += fmt.Sprintf(" Up to %d entries that only this region has are put into its ledger and then back at their offsets.", n)
+		text += fmt.Sprintf(" Up to %d entries that only this region has are saved in its ledger and then restored at their offsets.", n)
 	}
-	return said(text + " It opens by itself; those regions have to stay up.")
+	return description(text + " It opens automatically; those regions must stay up.")
 }
 
-func (m *Machine) sayPutBack(r geo.Range) said {
-	return said(fmt.Sprintf("%s is closed: %s. Putting %s, which only this region has, back from its ledger; it opens by itself.", m.facts.Log, m.why(), r))
+func (m *Machine) sayPutBack(r geo.Range) description {
+	return description(fmt.Sprintf("%s is closed: %s. Restoring %s, which only this region has, from its ledger; it opens automatically.", m.facts.Log, m.why(), r))
 }
 
-// mostListed is how many stretches are told of many.
+// maxListed limits the ranges listed in a message.
 const mostListed = 5
 
 func list(ranges geo.Ranges) string {
@@ -49,7 +49,7 @@ func list(ranges geo.Ranges) string {
 		texts = append(texts, r.String())
 	}
 	if more := len(ranges) - mostListed; more > 0 {
-		texts = append(texts, fmt.Sprintf("%d stretches more", more))
+		texts = append(texts, fmt.Sprintf("%d more ranges", more))
 	}
 	return strings.Join(texts, ", ")
 }

@@ -13,14 +13,13 @@ import (
 
 var orders = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
 
-// TestStories plays testdata/stories. An origin of ORDERS@us-east finds its stream, and its note
-// of where the log ended, as the first line says; it asks eu-west and ap-south. What it does not
-// do anew goes without saying.
+// TestStories runs the scripts in testdata/stories. The first line describes the stream and checkpoint of
+// ORDERS@us-east, whose other regions are eu-west and ap-south. Only changed output is shown.
 func TestStories(t *testing.T) {
 	stories.Play(t, "stories", func() stories.Teller { return new(origin).tell })
 }
 
-// origin is who opens the log, what it does, and what it has said already.
+// origin holds the Machine, its current decision and its last output.
 type origin struct {
 	machine *Machine
 	does    Decision
@@ -42,28 +41,28 @@ func (o *origin) tell(line stories.Line) []string {
 	}
 	said = append(said, m.Warnings()...)
 	if m.Doubt() != "" {
-		said = append(said, "doubt: "+m.Doubt(), fmt.Sprintf("notes that offsets up to %d may be somebody's", m.Floor()))
+		said = append(said, "doubt: "+m.Doubt(), fmt.Sprintf("reserves offsets up to %d", m.Floor()))
 	}
 	if m.Forgetful() {
-		said = append(said, "asks others which deletions there were")
+		said = append(said, "fetches deletions from other regions")
 	}
 	if m.Unsurveyed() {
-		said = append(said, "looks for holes in its own stream")
+		said = append(said, "scans its stream for gaps")
 	}
 	fresh := slices.DeleteFunc(slices.Clone(said), func(s string) bool { return slices.Contains(o.said, s) })
 	o.said = said
 	return fresh
 }
 
-// fewer tells whether the same is waited for from fewer regions: people are told what they were.
+// fewer reports whether now is the same Wait for fewer regions, whose description is not repeated.
 func fewer(before, now Decision) bool {
 	a, _ := before.(Wait)
 	b, _ := now.(Wait)
 	return a.Until == b.Until && len(b.For) < len(a.For)
 }
 
-// facts reads "origin 1..100 note=90..10090 doubt its machine lost power"; without a doubt its tail
-// is safe. "origin new" finds no stream.
+// facts parses "origin 1..100 note=90..10090 doubt its machine lost power". Without a doubt, the tail is intact.
+// "origin new" has no stream.
 func facts(line stories.Line) Facts {
 	f := Facts{
 		Fed: line.Text("fed", "") != "",
@@ -124,8 +123,8 @@ func event(line stories.Line) Event {
 	return told(region, line)
 }
 
-// told reads "eu-west has 1..100" and "eu-west has nothing". In place of "has", "keeps" is a region that
-// has looked for holes in its copy, and "serves" one that gives it to others, too.
+// told parses "eu-west has 1..100" and "eu-west has nothing". With "keeps" instead of "has", the region has scanned for
+// gaps; with "serves", it also serves the log.
 func told(region geo.Region, line stories.Line) Told {
 	if line.At(2) == "nothing" {
 		return Told{Region: region}
@@ -142,7 +141,7 @@ func told(region geo.Region, line stories.Line) Told {
 	return told
 }
 
-// describe says what a decision does.
+// describe summarizes a decision.
 func describe(decision Decision) (do string) {
 	switch d := decision.(type) {
 	case Wait:
@@ -163,7 +162,7 @@ func describe(decision Decision) (do string) {
 	case WriteOff:
 		do = fmt.Sprintf("write off %v", d.Offsets)
 	case Anew:
-		do = fmt.Sprintf("make it anew for %v, keeping %v, from %v", d.Lacking, d.Keep, d.From)
+		do = fmt.Sprintf("rebuild for %v, keeping %v, from %v", d.Lacking, d.Keep, d.From)
 	case PutBack:
 		do = fmt.Sprintf("append %v", d.Range)
 		if d.Table != nil {

@@ -11,8 +11,7 @@ import (
 	"geomq/geo"
 )
 
-// stored is one region's copy of the log, the origin's included. Each entry is
-// the number of the publish that made it.
+// stored is one region's copy of the log. Each entry is the number of the publish that created it.
 type stored struct {
 	region  geo.Region
 	exists  bool
@@ -21,8 +20,8 @@ type stored struct {
 	table   geo.Epochs
 	entries map[geo.Offset]int
 	up      bool
-	halted  string     // why its link stands
-	deleted geo.Ranges // offsets whose entries it knows to be lost
+	halted  string     // why its link halted
+	deleted geo.Ranges // offsets known to be lost
 }
 
 func (c *stored) extent() geo.Extent {
@@ -34,7 +33,7 @@ func (c *stored) create(first geo.Offset, table geo.Epochs) {
 	c.entries = map[geo.Offset]int{}
 }
 
-// lacking are the offsets without an entry that nothing explains.
+// lacking returns the unexplained gaps.
 func (c *stored) lacking() (lacking geo.Ranges) {
 	explained := c.table.Skipped()
 	for _, r := range c.deleted {
@@ -68,16 +67,16 @@ func (c *stored) clone() *stored {
 	return &same
 }
 
-// disk is what the origin's machine has.
+// disk is the origin's durable state.
 type disk struct {
 	log     *stored
 	note    Note
-	settled bool       // the log was open here since anything put it in doubt
-	durable geo.Offset // what a power cut leaves of the log at least
+	settled bool       // the log has been open since its tail was last in doubt
+	durable geo.Offset // the offset through which the log survives a power failure
 	ledger  map[geo.Offset]aside
 }
 
-// aside is an entry of the ledger.
+// ledgerEntry is an entry saved in the ledger.
 type aside struct {
 	id    int
 	epoch uint64
@@ -90,21 +89,21 @@ func (d *disk) clone() *disk {
 	return &same
 }
 
-// world is an origin, its holders, and all that was ever acknowledged.
+// world is an origin, its holders, and the history of acknowledged publishes.
 type world struct {
 	*disk
 	open      bool
 	holders   []*stored
-	given     map[geo.Offset]int // by offset, the publish that was acknowledged there last
+	given     map[geo.Offset]int // the last publish acknowledged at each offset
 	published int
 	image     *disk
-	trimmed   geo.Offset // the origin's first offset, the highest it ever was
-	// unsure says that the disk is another one or an older one, and the note with
-	// it. amnesia says that offsets had to be given again because of that.
+	trimmed   geo.Offset // the highest first offset that the origin ever had
+	// unsure is set if the disk and checkpoint were replaced or rolled back, and amnesia if offsets were reused as a
+	// result.
 	unsure, stale, amnesia bool
-	unnoticed              bool // the node takes an older image for its own disk
-	brittle                bool // a pull was made to fail, so entries may be lacking
-	bare                   bool // the log was removed to be made anew, and is not open since
+	unnoticed              bool // the node has not detected a rollback
+	brittle                bool // a pull failure was injected, so entries may be missing
+	bare                   bool // the log was deleted for a rebuild, and has not been open since
 	hint                   uint64
 }
 
@@ -124,7 +123,7 @@ func (w *world) newest() geo.Offset {
 	return newest
 }
 
-// publish acknowledges n entries and rewrites the note as the origin does.
+// publish acknowledges n entries, and updates the checkpoint as an origin does.
 func (w *world) publish(t *rapid.T, n int) {
 	for range n {
 		if w.note.Ceiling < w.log.last+headroom/2 {
@@ -133,27 +132,26 @@ func (w *world) publish(t *rapid.T, n int) {
 		w.log.last++
 		w.published++
 		if was, taken := w.given[w.log.last]; taken && !w.amnesia {
-			t.Fatalf("offset %d names entry %d and entry %d", w.log.last, was, w.published)
+			t.Fatalf("offset %d was used for entry %d and entry %d", w.log.last, was, w.published)
 		}
 		w.given[w.log.last], w.log.entries[w.log.last] = w.published, w.published
 	}
 }
 
-// headroom is that of a fast log, so that margins alone don't cover it.
+// headroom is large enough that the margin alone does not cover it.
 const headroom = 40_000
 
 func (w *world) promise() {
 	w.note = Note{Known: true, Seen: w.log.last, Ceiling: w.log.last + headroom}
 }
 
-// follow is one session of to's link to from, as the protocol defines it, up to
-// through. It says why the link halts, if it does.
+// follow models one link session from from to to, up to through. It returns why the link halts, if it does.
 func follow(t *rapid.T, w *world, to, from *stored, through geo.Offset) string {
 	if !to.exists {
 		to.create(from.first, from.table)
 	}
 	if to.table.Extends(from.table) && len(to.table) > len(from.table) {
-		return "" // stale: another holder is taken
+		return "" // a stale source; the link picks another
 	}
 	if !from.table.Extends(to.table) {
 		return "epochs"
@@ -174,14 +172,14 @@ func follow(t *rapid.T, w *world, to, from *stored, through geo.Offset) string {
 		}
 		to.remove(geo.Range{First: e.PrevEnd + 1, Last: to.last}) // to the ledger
 		if to == w.log {
-			w.durable = to.last // entries are on disk before a table that counts on them
+			w.durable = to.last // entries are fsynced before a table that depends on them
 		}
 		to.table, to.last = from.table[:len(to.table)+1], max(to.last, e.First-1)
 	}
 	return transfer(to, from, min(from.last, through))
 }
 
-// transfer copies what lies behind to's end.
+// transfer copies the entries after to's end.
 func transfer(to, from *stored, through geo.Offset) string {
 	if through <= to.last {
 		return ""
@@ -191,7 +189,7 @@ func transfer(to, from *stored, through geo.Offset) string {
 	}
 	for to.last < through {
 		next := to.last + 1
-		for _, r := range to.holes(from.table) { // which cost nothing
+		for _, r := range to.holes(from.table) { // skipped without a transfer
 			if r.Contains(next) {
 				next = min(r.Last, through) + 1
 			}
@@ -208,7 +206,7 @@ func transfer(to, from *stored, through geo.Offset) string {
 	return ""
 }
 
-// holes are the offsets that are known to be without an entry.
+// holes returns the offsets that are known to have no entry.
 func (c *stored) holes(table geo.Epochs) geo.Ranges {
 	holes := table.Skipped()
 	for _, r := range c.deleted {
@@ -217,8 +215,8 @@ func (c *stored) holes(table geo.Epochs) geo.Ranges {
 	return holes
 }
 
-// compare holds two copies whose tables agree against each other, where both of
-// them count. A difference that a link would not find is a log silently merged.
+// compare checks that two copies with consistent tables have the same entries. A difference would be a silently merged
+// log.
 func (w *world) compare(t *rapid.T, a, b *stored) {
 	for o, id := range a.entries {
 		if other, both := b.entries[o]; both && other != id && a.table.At(o) == b.table.At(o) && !w.overtaken(a, b, o) {
@@ -227,7 +225,7 @@ func (w *world) compare(t *rapid.T, a, b *stored) {
 	}
 }
 
-// overtaken tells whether o lies where one copy went on in an older epoch.
+// overtaken reports whether one copy wrote o after its epoch had ended.
 func (w *world) overtaken(a, b *stored, o geo.Offset) bool {
 	if len(a.table) == len(b.table) {
 		return false

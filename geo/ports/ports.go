@@ -1,15 +1,13 @@
-// Package ports keeps ports of loopback for servers that will listen there later:
-// child processes, and libraries that take no listener.
+// Package ports reserves loopback ports for servers that will listen on them later, such as child processes and
+// libraries that do not accept a listener.
 //
-// A port is kept by a listener of the same number at another loopback address. Who
-// draws a port by this package, in whatever process, finds it taken, and so does who
-// wants it at all addresses; a server at 127.0.0.1 gets it. Any draws below the ports
-// that systems give to outgoing connections and to those who ask for port 0. So a
-// client that dials a server which is down can't get that very port as its own,
-// connect to itself, and keep the server from coming back.
+// A port is reserved by listening on the same port at another loopback address. It then appears taken to this package
+// in every process, and to servers that listen on all addresses, but a server can still bind it at 127.0.0.1. Any
+// chooses ports below the ephemeral range. Otherwise a client that dials a stopped server could be assigned that same
+// port, connect to itself, and keep the server from restarting.
 //
-// Where loopback has only 127.0.0.1, as on macOS, a port in the range of Any is reserved
-// by a UDP socket on a corresponding port above that range.
+// Where loopback has only 127.0.0.1, as on macOS, a port in the range of Any is reserved by a UDP socket on a
+// corresponding port above that range.
 package ports
 
 import (
@@ -29,22 +27,21 @@ const (
 	guard    = "127.0.0.2"
 )
 
-// Any draws from first up to end.
+// Any chooses ports in [first, end).
 const first, end = 12_000, 32_000
 
-// kept holds the socket that reserves each port of this process, or nil if there is none.
+// reserved holds the socket that reserves each port of this process, or nil if there is none.
 var kept = struct {
 	sync.Mutex
 	ports map[int]io.Closer
 }{ports: map[int]io.Closer{}}
 
-// Keep keeps a port for a server at 127.0.0.1, over TCP and UDP, until Release or the
-// end of this process. The error says why it can't be had; another one may be.
+// Keep reserves a TCP and UDP port for a server at 127.0.0.1, until Release or process exit.
 func Keep(port int) error {
 	kept.Lock()
 	defer kept.Unlock()
 	if _, taken := kept.ports[port]; taken {
-		return fmt.Errorf("port %d is kept by this process", port)
+		return fmt.Errorf("port %d is already reserved by this process", port)
 	}
 	l, err := reserve(port)
 	if err != nil {
@@ -72,7 +69,7 @@ func reserve(port int) (io.Closer, error) {
 	return nil, nil
 }
 
-// Release gives ports back. Who listens there goes on.
+// Release releases reservations. Servers that listen on the ports are not affected.
 func Release(ports ...int) {
 	kept.Lock()
 	defer kept.Unlock()
@@ -84,7 +81,7 @@ func Release(ports ...int) {
 	}
 }
 
-// Any keeps a port that was free.
+// Any reserves a random free port.
 func Any() (port int, err error) {
 	for range 1000 {
 		port = first + rand.IntN(end-first)
@@ -92,10 +89,10 @@ func Any() (port int, err error) {
 			return port, nil
 		}
 	}
-	return 0, fmt.Errorf("find a free port between %d and %d: none of a thousand is: %w", first, end, err)
+	return 0, fmt.Errorf("no free port between %d and %d after 1000 attempts: %w", first, end, err)
 }
 
-// Addresses gives each of targets 127.0.0.1 with a port from Any.
+// Addresses sets each target to 127.0.0.1 with a port from Any.
 func Addresses(targets ...*string) error {
 	for _, target := range targets {
 		port, err := Any()
@@ -107,12 +104,12 @@ func Addresses(targets ...*string) error {
 	return nil
 }
 
-// Try says why nobody can listen for TCP at an address, or nil.
+// Try returns the error from listening on a TCP address, or nil if it is available.
 func Try(address string) error {
 	return briefly(func() (io.Closer, error) { return net.Listen("tcp", address) })
 }
 
-// free tries a port of loopback for TCP and UDP.
+// free checks that a loopback port is available for TCP and UDP.
 func free(port int) error {
 	if err := Try(at(loopback, port)); err != nil {
 		return err
@@ -120,8 +117,8 @@ func free(port int) error {
 	return briefly(func() (io.Closer, error) { return net.ListenPacket("udp", at(loopback, port)) })
 }
 
-// briefly listens for a moment. No child process may begin meanwhile: it would have the
-// listener, too, until it runs its own program.
+// briefly opens and closes a listener. It blocks forks meanwhile, because a child would hold the listener until it
+// calls exec.
 func briefly(listen func() (io.Closer, error)) error {
 	firstChild()
 	syscall.ForkLock.RLock()
@@ -133,11 +130,11 @@ func briefly(listen func() (io.Closer, error)) error {
 	return listener.Close()
 }
 
-// firstChild has package os start the one child that it does not take the lock for: with it os finds
-// out what Linux can do, when a process is first started or looked for.
+// firstChild triggers the one fork that package os makes without ForkLock: a probe of Linux features when a process is
+// first started or looked up.
 var firstChild = sync.OnceFunc(func() {
 	if self, err := os.FindProcess(os.Getpid()); err == nil {
-		_ = self.Release() // a descriptor at most
+		_ = self.Release() // leaks at most a descriptor
 	}
 })
 

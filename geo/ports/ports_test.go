@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// drawnEnv has the test's program try to keep a port, and end with 0 if it can.
+// keepEnv makes the test binary try to reserve a port, and exit with 0 on success.
 const drawnEnv = "GEOMQ_PORTS_TEST_KEEP"
 
 func TestMain(m *testing.M) {
@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// keepElsewhere tells whether another process can have the port.
+// keepElsewhere reports whether another process can reserve the port.
 func keepElsewhere(t *testing.T, port int) bool {
 	t.Helper()
 	cmd := exec.Command(os.Args[0])
@@ -40,10 +40,10 @@ func TestAPortIsKeptForWhoWillListenThere(t *testing.T) {
 		t.Fatal(err)
 	}
 	if Keep(port) == nil {
-		t.Error("this process draws it a second time")
+		t.Error("this process reserved it twice")
 	}
 	if keepElsewhere(t, port) {
-		t.Error("another process draws it, too")
+		t.Error("another process reserved it too")
 	}
 	server, err := net.Listen("tcp", at(loopback, port))
 	if err != nil {
@@ -51,11 +51,11 @@ func TestAPortIsKeptForWhoWillListenThere(t *testing.T) {
 	}
 	Release(port)
 	if keepElsewhere(t, port) {
-		t.Error("another process draws a port where a server listens")
+		t.Error("another process reserved a port on which a server listens")
 	}
 	server.Close()
 	if err := Keep(port); err != nil {
-		t.Errorf("a port that was given back can't be had again: %v", err)
+		t.Errorf("a released port cannot be reserved again: %v", err)
 	}
 	Release(port)
 }
@@ -67,12 +67,11 @@ func TestWhereOnlyUDPIsServedAPortIsTaken(t *testing.T) {
 	}
 	defer gossip.Close()
 	if port := gossip.LocalAddr().(*net.UDPAddr).Port; Keep(port) == nil {
-		t.Errorf("%d can be had, though somebody else gets its datagrams", port)
+		t.Errorf("%d was reserved although its UDP port is in use", port)
 	}
 }
 
-// TestAPortIsFreeWhileOthersStartProcesses: a child has all listeners of its parent until it runs
-// its own program.
+// TestPortIsFreeDuringConcurrentForks guards against a child that inherits the probe listener until it calls exec.
 func TestAPortIsFreeWhileOthersStartProcesses(t *testing.T) {
 	done := make(chan struct{})
 	var starting sync.WaitGroup

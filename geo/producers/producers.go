@@ -1,18 +1,13 @@
-// Package producers gives producers priority over links on the processors of a process.
+// Package producers gives producers CPU priority over replication links.
 //
-//	producers.Wrote(since)                  // from who sees that they write much
+//	producers.Wrote(since)                  // when producers are under heavy load
 //	producers.First(func() { pack(frame) }) // a link's work
 //
-// # Guarantees
+// While producers are busy, First runs one function at a time, with the fairness of a sync.Mutex. Links then use at
+// most one CPU, and none starves. Otherwise First does not limit concurrency.
 //
-// While producers are busy, First runs one piece of work at a time, in the order of asking as far as
-// a sync.Mutex keeps it. So links take one processor at most, and none of them waits for ever. Else
-// it runs any number at once.
-//
-// # Concurrency and failure
-//
-// All functions may be called from any goroutine. Work that waits for a peer doesn't belong into First:
-// all links would wait with it. Writing to a replica's store does: they share the disk anyway.
+// All functions are safe for concurrent use. Do not wait for a peer inside First, because that would block all links.
+// Writing to a replica's store is fine, since links share the disk anyway.
 package producers
 
 import (
@@ -21,26 +16,25 @@ import (
 	"time"
 )
 
-// grace is how much longer than before it may take until producers are seen to write much again. They
-// are calm then.
+// grace extends a busy period, to allow for a late next report.
 const grace = 250 * time.Millisecond
 
-// spell is a time in which producers count as busy.
+// busyPeriod is a period during which producers count as busy.
 type spell struct {
 	began time.Time
 	lasts time.Duration
 }
 
 var (
-	busy  atomic.Pointer[spell] // the last one
-	alone sync.Mutex            // held by the work that runs while producers are busy
+	busy  atomic.Pointer[spell] // the latest period
+	alone sync.Mutex            // serializes work while producers are busy
 )
 
-// Wrote says that producers have written much in the time that is named, which ends now. They count as busy
-// for about as long again.
+// Wrote reports that producers wrote heavily during the last period of length since. They count as busy for about as
+// long again.
 func Wrote(since time.Duration) { busy.Store(&spell{began: time.Now(), lasts: since + grace}) }
 
-// Busy tells whether producers have written much lately.
+// Busy reports whether producers have written heavily recently.
 func Busy() bool {
 	s := busy.Load()
 	if s == nil {
@@ -50,7 +44,7 @@ func Busy() bool {
 	return ago >= 0 && ago < s.lasts
 }
 
-// First runs work that links have for a processor, once producers leave room for it.
+// First runs a link's CPU-bound work, serialized with other such work while producers are busy.
 func First(work func()) {
 	if Busy() {
 		alone.Lock()

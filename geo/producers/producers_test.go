@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// most is how many of ten pieces of work run at once.
+// peak returns the peak concurrency of ten calls of First.
 func most() int32 {
 	var group sync.WaitGroup
 	var running, most atomic.Int32
@@ -27,13 +27,12 @@ func most() int32 {
 	return most.Load()
 }
 
-// TestLinksWorkOneByOneWhileProducersAreBusy, and all at once before and afterwards.
 func TestLinksWorkOneByOneWhileProducersAreBusy(t *testing.T) {
 	const since = time.Second
 	synctest.Test(t, func(t *testing.T) {
-		time.Sleep(2 * since) // of another run of this test
+		time.Sleep(2 * since) // outlast an earlier run of this test
 		if n := most(); n != 10 {
-			t.Errorf("%d at once though nobody produces", n)
+			t.Errorf("concurrency %d without producers", n)
 		}
 	})
 	Wrote(since)
@@ -44,11 +43,11 @@ func TestLinksWorkOneByOneWhileProducersAreBusy(t *testing.T) {
 		Wrote(since)
 		time.Sleep(since + grace - 1)
 		if !Busy() {
-			t.Error("producers are forgotten early")
+			t.Error("the busy period ended early")
 		}
 		time.Sleep(time.Nanosecond)
 		if n := most(); n != 10 {
-			t.Errorf("%d at once though producers rest", n)
+			t.Errorf("concurrency %d after the busy period", n)
 		}
 	})
 }

@@ -1,6 +1,5 @@
-// Package refusals says what it means when JetStream refuses something: whether the same
-// may succeed a moment later, with somebody else, or never. Who produces, imports, fences
-// a log or writes a journal goes by it.
+// Package refusals classifies JetStream errors: whether a request may succeed on retry, on another broker, or never.
+// Producers, importers, fencing and journals all use it.
 package refusals
 
 import "slices"
@@ -9,24 +8,23 @@ import "slices"
 // the reason why not, or empty. A client without a team gets "no responders".
 const RightsSubject = "GEOMQ.API.RIGHTS"
 
-// Kind is what a refusal means.
+// Kind is the class of an error.
 type Kind int
 
 const (
-	// Final is the same again for the same request, wherever it is sent.
+	// Final means that the same request fails everywhere.
 	Final Kind = iota
-	// Trouble is the broker's or the stream's: another one may do what was asked.
+	// Trouble is a problem with the broker or stream. Another one may succeed.
 	Trouble
-	// Passing is over a moment later.
+	// Passing is transient.
 	Passing
 )
 
-// Some of JetStream's codes.
+// JetStream error codes.
 const (
-	// InProcess is for a message whose id has just come in with another one. Whether that
-	// is stored is not known yet.
+	// InProcess means that another message with the same ID is in flight, and its outcome is not known yet.
 	InProcess = 10158
-	// TooLarge and LargeHeader are for messages that fit into no log.
+	// TooLarge and LargeHeader mean that the message exceeds a size limit.
 	TooLarge    = 10054
 	LargeHeader = 10097
 )
@@ -44,9 +42,9 @@ var passing = []uint16{
 	10211, // too many batches
 }
 
-// trouble are those whose status speaks of the request although it isn't at fault.
+// brokerFaults have a 4xx status, although the request is not at fault.
 var trouble = []uint16{
-	10002, // the account has no room left
+	10002, // the account's resources are exhausted
 	10109, // the stream is sealed
 }
 
@@ -56,7 +54,7 @@ const (
 	tooLarge        = "message too large"
 )
 
-// Of judges JetStream's status, error code and description.
+// Of classifies a JetStream error by its status, error code and description.
 func Of(status int, code uint16, description string) Kind {
 	switch {
 	case slices.Contains(passing, code):

@@ -1,8 +1,7 @@
-// Package saved says in what form backups keep a region: what its nodes tell of it, and what a restore
-// gives back to a broker.
+// Package saved defines how a region is described in backups: the metadata that nodes report, and that a restore passes
+// back to a broker.
 //
-// Nothing here is secret by itself: keys, tokens and passwords are left out, since a restore derives them
-// anew. Users' password hashes are in Region.Files.
+// It omits keys, tokens and passwords, which a restore derives again. Region.Files does contain users' password hashes.
 package saved
 
 import (
@@ -13,66 +12,66 @@ import (
 	"geomq/geo"
 )
 
-// Region is what one of a region's nodes can give to a backup.
+// Region is one node's contribution to a backup of its region.
 type Region struct {
 	Region  geo.Region `json:"region"`
 	Node    string     `json:"node"`
 	Version string     `json:"version"`
-	// Deployment tells deployments with different gossip keys apart.
+	// Deployment distinguishes deployments with different gossip keys.
 	Deployment string `json:"deployment"`
-	// Slave says why what lies at the node is not the region's own; it gives nothing then.
+	// Slave is the reason why the node's data is not authoritative. If it is set, the node contributes nothing.
 	Slave string `json:"slave,omitempty"`
-	// Files are small ones, by their names.
+	// Files holds small files by name.
 	Files map[string][]byte `json:"files"`
-	// Streams lie at the node's broker. They have no Gaps and no Consumers here.
+	// Streams are the streams on the node's broker, without Gaps and Consumers.
 	Streams []Stream `json:"streams"`
 }
 
 // The names of Region.Files.
 const (
-	// Configuration is the node's, without secrets.
+	// Configuration is the node's configuration, without secrets.
 	Configuration = "geomq.yaml"
-	// Users is the users file; it is missing where there is none.
+	// Users is the users file, if there is one.
 	Users = "users.yaml"
 )
 
-// Stream is one of JetStream's with all that is known of it but its messages.
+// Stream is the metadata of a JetStream stream.
 type Stream struct {
-	// Team is whose account it is in; empty: that of the logs.
+	// Team is the team whose account holds it, or empty for the account of the logs.
 	Team string `json:"team,omitempty"`
 	Name string `json:"name"`
-	// Role is what it is to geomq; empty: a client's own.
+	// Role is its purpose in geomq, or empty for a client's stream.
 	Role Role `json:"role,omitempty"`
-	// Created tells a stream from another one that had its name before.
+	// Created distinguishes it from earlier streams with the same name.
 	Created time.Time `json:"created"`
-	// Config is JetStream's, without subjects that follow from a secret.
+	// Config is the JetStream configuration, without subjects derived from a secret.
 	Config json.RawMessage `json:"config"`
 	First  geo.Offset      `json:"first"`
 	Last   geo.Offset      `json:"last"`
-	// Messages and Bytes are what it holds.
+	// Messages and Bytes count its contents.
 	Messages uint64 `json:"messages"`
 	Bytes    uint64 `json:"bytes"`
-	// Gaps are the numbers from First to Last that have no message.
+	// Gaps are the sequences from First to Last that have no message.
 	Gaps geo.Ranges `json:"gaps,omitempty"`
 	// Sources maps each source of a client's stream, by JetStream's index name, to the last sequence taken from it.
 	Sources map[string]uint64 `json:"sources,omitempty"`
-	// Consumers outlive their clients. Each has JetStream's "config" and "state".
+	// Consumers are the durable consumers, each with JetStream's "config" and "state".
 	Consumers []json.RawMessage `json:"consumers,omitempty"`
 }
 
-// Role is what geomq keeps in a stream.
+// Role is the purpose of one of geomq's streams.
 type Role string
 
 const (
 	// Origin and Replica are CommitLogs.
 	Origin  Role = "origin"
 	Replica Role = "replica"
-	// Seals and Journal hold geomq's own records beside them.
+	// Seals and Journal hold geomq's records about CommitLogs.
 	Seals   Role = "seals"
 	Journal Role = "journal"
 )
 
-// String names the stream among those of all teams.
+// String returns the stream's name, qualified by its team.
 func (s *Stream) String() string {
 	if s.Team != "" {
 		return s.Team + "/" + s.Name
@@ -80,7 +79,7 @@ func (s *Stream) String() string {
 	return s.Name
 }
 
-// Log is the CommitLog that the stream holds, if it is one.
+// Log returns the CommitLog that the stream holds, if it is one.
 func (s *Stream) Log() (log geo.CommitLog, is bool) {
 	if s.Role != Origin && s.Role != Replica {
 		return log, false
@@ -95,5 +94,5 @@ func (s *Stream) View() (view geo.CommitLog, is bool) {
 	return geo.CommitLog{Log: geo.LogName(name), Queue: geo.SoleQueue, Origin: "all"}, is && s.Role == Replica
 }
 
-// Range is from First to Last.
+// Range returns the sequences from First to Last.
 func (s *Stream) Range() geo.Range { return geo.Range{First: s.First, Last: s.Last} }

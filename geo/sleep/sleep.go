@@ -1,4 +1,4 @@
-// Package sleep waits for a while, or until there is no reason to any more.
+// Package sleep provides a cancellable sleep.
 package sleep
 
 import (
@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// For waits for d and tells whether ctx is still alive; it returns as soon as ctx ends.
+// For sleeps for d. It returns false as soon as ctx is cancelled.
 func For(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

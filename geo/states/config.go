@@ -8,37 +8,34 @@ import (
 	"geomq/geo"
 )
 
-// Config is what a Machine knows of its deployment. Everybody has the same, but for
-// Self.
+// Config describes the deployment. It is the same in all regions, except for Self.
 type Config struct {
 	// Self is the machine's own region, or witness.
 	Self geo.Region
-	// Regions are in the order that decides who stands in: for a region that is lost
-	// the next one behind it that serves, from the last on to the first.
+	// Regions is the failover order: a region fails over to the next serving one, wrapping around.
 	Regions []geo.Region
-	// Witnesses count in decisions, and do nobody's work.
+	// Witnesses vote, but never take over a region.
 	Witnesses []geo.Region
 	Terms     Terms
 }
 
-// Terms are what a Machine decides by. Zero times get their default.
+// Terms are the failover options. Zero durations select the defaults.
 type Terms struct {
-	// SuspectAfter is the silence after which a region is shown as suspect, DownAfter
-	// the one after which a voter counts it as lost; 2 s and 3 s.
+	// SuspectAfter is how long a region may be unreachable before it is shown as suspect, and DownAfter before a voter
+	// considers it failed. The defaults are 2 s and 3 s.
 	SuspectAfter, DownAfter time.Duration
-	// HomeAfter is for how long a region that was lost must have been well before its
-	// work comes home, 30 s; twice as long each time that it is soon lost again.
+	// HomeAfter is how long a failed region must be healthy before it fails back. The default is 30 s. It doubles each
+	// time the region fails again soon afterwards.
 	HomeAfter time.Duration
-	// Turn is how much longer than the first in line the next one waits before it
-	// stands in itself; 2 s.
+	// Turn is how much longer each region in the failover order waits than its predecessor. The default is 2 s.
 	Turn time.Duration
-	// Grace is for how long after its own start nobody counts who has not been heard
-	// of yet as silent: a deployment is not started in one instant. 15 s.
+	// Grace is the period after startup in which regions that have not been seen yet do not count as unreachable,
+	// because regions do not start simultaneously. The default is 15 s.
 	Grace time.Duration
-	// Manual leaves it to a person to have somebody stand in, Stay to bring work home.
+	// Manual disables automatic failover, and Stay automatic failback.
 	Manual, Stay bool
-	// Alone has one of two voters stand in for the other one that is silent, though it
-	// can't know whether that one is dead or cut off.
+	// Alone lets one of two voters take over when the other is unreachable, although it cannot tell a failure from a
+	// partition.
 	Alone bool
 }
 
@@ -51,10 +48,10 @@ func (t Terms) withDefaults() Terms {
 	return t
 }
 
-// voters are all who count.
+// voters returns the regions and witnesses.
 func (c Config) voters() []geo.Region { return append(slices.Clone(c.Regions), c.Witnesses...) }
 
-// after lists the regions in the order in which they stand in for one.
+// after returns the failover order for a region.
 func (c Config) after(region geo.Region) []geo.Region {
 	at := slices.Index(c.Regions, region)
 	return append(slices.Clone(c.Regions[at+1:]), c.Regions[:max(at, 0)]...)

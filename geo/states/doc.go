@@ -1,8 +1,5 @@
-// Package states says what is decided about regions: which of them serve, and who
-// does the work of those that don't.
+// Package states decides which regions are serving, and which region takes over for one that is not.
 //
-// A Table is what one node knows, taken from the control logs. It is a value:
-// whoever has one keeps it unchanged, and asks for the next when it is told that
-// there is one. Two nodes may know different tables for as long as a record takes
-// from one to the other; a Standing with the higher Term replaces the lower one.
+// A Table is one node's immutable snapshot of these decisions, read from the control logs. Two nodes may have different
+// tables while a record is being replicated; a Standing with a higher Term replaces one with a lower Term.
 package states

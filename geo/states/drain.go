@@ -7,16 +7,15 @@ import (
 	"geomq/geo"
 )
 
-// ErrNoHeir says that a region can't be drained: nobody could do its work.
-var ErrNoHeir = errors.New("nobody else could do its work")
+// ErrNoSuccessor means that a region cannot be drained because no other region can take over.
+var ErrNoHeir = errors.New("no other region can take over")
 
-// Heir is the region that the own one, which is being drained, is to hand its work
-// to. Of several that are drained at once, with nobody else there, the first by name
-// goes on, and the others yield: they get an error that wraps ErrNoHeir. The first has
-// to wait until one of them serves again; next is empty as long.
+// DrainTarget returns the region to which this draining region should hand over. If all remaining regions are draining
+// at once, the first by name proceeds, and the others get an error that wraps ErrNoSuccessor. The first must wait until
+// one of them serves again; until then, next is empty.
 //
-// Whoever hands over must have read what next has decided since the own drain was
-// written down. Then the last one to begin finds nobody, whatever the others saw.
+// Before handing over, the caller must read all decisions that next has made since this drain was recorded. The last
+// region to start draining then always finds no successor, whatever the others saw.
 func (m *Machine) Heir() (next geo.Region, err error) {
 	if next, ok := m.Successor(m.cfg.Self); ok {
 		return next, nil
@@ -27,18 +26,18 @@ func (m *Machine) Heir() (next geo.Region, err error) {
 			continue
 		}
 		if other < m.cfg.Self {
-			return "", fmt.Errorf("%w: %s is being drained at the same time, and no other region serves", ErrNoHeir, other)
+			return "", fmt.Errorf("%w: %s is being drained at the same time, and no other region is serving", ErrNoHeir, other)
 		}
 		wait = true
 	}
 	if wait {
 		return "", nil
 	}
-	return "", fmt.Errorf("%w: no other region serves", ErrNoHeir)
+	return "", fmt.Errorf("%w: no other region is serving", ErrNoHeir)
 }
 
-// stranded tells whether the own region has given its work away, and nobody has been
-// there to do it for a while. Then it comes home even if it was ordered away.
+// stranded reports whether this region has handed over, and no other region has been serving for a while. It then fails
+// back even if an operator drained it.
 func (m *Machine) stranded() bool {
 	if !m.decided.Of(m.cfg.Self).State.Away() || m.othersServe() {
 		delete(m.needed, m.cfg.Self)
@@ -49,10 +48,10 @@ func (m *Machine) stranded() bool {
 		since = m.now
 		m.needed[m.cfg.Self] = since
 	}
-	return m.now-since >= m.cfg.Terms.Turn // who is about to yield gets the time to
+	return m.now-since >= m.cfg.Terms.Turn // gives other draining regions time to yield
 }
 
-// othersServe tells whether a majority could find another region that serves.
+// othersServe reports whether another region is up and not considered failed by a majority.
 func (m *Machine) othersServe() bool {
 	for _, other := range m.cfg.after(m.cfg.Self) {
 		if !m.lost(other) && m.decided.Of(other).State == Up {

@@ -8,8 +8,8 @@ import (
 	"geomq/geo"
 )
 
-// TestWhoIsHandedTheWorkOfADrainedRegion: somebody who serves, if there is one. Of
-// those who are drained at once the first by name waits, and the others yield.
+// TestDrainTarget expects a serving region if there is one. Of regions that drain at once, the first by name waits, and
+// the others yield.
 func TestWhoIsHandedTheWorkOfADrainedRegion(t *testing.T) {
 	for _, c := range []struct {
 		name         string
@@ -25,7 +25,7 @@ func TestWhoIsHandedTheWorkOfADrainedRegion(t *testing.T) {
 		{name: "two at once, and the second by name", self: "us-east", eu: Draining, ap: Drained, us: Draining, yields: true},
 		{name: "three at once, and the second by name", self: "eu-west", eu: Draining, ap: Draining, us: Draining, yields: true},
 		{name: "all others were drained", self: "us-east", eu: Drained, ap: Drained, us: Draining, yields: true},
-		{name: "who is being drained has died", self: "eu-west", eu: Draining, ap: Drained, us: Draining, silent: "us-east", yields: true},
+		{name: "the other draining region is unreachable", self: "eu-west", eu: Draining, ap: Drained, us: Draining, silent: "us-east", yields: true},
 	} {
 		m := New(Config{Self: c.self, Regions: all[:3]}, 0)
 		for now := time.Duration(0); now < 20*time.Second; now += time.Second {

@@ -6,27 +6,26 @@ import (
 	"geomq/geo"
 )
 
-// Event is what a Machine is told.
+// Event is an input to a Machine.
 type Event interface{ event() }
 
 type (
-	// Heard is a sign of life that came straight from a region or witness, so long ago.
+	// Heard reports that a region or witness was last seen directly, Ago before now.
 	Heard struct {
 		From geo.Region
 		Ago  time.Duration
 	}
-	// Told is what another one says, and a sign of life.
+	// Told is another voter's report. It also shows that the voter is alive.
 	Told struct {
 		From  geo.Region
 		Sight Sight
 	}
-	// Decided is a decision that was read from a control log, the own one included.
+	// Decided is a decision read from any control log, including the local one.
 	Decided struct{ Standing Standing }
-	// Ended says that a Claim has come to its end: it was decided, another one has won,
-	// or there was nothing to decide.
+	// Ended reports that a Claim has ended: it won, lost, or was no longer needed.
 	Ended struct{ Region geo.Region }
-	// Tick brings the time and how the own region is. It comes at least twice a
-	// second; when it stays away longer the machine itself stood still.
+	// Tick reports the local region's health. It must be sent at least twice a second; a longer gap is treated as a
+	// stall of this process.
 	Tick struct{ Own Own }
 )
 
@@ -36,24 +35,23 @@ func (Decided) event() {}
 func (Ended) event()   {}
 func (Tick) event()    {}
 
-// Own is how the own region is.
+// Own is the health of the local region.
 type Own struct {
-	// Serves says that its logs are open; a witness always serves.
+	// Serves is set if its logs are open. A witness always serves.
 	Serves bool
 	// Fault is why this node cannot confirm that its region is able to work, or "".
 	Fault string
-	// Behind are the regions whose logs it has not all of, Paused those among them from which
-	// it lacks only what an order holds back.
+	// Behind are the regions whose logs it has not fully replicated. Paused are those among them that lag only because
+	// an operator paused replication.
 	Behind, Paused []geo.Region
-	// Ordered says that a drain is under way in this process or was completed by it:
-	// the region stays away until somebody orders it home.
+	// Ordered is set if this process is draining or has drained the region. It then fails back only on an operator's
+	// command.
 	Ordered bool
 }
 
-// Sight is what a region or witness sees of the others. It goes to all of them,
-// again and again.
+// Sight is a voter's view of the other voters. It is broadcast periodically.
 type Sight struct {
-	// Silent are the voters that it has not heard for Terms.DownAfter, or that are impaired.
+	// Silent are the voters that are impaired or have been unreachable for Terms.DownAfter.
 	Silent []geo.Region `json:"silent,omitempty"`
 	// Impaired holds the reason for each voter that answers but cannot do its work.
 	Impaired map[geo.Region]string `json:"impaired,omitempty"`
@@ -61,28 +59,28 @@ type Sight struct {
 	Fault  string       `json:"fault,omitempty"`
 	Behind []geo.Region `json:"behind,omitempty"`
 	Paused []geo.Region `json:"paused,omitempty"`
-	// Term is that of the latest decision that it knows about its own region.
+	// Term is the term of the latest decision that it knows about its own region.
 	Term uint64 `json:"term,omitempty"`
-	// Returning says that it was given up, is back, and wants its work again.
+	// Returning is set if it was declared down, has recovered, and wants to fail back.
 	Returning bool `json:"returning,omitempty"`
-	// Relapses counts how often a region was lost soon after its work had come home.
+	// Relapses counts how often each region failed soon after failback.
 	Relapses map[geo.Region]int `json:"relapses,omitempty"`
 }
 
-// Action is what a Machine wants done.
+// Action is an output of a Machine.
 type Action interface{ action() }
 
 type (
-	// Claim begins to claim the decision about a region. Who has won it asks Win what
-	// to decide. It is not repeated before a Withdraw or an Ended.
+	// Claim starts an election for the right to decide about a region. The winner calls Win for the decision. It is not
+	// repeated before a Withdraw or Ended.
 	Claim struct {
 		Region geo.Region
-		// Alone says to do without the vote of Region itself, the only other voter.
+		// Alone means to proceed without the vote of Region, the only other voter.
 		Alone bool
 	}
-	// Withdraw ends a claim that there is no reason for any more.
+	// Withdraw cancels a claim that is no longer needed.
 	Withdraw struct{ Region geo.Region }
-	// Join writes down that the own region takes part from now on. It needs no vote.
+	// Join records that the local region participates from now on. It needs no vote.
 	Join struct{ Standing Standing }
 )
 

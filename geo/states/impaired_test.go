@@ -87,7 +87,7 @@ func TestImpairedRegionIsNoStandIn(t *testing.T) {
 	w.party("eu-west").fault = noQuorum
 	w.party("us-east").crash()
 	w.run(15 * time.Second)
-	if s := w.party("us-west").says("us-east"); s.StandIn != "ap-south" || w.decisions["us-east"] != 2 { // joining is one
+	if s := w.party("us-west").says("us-east"); s.StandIn != "ap-south" || w.decisions["us-east"] != 2 { // joining counts as one
 		t.Errorf("after %d decisions: %s", w.decisions["us-east"], s)
 	}
 }

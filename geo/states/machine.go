@@ -11,20 +11,18 @@ import (
 	"geomq/geo"
 )
 
-// ErrPointless goes to who has won a decision that there is no reason for any more.
-// The claim is withdrawn.
+// ErrObsolete is returned by Win if the decision is no longer needed. The claim is then withdrawn.
 var ErrPointless = errors.New("there is nothing to decide any more")
 
 const (
-	// soon is how many times its patience a region has to stay for its loss not to count
-	// as a relapse.
+	// relapseFactor times the failback delay is how long a region must stay up for a failure not to count as a relapse.
 	soon = 4
-	// maxRelapses bounds the patience, to 16 times HomeAfter.
+	// maxRelapses limits the failback delay to 16 times HomeAfter.
 	maxRelapses = 4
 )
 
-// Machine is one region's part in judging all of them. It is used from one
-// goroutine, knows no clock and does no I/O.
+// Machine is one voter's failure detector and failover logic. It uses no clock, does no I/O, and is not safe for
+// concurrent use.
 type Machine struct {
 	cfg    Config
 	now    time.Duration
@@ -33,14 +31,14 @@ type Machine struct {
 	own    Own
 	heard  map[geo.Region]time.Duration
 	sights map[geo.Region]seen
-	// decided has those about which there is a decision, or who have joined.
+	// decided holds the regions that have joined or have a decision.
 	decided Table
-	needed  map[geo.Region]time.Duration // since when somebody else has to stand in
-	claims  map[geo.Region]bool          // those under way
-	well    time.Duration                // since when the own region is; 0: it isn't
-	joining time.Duration                // when Join was said last
-	// home is when a region's work was seen to come home, relapses how often it was
-	// lost again soon after. Others remember it for who crashes again and again.
+	needed  map[geo.Region]time.Duration // since when a takeover has been needed
+	claims  map[geo.Region]bool          // claims in progress
+	well    time.Duration                // since when this region has been healthy, or 0
+	joining time.Duration                // time of the last Join
+	// failedBack is when each region was seen to fail back, and relapses how often it failed soon afterwards. Other
+	// regions remember this for a region that is in a crash loop.
 	home     map[geo.Region]time.Duration
 	relapses map[geo.Region]int
 	actions  []Action
@@ -54,7 +52,7 @@ type seen struct {
 	at time.Duration
 }
 
-// New is a machine that was started now, a reading of a clock that never goes back.
+// New returns a Machine that starts at now, a reading of a monotonic clock.
 func New(cfg Config, now time.Duration) *Machine {
 	cfg.Terms = cfg.Terms.withDefaults()
 	return &Machine{
@@ -64,7 +62,7 @@ func New(cfg Config, now time.Duration) *Machine {
 	}
 }
 
-// Step takes in an event and says what to do.
+// Step applies an event and returns the resulting actions.
 func (m *Machine) Step(now time.Duration, event Event) []Action {
 	m.actions = nil
 	m.Advance(now)
@@ -89,7 +87,7 @@ func (m *Machine) Step(now time.Duration, event Event) []Action {
 	return m.actions
 }
 
-// told records a node's sight. A node with a fault does not replace the sight of a working node of its region.
+// onReport records a node's report. A node with a fault does not replace the report of a working node of its region.
 func (m *Machine) told(from geo.Region, s Sight) {
 	m.heard[from] = m.now
 	m.report(from, s.Fault)
@@ -98,8 +96,8 @@ func (m *Machine) told(from geo.Region, s Sight) {
 	}
 }
 
-// Advance moves the clock forward. What the machine slept through says nothing about others:
-// their words wait in its sockets, and what they saw is too old.
+// Advance moves the clock forward. A stall of this process does not count against other regions, whose messages may be
+// waiting in socket buffers. Their earlier reports are discarded as stale.
 func (m *Machine) Advance(now time.Duration) {
 	if gap := now - m.now; gap > m.cfg.Terms.DownAfter/2 {
 		for region := range m.heard {
@@ -114,7 +112,7 @@ func (m *Machine) Advance(now time.Duration) {
 	m.now = max(m.now, now)
 }
 
-// take takes in a decision unless a later one is known.
+// apply records a decision unless a later one is known.
 func (m *Machine) take(s Standing) {
 	if old, ok := m.decided[s.Region]; ok && !s.After(old) {
 		return
@@ -124,7 +122,7 @@ func (m *Machine) take(s Standing) {
 	m.remember(s)
 }
 
-// remember counts relapses. What is read within Grace of the start happened before.
+// trackRelapses counts relapses. Decisions read within Grace of the start are history, and are ignored.
 func (m *Machine) remember(s Standing) {
 	at, came := m.home[s.Region]
 	switch {
@@ -134,15 +132,14 @@ func (m *Machine) remember(s Standing) {
 	case s.State == Down && came:
 		delete(m.home, s.Region)
 		m.relapses[s.Region]++
-		if m.now-at > soon*m.patience(s.Region)+m.cfg.Terms.DownAfter {
+		if m.now-at > soon*m.failbackDelay(s.Region)+m.cfg.Terms.DownAfter {
 			delete(m.relapses, s.Region)
 		}
 	}
 }
 
-// patience is for how long a region must have been well before its work comes home:
-// twice as long after each relapse.
-func (m *Machine) patience(region geo.Region) time.Duration {
+// failbackDelay returns how long a region must be healthy before it fails back. It doubles with each relapse.
+func (m *Machine) failbackDelay(region geo.Region) time.Duration {
 	relapses := m.relapses[region]
 	for _, s := range m.sights {
 		relapses = max(relapses, s.Relapses[region])
@@ -150,7 +147,7 @@ func (m *Machine) patience(region geo.Region) time.Duration {
 	return m.cfg.Terms.HomeAfter << min(max(relapses, 0), maxRelapses)
 }
 
-// silent tells whether a region has not been heard of for so long.
+// silent reports whether a region has been unreachable for limit.
 func (m *Machine) silent(region geo.Region, limit time.Duration) bool {
 	if region == m.cfg.Self {
 		return false
@@ -161,7 +158,7 @@ func (m *Machine) silent(region geo.Region, limit time.Duration) bool {
 	return m.now-m.start >= max(limit, m.cfg.Terms.Grace)
 }
 
-// lost tells whether a majority of all voters finds a region silent or impaired.
+// lost reports whether a majority of voters considers a region unreachable or impaired.
 func (m *Machine) lost(region geo.Region) bool {
 	return m.majority(func(voter geo.Region) bool { return m.misses(voter, region) })
 }
@@ -174,7 +171,7 @@ func (m *Machine) misses(voter, region geo.Region) bool {
 	return ok && !m.impaired(voter) && slices.Contains(s.Silent, region)
 }
 
-// sight is what a voter saw a moment ago.
+// sight returns a voter's last report, and whether it is recent.
 func (m *Machine) sight(voter geo.Region) (Sight, bool) {
 	s, ok := m.sights[voter]
 	return s.Sight, ok && m.now-s.at < m.cfg.Terms.SuspectAfter
@@ -190,8 +187,8 @@ func (m *Machine) majority(says func(geo.Region) bool) bool {
 	return n > len(voters)/2
 }
 
-// look notes since when the own region is well: its logs are open, and it and a
-// majority hear each other.
+// updateHealth tracks since when this region has been healthy: its logs are open, and it has two-way connectivity with
+// a majority.
 func (m *Machine) look() {
 	hears := func(voter geo.Region) bool {
 		s, ok := m.sight(voter)
@@ -205,7 +202,7 @@ func (m *Machine) look() {
 	}
 }
 
-// pursue claims what there is reason to claim, and withdraws what there isn't.
+// updateClaim starts or withdraws the claim for a region as needed.
 func (m *Machine) pursue(region geo.Region) {
 	alone, wanted := m.wants(region)
 	switch {
@@ -225,33 +222,32 @@ func (m *Machine) wants(region geo.Region) (alone, wanted bool) {
 	return m.wantsToStandIn(region)
 }
 
-// Win is asked by who has won the claim about a region, and says what to decide
-// under that term. The error wraps ErrPointless.
+// Win returns the decision to record for a region after a claim was won in the given term. The error wraps ErrObsolete.
 func (m *Machine) Win(region geo.Region, term uint64) (Standing, error) {
 	if _, wanted := m.wants(region); !wanted {
 		return Standing{}, fmt.Errorf("%w: %s", ErrPointless, m.Table().Of(region))
 	}
-	s := Standing{Region: region, State: Up, Term: term, StandIn: m.cfg.Self, Reason: "it is well again"}
+	s := Standing{Region: region, State: Up, Term: term, StandIn: m.cfg.Self, Reason: "it is healthy again"}
 	switch before := m.decided.Of(region); {
 	case region != m.cfg.Self && before.State == Drained:
-		// It has handed its work over and is no more lost than it was: whether it was
-		// ordered away since it began, it sees by the time.
+		// The region stays drained rather than down. It uses Since to tell whether it was drained after its process
+		// started.
 		s.State, s.Reason, s.Since = Drained, m.why(region), before.Since
 	case region != m.cfg.Self:
 		s.State, s.Reason, s.Forced = Down, m.why(region), before.Forced
 	case m.stranded() || m.deserted():
-		s.Reason = "no other region serves any more"
+		s.Reason = "no other region is serving"
 	}
 	return s, nil
 }
 
-// why tells people why somebody else stands in for a region.
+// why returns the human-readable reason for a failover.
 func (m *Machine) why(region geo.Region) string {
 	before := m.decided.Of(region)
 	switch {
 	case before.StandIn != region && before.StandIn != m.cfg.Self:
 		const atFirst = "; before, "
-		text := fmt.Sprintf("%s, which stood in for it, does not serve any more", before.StandIn)
+		text := fmt.Sprintf("its failover region %s does not serve any more", before.StandIn)
 		if _, reason, again := strings.Cut(before.Reason, atFirst); again {
 			return text + atFirst + reason
 		} else if before.Reason == "" || strings.HasSuffix(before.Reason, "does not serve any more") {
@@ -261,13 +257,13 @@ func (m *Machine) why(region geo.Region) string {
 	case m.Impairment(region) != "":
 		return impairedReason(m.Impairment(region))
 	case m.lost(region):
-		return "a majority hears nothing of it"
+		return "a majority cannot reach it"
 	}
-	return fmt.Sprintf("%s hears nothing of it, and failover.on_silence is takeover", m.cfg.Self)
+	return fmt.Sprintf("%s cannot reach it, and failover.on_silence is takeover", m.cfg.Self)
 }
 
-// join has the own region take part once it is well and has caught up. Before that
-// nobody gives it up: there is nothing to take over.
+// join makes this region participate once it is healthy and has caught up. Until then it cannot be declared down, since
+// there is nothing to take over.
 func (m *Machine) join() {
 	_, known := m.decided[m.cfg.Self]
 	if known || m.joining > 0 && m.now-m.joining < m.cfg.Terms.Grace || m.well == 0 || m.lags() || !slices.Contains(m.cfg.Regions, m.cfg.Self) {
@@ -277,7 +273,7 @@ func (m *Machine) join() {
 	m.actions = append(m.actions, Join{Standing{Region: m.cfg.Self, State: Up, StandIn: m.cfg.Self, Reason: "it has joined"}})
 }
 
-// Sight is what to tell the others.
+// Sight returns the report to send to the other voters.
 func (m *Machine) Sight() Sight {
 	s := Sight{Term: m.decided.Of(m.cfg.Self).Term, Fault: m.own.Fault, Behind: m.own.Behind, Paused: m.own.Paused, Returning: m.returning(), Relapses: maps.Clone(m.relapses)}
 	for _, v := range m.cfg.voters() {
@@ -294,11 +290,11 @@ func (m *Machine) Sight() Sight {
 	return s
 }
 
-// Decided is what is decided, without what this region sees for itself.
+// Decided returns the decisions, without local observations.
 func (m *Machine) Decided() Table { return maps.Clone(m.decided) }
 
-// Table is what is decided, and what this region sees for itself: who is silent and
-// not given up, and who is back. It is the caller's to keep.
+// Table returns a copy of the decisions combined with local observations: which regions are suspect, and which are
+// returning.
 func (m *Machine) Table() Table {
 	table := maps.Clone(m.decided)
 	for _, region := range m.cfg.Regions {
@@ -319,14 +315,14 @@ func (m *Machine) see(s Standing) Standing {
 	case s.State == Up && s.Impairment != "":
 		s.State, s.Reason = Suspect, impairedReason(s.Impairment)
 	case s.State == Up && m.silent(s.Region, m.cfg.Terms.SuspectAfter):
-		s.State, s.Reason = Suspect, fmt.Sprintf("%s hears nothing of it", m.cfg.Self)
+		s.State, s.Reason = Suspect, fmt.Sprintf("%s cannot reach it", m.cfg.Self)
 	case s.State.Away() && back && s.Impairment == "" && !s.Forced:
 		s.State, s.Reason = Returning, m.progress(s.Region)
 	}
 	return s
 }
 
-// progress says how far a region is that is back. Why it was away is over.
+// progress describes how far a returning region has caught up.
 func (m *Machine) progress(region geo.Region) string {
 	sight, _ := m.sight(region)
 	behind, paused := sight.Behind, sight.Paused
@@ -334,12 +330,12 @@ func (m *Machine) progress(region geo.Region) string {
 		behind, paused = m.own.Behind, m.own.Paused
 	}
 	if behind = slices.DeleteFunc(slices.Clone(behind), func(r geo.Region) bool { return slices.Contains(paused, r) }); len(behind) > 0 {
-		return "it is back, and has yet to catch up with " + joined(behind)
+		return "it is back, and is still catching up with " + joined(behind)
 	}
 	if late := m.lacking(region); len(late) > 0 {
-		return fmt.Sprintf("it is back, and waits until its entries are in %s", joined(late))
+		return fmt.Sprintf("it is back, and is waiting for its messages to replicate to %s", joined(late))
 	}
-	return "it is back, and has what others have"
+	return "it is back, and has caught up"
 }
 
 func joined(regions []geo.Region) string {

@@ -9,25 +9,24 @@ import (
 	"geomq/geo"
 )
 
-// Place says by order whether a region is part of the deployment. Where nothing was
-// ordered the configuration counts.
+// Place is an operator's decision on whether a region belongs to the deployment. Without one, the configuration
+// applies.
 type Place struct {
 	Region geo.Region `json:"region"`
-	// Number counts the orders about the region; the highest one counts.
+	// Number counts the operations on the region. The highest wins.
 	Number uint64 `json:"number"`
 	Gone   bool   `json:"gone,omitempty"`
-	// Spared are logs that the region does without, though all others have them.
+	// Spared are the logs that this region does not replicate, although all others do.
 	Spared []geo.LogName `json:"spared,omitempty"`
-	// Voters are who voted when it was given: decisions about a new region begin with them.
+	// Voters are the voters at the time of the operation. Decisions about a new region start with them.
 	Voters []geo.Region `json:"voters,omitempty"`
-	// By is the region that carried the order out.
+	// By is the region that executed the operation.
 	By     geo.Region `json:"by"`
 	Since  time.Time  `json:"since"`
 	Reason string     `json:"reason,omitempty"`
 }
 
-// After tells whether p replaces q. Of two orders at once, in regions that did not
-// hear of each other, the one that takes a region out counts.
+// After reports whether p replaces q. Of two concurrent operations in partitioned regions, a removal wins.
 func (p Place) After(q Place) bool {
 	switch {
 	case p.Number != q.Number:
@@ -38,11 +37,10 @@ func (p Place) After(q Place) bool {
 	return p.By > q.By
 }
 
-// Places has the last order about each region that there was one about. It is a value:
-// who has one keeps it unchanged.
+// Places holds the latest membership operation for each region. It is immutable.
 type Places map[geo.Region]Place
 
-// With takes in an order; news is false where a later one is known.
+// With returns ps updated with p. changed is false if a later operation is known.
 func (ps Places) With(p Place) (next Places, news bool) {
 	if old, ok := ps[p.Region]; ok && !p.After(old) {
 		return ps, false
@@ -55,7 +53,7 @@ func (ps Places) With(p Place) (next Places, news bool) {
 	return next, true
 }
 
-// Regions are those of the deployment, where configured are those that a file names.
+// Regions returns the regions of the deployment, given those in the configuration.
 func (ps Places) Regions(configured []geo.Region) []geo.Region {
 	regions := slices.DeleteFunc(slices.Clone(configured), func(r geo.Region) bool { return ps[r].Gone })
 	for _, r := range slices.Sorted(maps.Keys(ps)) {
@@ -66,14 +64,14 @@ func (ps Places) Regions(configured []geo.Region) []geo.Region {
 	return regions
 }
 
-// Spares tells whether a region does without a log that all others have.
+// Spares reports whether a region is exempt from replicating a log.
 func (ps Places) Spares(log geo.LogName, r geo.Region) bool {
 	return slices.Contains(ps[r].Spared, log)
 }
 
-// Next is the region whose turn it is to take an order over: one after the other, so
-// that clients always have somewhere to go, and who carried the order out comes last.
-// Those that are done or can't be reached are passed over. It is empty when all are.
+// Next returns the region that should apply a membership change next, or "" if all are done. Regions apply it one at a
+// time, so that clients always have one available, and the region that executed the operation goes last. Regions for
+// which done returns true are skipped.
 func (ps Places) Next(all []geo.Region, done func(geo.Region) bool) geo.Region {
 	latest := ps.Latest()
 	for _, r := range append(slices.DeleteFunc(slices.Clone(all), func(r geo.Region) bool { return r == latest.By }), latest.By) {
@@ -84,7 +82,7 @@ func (ps Places) Next(all []geo.Region, done func(geo.Region) bool) geo.Region {
 	return ""
 }
 
-// Latest is the order that was given last.
+// Latest returns the most recent operation.
 func (ps Places) Latest() (latest Place) {
 	for _, p := range ps {
 		if c := cmp.Or(p.Since.Compare(latest.Since), cmp.Compare(p.Region, latest.Region)); c > 0 {

@@ -8,14 +8,14 @@ import (
 	"geomq/geo"
 )
 
-// TestWhoIsPartOfTheDeployment: orders outweigh files, in whatever order they are heard.
+// TestMembership checks that operations override the configuration, in any order of arrival.
 func TestWhoIsPartOfTheDeployment(t *testing.T) {
 	orders := []Place{
 		{Region: "tokyo", Number: 1, By: "us-east"},
 		{Region: "ap-south", Number: 1, Gone: true, By: "eu-west"},
 		{Region: "eu-west", Number: 1, Gone: true, By: "eu-west"},
 		{Region: "eu-west", Number: 2, By: "us-east"},
-		{Region: "sa-east", Number: 1, By: "us-east"},             // at once with
+		{Region: "sa-east", Number: 1, By: "us-east"},             // concurrent with
 		{Region: "sa-east", Number: 1, Gone: true, By: "ap-east"}, // this one
 	}
 	for _, c := range []struct{ file, want []geo.Region }{
@@ -31,17 +31,17 @@ func TestWhoIsPartOfTheDeployment(t *testing.T) {
 				t.Errorf("%v: %v", c.file, got)
 			}
 			if _, news := ps.With(orders[2]); news && orders[2].Region == "eu-west" && orders[2].Number == 1 {
-				t.Error("an old order is news")
+				t.Error("an old operation changed the membership")
 			}
 			orders = append(orders[1:], orders[0])
 		}
 	}
 	if got := (Places)(nil).Regions(all[:2]); !slices.Equal(got, all[:2]) {
-		t.Errorf("without orders: %v", got)
+		t.Errorf("without operations: %v", got)
 	}
 }
 
-// TestOneRegionAfterTheOtherTakesAnOrderOver, and the one that carried it out comes last.
+// TestMembershipChangeRollsOutInOrder expects the executing region to go last.
 func TestOneRegionAfterTheOtherTakesAnOrderOver(t *testing.T) {
 	ps, _ := Places{}.With(Place{Region: "tokyo", Number: 1, By: "us-east", Since: time.Unix(2, 0)})
 	ps, _ = ps.With(Place{Region: "paris", Number: 7, By: "eu-west", Since: time.Unix(1, 0)})

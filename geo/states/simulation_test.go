@@ -13,8 +13,8 @@ import (
 
 var all = []geo.Region{"us-east", "eu-west", "ap-south", "sa-east", "us-west"}
 
-// TestWhateverHappensWorkComesHome lets regions and witnesses crash, sleep, flap and
-// be cut off, takes one of them away and then has everything heal.
+// TestAllRegionsFailBackAfterRandomFaults crashes, pauses, flaps and partitions regions and witnesses, and heals them.
+// It then checks one more failover and failback.
 func TestWhateverHappensWorkComesHome(t *testing.T) {
 	decisions := 0
 	rapid.Check(t, func(t *rapid.T) {
@@ -30,7 +30,7 @@ func TestWhateverHappensWorkComesHome(t *testing.T) {
 		}
 		w.run(20 * time.Second)
 		if w.term != 0 {
-			w.fail("something was decided about regions that started one by one")
+			w.fail("a staggered start caused a failover")
 		}
 		for range rapid.IntRange(0, 20).Draw(t, "events") {
 			w.happen()
@@ -101,8 +101,7 @@ func (w *world) heal() {
 	}
 }
 
-// settle waits until all work has come home. Who relapsed again and again waits for
-// up to 16 times HomeAfter.
+// settle waits until all regions have failed back, which takes up to 16 times HomeAfter.
 func (w *world) settle() {
 	w.run(35 * time.Second)
 	for range 50 {
@@ -116,7 +115,7 @@ func (w *world) settle() {
 	w.run(time.Second)
 }
 
-// home expects each region to do its own work, in everybody's eyes.
+// expectAllUp checks that every voter sees every region as up.
 func (w *world) home(when string) {
 	for _, p := range w.parties {
 		if p.machine == nil {
@@ -130,7 +129,7 @@ func (w *world) home(when string) {
 	}
 }
 
-// standIn expects one region to stand in for a lost one, in everybody's eyes.
+// expectFailover checks that every voter sees a lost region as failed over to the next one.
 func (w *world) standIn(lost geo.Region) {
 	for _, p := range w.parties {
 		if p.machine == nil {
@@ -141,12 +140,12 @@ func (w *world) standIn(lost geo.Region) {
 			w.fail("%s was lost, and %s says: %s", lost, p.name, s)
 		}
 		if first := slices.IndexFunc(w.cfg.after(lost), func(r geo.Region) bool { return r == s.StandIn }); first != 0 {
-			w.fail("%s stands in for %s, and is not the next one", s.StandIn, lost)
+			w.fail("%s took over for %s, but is not next in order", s.StandIn, lost)
 		}
 	}
 }
 
-// three are regions that have been well for a while.
+// three returns three voters that have been healthy for a while.
 func three(terms Terms, witnesses ...geo.Region) *world {
 	w := newWorld(7, Config{Regions: all[:3-len(witnesses)], Witnesses: witnesses, Terms: terms})
 	for _, p := range w.parties {
@@ -163,14 +162,13 @@ func (w *world) check(t *testing.T) {
 	}
 }
 
-// TestAFlappingRegionDoesNotFlapBetweenOwners, whatever its period.
 func TestAFlappingRegionDoesNotFlapBetweenOwners(t *testing.T) {
 	for period := time.Second; period < 8*time.Second; period += 200 * time.Millisecond {
 		w := three(Terms{})
 		w.flaps["us-east"] = period
 		w.run(5 * time.Minute)
-		if w.decisions["us-east"] > 2 { // that it has joined is one
-			w.fail("heard every %v, it was decided about %d times", period, w.decisions["us-east"])
+		if w.decisions["us-east"] > 2 { // joining counts as one
+			w.fail("reachable every %v, it had %d decisions", period, w.decisions["us-east"])
 		}
 		clear(w.flaps)
 		w.run(time.Minute)
@@ -179,7 +177,7 @@ func TestAFlappingRegionDoesNotFlapBetweenOwners(t *testing.T) {
 	}
 }
 
-// cutOff has a region lose the two others again and again, and lets it be well in between.
+// cutOff repeatedly partitions a region from the other two, and heals it in between.
 func (w *world) cutOff(region geo.Region, times int, lost, well time.Duration) {
 	for range times {
 		for _, other := range all[:3] {
@@ -193,25 +191,23 @@ func (w *world) cutOff(region geo.Region, times int, lost, well time.Duration) {
 	}
 }
 
-// TestARegionThatIsLostAgainAndAgainWaitsLongerEachTime.
 func TestARegionThatIsLostAgainAndAgainWaitsLongerEachTime(t *testing.T) {
 	w := three(Terms{})
 	w.cutOff("us-east", 60, 20*time.Second, 40*time.Second) // an hour
 	if n := w.decisions["us-east"]; n > 10 {
-		w.fail("it changed hands %d times in an hour", n-1)
+		w.fail("it failed over or back %d times in an hour", n-1)
 	}
 	w.run(10 * time.Minute)
 	w.home("when it had settled")
 	w.check(t)
 }
 
-// TestALossThatIsNoticedLateIsARelapse: work may come home after a second, less than
-// it takes to notice a loss.
+// TestLateDetectionCountsAsRelapse uses a failback delay that is shorter than the failure detection time.
 func TestALossThatIsNoticedLateIsARelapse(t *testing.T) {
 	w := three(Terms{HomeAfter: time.Second})
 	w.cutOff("us-east", 40, 5*time.Second, 7*time.Second) // eight minutes
 	if n := w.decisions["us-east"]; n > 10 {
-		w.fail("it changed hands %d times in eight minutes", n-1)
+		w.fail("it failed over or back %d times in eight minutes", n-1)
 	}
 	w.check(t)
 }

@@ -8,7 +8,7 @@ import (
 	"geomq/geo"
 )
 
-// wantsToStandIn tells whether this region is to take over another one's work now.
+// wantsTakeover reports whether this region should take over for another one now.
 func (m *Machine) wantsToStandIn(region geo.Region) (alone, wanted bool) {
 	if _, joined := m.decided[region]; !joined || m.cfg.Terms.Manual {
 		return false, false
@@ -16,7 +16,7 @@ func (m *Machine) wantsToStandIn(region geo.Region) (alone, wanted bool) {
 	var delay time.Duration
 	able := false
 	if alone = m.alone(region); alone || m.orphaned(region) {
-		delay, able = m.delay(region) // only then: it has all voters asked about each region in front
+		delay, able = m.delay(region) // only when needed: it polls all voters about each preceding region
 	}
 	if !able {
 		delete(m.needed, region)
@@ -30,7 +30,7 @@ func (m *Machine) wantsToStandIn(region geo.Region) (alone, wanted bool) {
 	return alone, m.now-since >= delay
 }
 
-// orphaned tells whether nobody who serves does a region's work.
+// orphaned reports whether no serving region is responsible for a region.
 func (m *Machine) orphaned(region geo.Region) bool {
 	s := m.decided.Of(region)
 	if s.StandIn == m.cfg.Self {
@@ -39,15 +39,15 @@ func (m *Machine) orphaned(region geo.Region) bool {
 	return m.lost(s.StandIn) || s.StandIn != region && m.decided.Of(s.StandIn).State != Up
 }
 
-// alone tells whether the other one of two voters is silent, and the terms allow to
-// stand in for it. It takes twice as long as a majority would.
+// alone reports whether the other of two voters has failed and the options allow a takeover without it. It waits twice
+// as long as a majority would.
 func (m *Machine) alone(region geo.Region) bool {
 	return m.mayDecideAlone() &&
 		m.decided.Of(region).StandIn == region && m.failed(region, 2*m.cfg.Terms.DownAfter)
 }
 
-// delay is how long this region waits for those in front of it to stand in for
-// another one; able is false where it can't do so itself.
+// delay returns how long this region waits for those before it in the failover order. able is false if it cannot take
+// over.
 func (m *Machine) delay(region geo.Region) (wait time.Duration, able bool) {
 	for _, next := range m.cfg.after(region) {
 		if m.lost(next) || m.impaired(next) || m.decided.Of(next).State != Up {
@@ -61,16 +61,16 @@ func (m *Machine) delay(region geo.Region) (wait time.Duration, able bool) {
 	return 0, false
 }
 
-// returning tells whether the own region was given up, or handed its work over
-// before this process began, and wants it again.
+// returning reports whether this region wants to fail back, after it was declared down or was drained before this
+// process started.
 func (m *Machine) returning() bool {
 	s, known := m.decided[m.cfg.Self]
 	return known && s.State != Up && !s.Forced && !m.own.Ordered
 }
 
-// wantsHome tells whether the own region is to take its work back now, alone if it has to.
+// wantsFailback reports whether this region should fail back now, and whether without a vote.
 func (m *Machine) wantsHome() (alone, wanted bool) {
-	stranded := m.stranded() // keeps time, so it is always asked
+	stranded := m.stranded() // always called, because it tracks time
 	switch {
 	case m.deserted():
 		return true, true
@@ -80,14 +80,14 @@ func (m *Machine) wantsHome() (alone, wanted bool) {
 		return false, true
 	case !m.returning():
 		return false, false
-	case m.decided.Of(m.cfg.Self).State == Draining: // it was broken off, and had handed nothing over
+	case m.decided.Of(m.cfg.Self).State == Draining: // the drain was interrupted before the handover
 		return false, true
 	}
-	return false, !m.lags() && !m.cfg.Terms.Stay && m.now-m.well >= m.patience(m.cfg.Self)
+	return false, !m.lags() && !m.cfg.Terms.Stay && m.now-m.well >= m.failbackDelay(m.cfg.Self)
 }
 
-// deserted tells whether the other one of two voters, which does the own region's work, is
-// silent, and the terms allow to take it back without its vote.
+// failoverRegionFailed reports whether the other of two voters has taken over this region and then failed, and the
+// options allow failback without its vote.
 func (m *Machine) deserted() bool {
 	s := m.decided.Of(m.cfg.Self)
 	return m.mayDecideAlone() && s.State.Away() && m.failed(s.StandIn, 2*m.cfg.Terms.DownAfter)
@@ -97,13 +97,11 @@ func (m *Machine) mayDecideAlone() bool {
 	return m.cfg.Terms.Alone && !m.cfg.Terms.Manual && len(m.cfg.voters()) == 2 && m.able()
 }
 
-// lags tells whether something is on its way between the own region and another one
-// that answers.
+// lags reports whether replication lags in either direction between this region and a reachable one.
 func (m *Machine) lags() bool { return len(m.lacked()) > 0 || len(m.lacking(m.cfg.Self)) > 0 }
 
-// lacked are the regions that answer and whose logs the own one has not all of. What an order
-// holds back is not waited for: it may do so for weeks, and its price is only that consumer groups
-// don't find there what was finished elsewhere, and work on some messages twice.
+// laggingFrom returns the reachable regions whose logs this region has not fully replicated. Paused replication is
+// ignored: it may last for weeks, and only causes consumer groups to process some messages twice.
 func (m *Machine) lacked() (late []geo.Region) {
 	for _, other := range m.cfg.Regions {
 		if _, heard := m.sight(other); other != m.cfg.Self && heard && !m.impaired(other) && slices.Contains(m.own.Behind, other) && !slices.Contains(m.own.Paused, other) {
@@ -113,8 +111,8 @@ func (m *Machine) lacked() (late []geo.Region) {
 	return late
 }
 
-// lacking are the regions that answer and have yet to get entries of this one. What an order
-// holds back there is not waited for either: the region itself has it, and does its work on it.
+// laggingTo returns the reachable regions that have not fully replicated the logs of region. Paused replication is
+// ignored here too, because region itself has those messages and processes them.
 func (m *Machine) lacking(region geo.Region) (late []geo.Region) {
 	for _, other := range m.cfg.Regions {
 		s, heard := m.sight(other)
@@ -128,8 +126,7 @@ func (m *Machine) lacking(region geo.Region) (late []geo.Region) {
 	return late
 }
 
-// Successor is the region that would stand in for another one now; ok is false where
-// none serves.
+// Successor returns the region that would take over for region now. It reports false if none is serving.
 func (m *Machine) Successor(region geo.Region) (next geo.Region, ok bool) {
 	for _, next := range m.cfg.after(region) {
 		if m.serves(next) {
@@ -139,7 +136,7 @@ func (m *Machine) Successor(region geo.Region) (next geo.Region, ok bool) {
 	return "", false
 }
 
-// Serves tells whether a region could stand in for others now.
+// Serves reports whether a region could take over for others now.
 func (m *Machine) Serves(region geo.Region) bool { return m.serves(region) }
 
 func (m *Machine) serves(region geo.Region) bool {
@@ -149,7 +146,7 @@ func (m *Machine) serves(region geo.Region) bool {
 	return !m.lost(region) && !m.unavailable(region, m.cfg.Terms.DownAfter) && m.decided.Of(region).State == Up
 }
 
-// Silent returns the other voters that are impaired, or have not been heard for Terms.SuspectAfter.
+// Silent returns the other voters that are impaired, or have been unreachable for Terms.SuspectAfter.
 func (m *Machine) Silent() (silent []geo.Region) {
 	for _, v := range m.cfg.voters() {
 		if m.unavailable(v, m.cfg.Terms.SuspectAfter) {
@@ -159,8 +156,7 @@ func (m *Machine) Silent() (silent []geo.Region) {
 	return silent
 }
 
-// Unsure are the voters that this one has not heard of yet, so soon after its start that
-// they may answer nevertheless.
+// Unsure returns the voters that have not been seen yet, but are still within the startup grace period.
 func (m *Machine) Unsure() (unsure []geo.Region) {
 	for _, v := range m.cfg.voters() {
 		if _, ok := m.heard[v]; !ok && v != m.cfg.Self && !m.silent(v, m.cfg.Terms.SuspectAfter) {
@@ -170,7 +166,7 @@ func (m *Machine) Unsure() (unsure []geo.Region) {
 	return unsure
 }
 
-// Silence is for how long nothing was heard of a voter, zero while it answers.
+// Silence returns how long a voter has been unreachable, or zero if it responds.
 func (m *Machine) Silence(voter geo.Region) time.Duration {
 	if !m.silent(voter, m.cfg.Terms.SuspectAfter) {
 		return 0
@@ -181,8 +177,8 @@ func (m *Machine) Silence(voter geo.Region) time.Duration {
 	return m.now - m.start
 }
 
-// Unfit says why the own region can't take its work back now, or nothing. Where a person
-// answers for those that are silent, it need not hear them.
+// Unfit returns why this region cannot fail back now, or "". If answered is set, an operator has vouched for the
+// unreachable voters, and no majority is needed.
 func (m *Machine) Unfit(answered bool) string {
 	switch {
 	case m.own.Fault != "":
@@ -190,7 +186,7 @@ func (m *Machine) Unfit(answered bool) string {
 	case !m.own.Serves:
 		return "its logs are not open"
 	case m.well == 0 && !answered:
-		return "it and a majority of the voters don't hear each other"
+		return "it has no two-way connection with a majority of the voters"
 	}
 	if late := m.lacked(); len(late) > 0 {
 		return onTheWay(late[0], m.cfg.Self)
@@ -202,5 +198,5 @@ func (m *Machine) Unfit(answered bool) string {
 }
 
 func onTheWay(from, to geo.Region) string {
-	return fmt.Sprintf("entries are still on their way from %s to %s; what holds them back, and what helps, says geomq link explain %s:%s", from, to, from, to)
+	return fmt.Sprintf("messages are still being replicated from %s to %s; for the cause and remedy, run geomq link explain %s:%s", from, to, from, to)
 }

@@ -7,38 +7,38 @@ import (
 	"geomq/geo"
 )
 
-// State is what a region is taken for.
+// State is the state of a region.
 type State string
 
 // The states of a region.
 const (
-	Joining   State = "joining"   // is new, and has yet to catch up
-	Up        State = "up"        // serves
-	Suspect   State = "suspect"   // is silent or impaired; nothing is decided yet
-	Down      State = "down"      // a majority has given it up
-	Returning State = "returning" // is back, and catches up
-	Draining  State = "draining"  // hands its work over, as ordered
-	Drained   State = "drained"   // has handed it over, and may be stopped
+	Joining   State = "joining"   // new, and still catching up
+	Up        State = "up"        // serving
+	Suspect   State = "suspect"   // unreachable or impaired, but not declared down
+	Down      State = "down"      // declared down by a majority
+	Returning State = "returning" // recovered, and catching up
+	Draining  State = "draining"  // handing over on an operator's command
+	Drained   State = "drained"   // handed over, and safe to stop
 )
 
-// States are all of them.
+// States returns all states.
 func States() []State { return []State{Joining, Up, Suspect, Down, Returning, Draining, Drained} }
 
-// Away tells whether another region does the work of one in this state.
+// Away reports whether a region in this state is failed over.
 func (s State) Away() bool { return s == Down || s == Drained || s == Returning }
 
-// Standing is what is decided about one region.
+// Standing is the decided state of one region.
 type Standing struct {
 	Region geo.Region `json:"region"`
 	State  State      `json:"state"`
-	// Term is the number of the decision; zero before there was one.
+	// Term is the number of the decision, or zero before the first.
 	Term uint64 `json:"term,omitempty"`
-	// StandIn is the region that works on the entries whose origin is Region:
-	// Region itself unless it is down, drained, or coming back.
+	// StandIn is the region that processes the messages whose origin is Region. It is Region itself unless that is
+	// down, drained or returning.
 	StandIn geo.Region `json:"stand_in"`
-	// Since is when the decision was made, on the clock of who made it.
+	// Since is the time of the decision, by the deciding node's clock.
 	Since time.Time `json:"since,omitzero"`
-	// Reason tells a person why.
+	// Reason is a human-readable explanation.
 	Reason string `json:"reason,omitempty"`
 	// Forced marks a forced failover, after which the region does not fail back automatically.
 	Forced bool `json:"forced,omitempty"`
@@ -48,8 +48,8 @@ type Standing struct {
 	Impairment string `json:"impairment,omitempty"`
 }
 
-// After tells whether s replaces t: the higher term does. Two decisions of one term
-// can be only where people decided without a majority; all choose the same one then.
+// After reports whether s replaces t. The higher term wins. Equal terms occur only if operators decided without a
+// majority; the tie is broken deterministically.
 func (s Standing) After(t Standing) bool {
 	if s.Term != t.Term {
 		return s.Term > t.Term
@@ -57,11 +57,11 @@ func (s Standing) After(t Standing) bool {
 	return s.StandIn > t.StandIn
 }
 
-// String tells a person what is decided.
+// String describes the decision.
 func (s Standing) String() string {
 	text := fmt.Sprintf("%s is %s", s.Region, s.State)
 	if s.StandIn != s.Region {
-		text += fmt.Sprintf(", %s stands in for it", s.StandIn)
+		text += fmt.Sprintf(", failed over to %s", s.StandIn)
 	}
 	if s.Reason != "" {
 		text += ": " + s.Reason
@@ -69,11 +69,10 @@ func (s Standing) String() string {
 	return text
 }
 
-// Table holds the Standing of regions about which something is decided.
+// Table holds the Standing of each region that has a decision.
 type Table map[geo.Region]Standing
 
-// Of returns what is decided about region: that it is up and does its own work,
-// where nothing is.
+// Of returns a region's Standing. A region without a decision is up.
 func (t Table) Of(region geo.Region) Standing {
 	if s, ok := t[region]; ok {
 		return s

@@ -23,16 +23,16 @@ func TestARegionOfWhichNothingIsDecidedDoesItsOwnWork(t *testing.T) {
 	}
 }
 
-// TestARegionThatIsBackSaysHowFarItIs, and no more why it was away.
+// TestReturningRegionReportsProgress expects the progress to replace the reason for the failover.
 func TestARegionThatIsBackSaysHowFarItIs(t *testing.T) {
 	m := New(Config{Self: "eu-west", Regions: []geo.Region{"us-east", "eu-west", "ap-south"}}, 0)
-	m.Step(time.Second, Decided{Standing{Region: "us-east", State: Down, Term: 1, StandIn: "eu-west", Reason: "a majority hears nothing of it"}})
+	m.Step(time.Second, Decided{Standing{Region: "us-east", State: Down, Term: 1, StandIn: "eu-west", Reason: "a majority cannot reach it"}})
 	for _, c := range []struct {
 		behind []geo.Region
 		want   string
 	}{
-		{[]geo.Region{"eu-west", "ap-south"}, "it is back, and has yet to catch up with eu-west, ap-south"},
-		{nil, "it is back, and has what others have"},
+		{[]geo.Region{"eu-west", "ap-south"}, "it is back, and is still catching up with eu-west, ap-south"},
+		{nil, "it is back, and has caught up"},
 	} {
 		m.Step(time.Second, Told{From: "us-east", Sight: Sight{Returning: true, Behind: c.behind}})
 		if s := m.Table().Of("us-east"); s.State != Returning || s.Reason != c.want {
@@ -41,7 +41,6 @@ func TestARegionThatIsBackSaysHowFarItIs(t *testing.T) {
 	}
 }
 
-// TestWhoWasStoppedHasNoReasonLeft to stand in for a region that it found lost before.
 func TestWhoWasStoppedHasNoReasonLeft(t *testing.T) {
 	m := New(Config{Self: "eu-west", Regions: []geo.Region{"us-east", "eu-west", "ap-south"}}, 0)
 	for _, region := range []geo.Region{"us-east", "eu-west", "ap-south"} {
@@ -57,12 +56,11 @@ func TestWhoWasStoppedHasNoReasonLeft(t *testing.T) {
 	}
 	m.Step(now+30*time.Second, Tick{Own: Own{Serves: true}})
 	if s, err := m.Win("us-east", 2); !errors.Is(err, ErrPointless) {
-		t.Errorf("by what it saw before, %s", s)
+		t.Errorf("it decided from stale observations: %s", s)
 	}
 }
 
-// TestOneThatHasJustBegunDoesNotKnowWhoAnswers: who was not heard of is neither there nor
-// silent until it has had time to be.
+// TestUnseenVotersAreUnsureDuringGrace expects them to count as unreachable only afterwards.
 func TestOneThatHasJustBegunDoesNotKnowWhoAnswers(t *testing.T) {
 	m := New(Config{Self: "eu-west", Regions: []geo.Region{"us-east", "eu-west", "ap-south"}}, 0)
 	m.Step(time.Second, Told{From: "us-east"})
@@ -77,20 +75,20 @@ func TestOneThatHasJustBegunDoesNotKnowWhoAnswers(t *testing.T) {
 	}
 }
 
-// TestWhatARegionThatIsBackWaitsFor: for entries that are on their way, and not for a copy that an
-// order has rest, there or elsewhere.
+// TestFailbackWaitsForReplication expects failback to wait for lagging replication in either direction, unless it is
+// paused.
 func TestWhatARegionThatIsBackWaitsFor(t *testing.T) {
 	for name, c := range map[string]struct {
-		own, south []geo.Region // behind
+		own, south []geo.Region // regions whose logs lag there
 		paused     bool
 		path       string
 	}{
-		"nothing is missing":                    {},
-		"others have yet to get its entries":    {south: []geo.Region{"us-east"}, path: "us-east:ap-south"},
-		"an order has their copy rest":          {south: []geo.Region{"us-east"}, paused: true},
-		"it has yet to get others' entries":     {own: []geo.Region{"ap-south"}, path: "ap-south:us-east"},
-		"an order has its own copy rest":        {own: []geo.Region{"ap-south"}, paused: true},
-		"a region that does not answer is late": {own: []geo.Region{"eu-west"}},
+		"nothing is missing":                   {},
+		"others have yet to get its entries":   {south: []geo.Region{"us-east"}, path: "us-east:ap-south"},
+		"their replication is paused":          {south: []geo.Region{"us-east"}, paused: true},
+		"it has yet to get others' entries":    {own: []geo.Region{"ap-south"}, path: "ap-south:us-east"},
+		"its own replication is paused":        {own: []geo.Region{"ap-south"}, paused: true},
+		"it lags behind an unreachable region": {own: []geo.Region{"eu-west"}},
 	} {
 		m := New(Config{Self: "us-east", Regions: []geo.Region{"us-east", "eu-west", "ap-south"}}, 0)
 		m.Step(time.Second, Decided{Standing{Region: "us-east", State: Down, Term: 1, StandIn: "eu-west"}})
@@ -111,8 +109,8 @@ func TestWhatARegionThatIsBackWaitsFor(t *testing.T) {
 	}
 }
 
-// TestManyRegionsAreCheapWhileAllIsWell: a node takes a step for each word of each region, so a step must
-// not count the voters for each pair of regions. Each count of the voters makes a list of them.
+// TestStepIsLinearInRegions matters because a node takes a step for each report of each region. It counts allocations,
+// since each poll of the voters allocates a list.
 func TestManyRegionsAreCheapWhileAllIsWell(t *testing.T) {
 	const regions = 64
 	cfg := Config{Self: "region-0"}

@@ -11,9 +11,8 @@ import (
 	"geomq/geo/stories"
 )
 
-// TestStories plays testdata/stories. The first line names the regions, who have been well for a
-// while when the story begins. Below a line stands what is new about one, in the eyes of all or of
-// those who say so.
+// TestStories runs the scripts in testdata/stories. The first line names the regions, which start out healthy. The
+// output is each change of a region's state, with the observers if they disagree.
 func TestStories(t *testing.T) {
 	stories.Play(t, "stories", func() stories.Teller { return new(deployment).tell })
 }
@@ -72,11 +71,11 @@ func (d *deployment) happens(line stories.Line) {
 		d.ordered[region] = true
 		d.party(region).decide(Standing{Region: region, State: Drained, Term: d.term, StandIn: other, Since: time.Unix(5, 0)})
 	default:
-		panic("nothing that happens: " + what)
+		panic("unknown event: " + what)
 	}
 }
 
-// standings are what the parties that run say of each region.
+// standings returns each region's state as seen by the running voters.
 func (d *deployment) standings() (said []string) {
 	for _, region := range d.cfg.Regions {
 		by := map[string][]string{}

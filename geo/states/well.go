@@ -1,7 +1,8 @@
 package states
 
-// A producer that has left its region asks at WellSubject and the name of a region whether it may go there. Any node
-// answers Well if that region is Up as far as it knows, and if it is ready itself where the region is its own; else why not.
+// A producer that has failed over sends a request to WellSubject plus a region's name to find out whether it may fail
+// back. Any node replies Well if it considers that region Up and, for its own region, is ready itself. Otherwise it
+// replies with the reason.
 const (
 	WellSubject = "GEOMQ.API.WELL."
 	Well        = "well"

@@ -10,26 +10,24 @@ import (
 	"geomq/geo"
 )
 
-// beat is how long one step of the simulation lasts, and how often words are sent
-// and machines ticked every few of them.
+// beat is one simulation step. Reports and ticks occur every few beats.
 const beat = 50 * time.Millisecond
 
-// world is a deployment in which time passes when run says so. Elections are ideal:
-// who claims and reaches a majority of voters wins, one term after the other, a
-// moment later.
+// world is a deployment with simulated time. Elections are ideal: a candidate that reaches a majority wins the next
+// term after a short delay.
 type world struct {
 	rand    *rand.Rand
 	now     time.Duration
 	cfg     Config
 	parties []*party
 	cut     map[[2]geo.Region]bool
-	flaps   map[geo.Region]time.Duration // heard for one beat in so long
+	flaps   map[geo.Region]time.Duration // reachable only briefly once per period
 	term    uint64
 	coming  []event
 	trace   []string
 	failed  string
-	ordered map[geo.Region]bool // to stay away
-	// decisions counts them per region.
+	ordered map[geo.Region]bool // drained by an operator
+	// decisions counts the decisions per region.
 	decisions map[geo.Region]int
 }
 
@@ -42,12 +40,12 @@ type party struct {
 	w        *world
 	name     geo.Region
 	machine  *Machine      // nil while it is down
-	skew     time.Duration // of its clock
+	skew     time.Duration // clock offset
 	asleep   bool
 	fault    string // reported by the party
 	minority string // reported by a second node of its region
 	life     int
-	log      map[string]Standing // its control log: the last record of a key
+	log      map[string]Standing // its control log, compacted by key
 	claims   map[geo.Region]bool
 }
 
@@ -76,7 +74,7 @@ func (w *world) party(name geo.Region) *party {
 
 func (w *world) after(d time.Duration, do func()) { w.coming = append(w.coming, event{w.now + d, do}) }
 
-// reaches tells whether a word gets through between two that run.
+// reaches reports whether two running voters can communicate.
 func (w *world) reaches(a, b geo.Region) bool {
 	for _, name := range []geo.Region{a, b} {
 		p := w.party(name)
@@ -121,7 +119,7 @@ func (w *world) run(d time.Duration) {
 	}
 }
 
-// talk sends what the party sees, and passes on all control logs that it has.
+// broadcast sends the voter's report and replicates its control logs.
 func (p *party) talk(i int) {
 	period := p.w.flaps[p.name]
 	if (int(p.w.now/beat)+2*i)%10 != 0 && (period == 0 || p.w.now%period >= 2*beat) {
@@ -166,7 +164,7 @@ func (p *party) start() {
 	}
 }
 
-// says is what the party knows of a region.
+// says returns the voter's view of a region.
 func (p *party) says(region geo.Region) Standing { return p.machine.Table().Of(region) }
 
 func (c Config) of(self geo.Region) Config {
@@ -192,7 +190,7 @@ func (p *party) step(e Event) {
 	}
 }
 
-// elect has the claim win as soon as the party reaches a majority.
+// elect lets the claim win once the voter reaches a majority.
 func (p *party) elect(c Claim) {
 	life := p.life
 	p.w.after(p.w.span(100*time.Millisecond, 600*time.Millisecond), func() {

@@ -1,12 +1,12 @@
-// Package stories plays tests that are kept as text: what happens to a state machine, a
-// line each, and indented below each line what the machine does about it.
+// Package stories runs script tests for state machines. Each line of a script is an input, and the indented lines below
+// it are the expected output.
 //
-//	# The first line tells the story.
+//	# The first line describes the scenario.
 //
 //	eu-west has 1..150
 //	  pull back 101..150 from eu-west
 //
-// go test -update rewrites the indented lines with what the machines do.
+// go test -update rewrites the indented lines with the actual output.
 package stories
 
 import (
@@ -22,17 +22,17 @@ import (
 	"geomq/geo"
 )
 
-var update = flag.Bool("update", false, "rewrite the stories in testdata with what the state machines do")
+var update = flag.Bool("update", false, "rewrite the expected output of the scripts in testdata")
 
-// Teller carries out one line, and says what came of it.
+// Handler executes one line of a script and returns its output.
 type Teller func(Line) []string
 
-// Play plays testdata/FOLDER/*.txt, each with a Teller of its own.
+// Play runs the scripts testdata/dir/*.txt, each with a new Handler.
 func Play(t *testing.T, folder string, begin func() Teller) {
 	t.Helper()
 	paths, err := filepath.Glob(filepath.Join("testdata", folder, "*.txt"))
 	if err != nil || len(paths) == 0 {
-		t.Fatalf("no stories in testdata/%s (%v)", folder, err)
+		t.Fatalf("no scripts in testdata/%s (%v)", folder, err)
 	}
 	for _, path := range paths {
 		t.Run(strings.TrimSuffix(filepath.Base(path), ".txt"), func(t *testing.T) {
@@ -41,7 +41,7 @@ func Play(t *testing.T, folder string, begin func() Teller) {
 				t.Fatal(err)
 			}
 			if !strings.HasPrefix(string(story), "# ") {
-				t.Error("the file does not begin by telling its story")
+				t.Error("the script does not begin with a comment that describes it")
 			}
 			got := play(string(story), begin())
 			if *update {
@@ -78,19 +78,19 @@ func compare(t *testing.T, got, want string) {
 	g, w := strings.Split(got, "\n"), strings.Split(want, "\n")
 	for i := range max(len(g), len(w)) {
 		if i >= len(g) || i >= len(w) || g[i] != w[i] {
-			t.Fatalf("line %d differs; the machine did:\n%s\nthe story says:\n%s", i+1, strings.Join(g[min(i, len(g)):], "\n"), strings.Join(w[min(i, len(w)):], "\n"))
+			t.Fatalf("line %d differs; got:\n%s\nwant:\n%s", i+1, strings.Join(g[min(i, len(g)):], "\n"), strings.Join(w[min(i, len(w)):], "\n"))
 		}
 	}
 }
 
-// Line is a line taken apart: words in order, and name=value pairs. What can't be read
-// panics: it is a mistake in a story.
+// Line is a parsed script line: positional words and name=value pairs. Its methods panic on malformed input, which is a
+// bug in the script.
 type Line struct {
 	Words []string
 	named map[string]string
 }
 
-// Parse takes a line apart.
+// Parse parses a script line.
 func Parse(line string) Line {
 	l := Line{named: map[string]string{}}
 	for field := range strings.FieldsSeq(line) {
@@ -103,7 +103,7 @@ func Parse(line string) Line {
 	return l
 }
 
-// At is a word that has to be there.
+// At returns the word at index i, which must exist.
 func (l Line) At(i int) string {
 	if i >= len(l.Words) {
 		panic(fmt.Sprintf("word %d is missing in %v", i, l.Words))
@@ -111,10 +111,10 @@ func (l Line) At(i int) string {
 	return l.Words[i]
 }
 
-// From are the words from one on.
+// From returns the words from index i on, joined by spaces.
 func (l Line) From(i int) string { return strings.Join(l.Words[min(i, len(l.Words)):], " ") }
 
-// Text is a named value, or what it is otherwise.
+// Text returns a named value, or fallback.
 func (l Line) Text(name, otherwise string) string {
 	if value, ok := l.named[name]; ok {
 		return value
@@ -122,7 +122,7 @@ func (l Line) Text(name, otherwise string) string {
 	return otherwise
 }
 
-// Number is a named number.
+// Number returns a named number, or fallback.
 func (l Line) Number(name string, otherwise uint64) uint64 {
 	if value, ok := l.named[name]; ok {
 		return Number(value)
@@ -130,17 +130,17 @@ func (l Line) Number(name string, otherwise uint64) uint64 {
 	return otherwise
 }
 
-// Duration is a named time span.
+// Duration returns a named duration, or fallback.
 func (l Line) Duration(name, otherwise string) time.Duration {
 	return Duration(l.Text(name, otherwise))
 }
 
-// Offset is a named offset.
+// Offset returns a named offset, or fallback.
 func (l Line) Offset(name string, otherwise uint64) geo.Offset {
 	return geo.Offset(l.Number(name, otherwise))
 }
 
-// Epochs is a named epoch table; without one, that of a new log.
+// Epochs returns a named epoch table, or that of a new log.
 func (l Line) Epochs(name string) geo.Epochs {
 	table, err := geo.ParseEpochs(l.Text(name, "1:0:1"))
 	if err != nil && table == nil {
@@ -149,7 +149,7 @@ func (l Line) Epochs(name string) geo.Epochs {
 	return table
 }
 
-// Ranges reads name=12..13,40.
+// Ranges parses a value such as name=12..13,40.
 func (l Line) Ranges(name string) (set geo.Ranges) {
 	if text := l.Text(name, ""); text != "" {
 		for part := range strings.SplitSeq(text, ",") {
@@ -159,7 +159,7 @@ func (l Line) Ranges(name string) (set geo.Ranges) {
 	return set
 }
 
-// Range reads 11..14, or 11.
+// Range parses "11..14" or "11".
 func Range(text string) geo.Range {
 	a, b, ok := strings.Cut(text, "..")
 	if !ok {
@@ -168,7 +168,7 @@ func Range(text string) geo.Range {
 	return geo.Range{First: geo.Offset(Number(a)), Last: geo.Offset(Number(b))}
 }
 
-// Number reads a number.
+// Number parses an unsigned integer.
 func Number(text string) uint64 {
 	n, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
@@ -177,7 +177,7 @@ func Number(text string) uint64 {
 	return n
 }
 
-// Duration reads a time span.
+// Duration parses a duration.
 func Duration(text string) time.Duration {
 	d, err := time.ParseDuration(text)
 	if err != nil {

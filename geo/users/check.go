@@ -10,14 +10,14 @@ import (
 	"geomq/geo"
 )
 
-// Problem is one mistake in what a Directory is to be made of.
+// Problem is one validation error.
 type Problem struct {
-	// Path names the field, e.g. "users[1].team"; empty for all of it.
+	// Path is the field, e.g. "users[1].team", or empty for the whole file.
 	Path string
 	Text string
 }
 
-// Problems is every mistake.
+// Problems is a list of validation errors.
 type Problems []Problem
 
 // Error writes one problem per line.
@@ -35,17 +35,17 @@ func (ps *Problems) add(path, format string, args ...any) {
 
 const (
 	longestName = 64
-	// dearestCost is a second or so for each login; a few more would be hours.
+	// maxBcryptCost takes about a second per login, and each further step doubles that.
 	dearestCost = 14
 )
 
-// ours are users of geomq's own brokers and tools.
+// reservedNames are the users of geomq's own brokers and tools.
 var ours = []string{"geomq", "client", "link", "sys", "route", "leaf"}
 
 func (d *Directory) check() Problems {
 	var ps Problems
 	if d.refuse && len(d.users) == 0 {
-		ps.add("unlisted", "refuses everybody, since nobody is listed; list users first")
+		ps.add("unlisted", "would refuse every client, because no users are listed; add users first")
 	}
 	seen := map[string]string{}
 	once := func(path, kind, value, what string) {
@@ -53,7 +53,7 @@ func (d *Directory) check() Problems {
 			return
 		}
 		if first, twice := seen[kind+value]; twice {
-			ps.add(path, "%s is already the %s of %s; each has one of its own", clip(value), what, first)
+			ps.add(path, "%s is already the %s of %s; it must be unique", clip(value), what, first)
 			return
 		}
 		seen[kind+value], _, _ = strings.Cut(path, ".")
@@ -72,30 +72,30 @@ func (d *Directory) check() Problems {
 			once(at+".certificate", "certificate", subject(u.Certificate), "certificate")
 		}
 		if _, known := d.Team(u.Team); u.Team != "" && !known {
-			ps.add(at+".team", "%s is none of teams; add it there, or name one of those", clip(u.Team))
+			ps.add(at+".team", "%s is not defined in teams; add it there, or use an existing team", clip(u.Team))
 		}
 	}
 	return ps
 }
 
 func (u User) check(ps *Problems, at string) {
-	checkName(ps, at+".name", u.Name, "@.") // people's may be their addresses
+	checkName(ps, at+".name", u.Name, "@.") // user names may be email addresses
 	if slices.Contains(ours, u.Name) {
-		ps.add(at+".name", "%s is a user of geomq's own; choose another name", u.Name)
+		ps.add(at+".name", "%s is reserved for geomq; choose another name", u.Name)
 	}
 	if u.Password == "" && u.NKey == "" && u.Certificate == "" {
-		ps.add(at, "%s has nothing to log in with; give it a password, an nkey or a certificate", clip(u.Name))
+		ps.add(at, "%s has no credentials; give it a password, an nkey or a certificate", clip(u.Name))
 	}
 	if cost := costOf(u.Password); u.Password != "" && (cost == 0 || len(u.Password) != 60) {
-		ps.add(at+".password", "is no hash by bcrypt, which begins with $2a$; passwords themselves never stand in this file")
+		ps.add(at+".password", "is not a bcrypt hash, which begins with $2a$; never put plaintext passwords in this file")
 	} else if cost > dearestCost {
 		ps.add(at+".password", "takes too long to check: its cost is %d, at most %d is allowed", cost, dearestCost)
 	}
 	if u.NKey != "" && !nkeys.IsValidPublicUserKey(u.NKey) {
-		ps.add(at+".nkey", "is no public key of a user, which has 56 characters and begins with U")
+		ps.add(at+".nkey", "is not a public user key, which has 56 characters and begins with U")
 	}
 	if u.Certificate != "" && !strings.Contains(u.Certificate, "=") {
-		ps.add(at+".certificate", "%s is no certificate's subject; write it like CN=%s", clip(u.Certificate), clip(u.Certificate))
+		ps.add(at+".certificate", "%s is not a certificate subject; use the form CN=%s", clip(u.Certificate), clip(u.Certificate))
 	}
 	switch {
 	case !slices.Contains([]Rights{"", RightsAll, RightsRead, RightsNone}, u.Rights):
@@ -104,7 +104,7 @@ func (u User) check(ps *Problems, at string) {
 		ps.add(at+".rights", "applies only to users without a team; remove rights or team")
 	}
 	if !slices.Contains(roles, u.Admin) {
-		ps.add(at+".admin", "%s is unknown; known are view, operate and admin", clip(string(u.Admin)))
+		ps.add(at+".admin", "%s is unknown; use view, operate or admin", clip(string(u.Admin)))
 	}
 }
 
@@ -114,9 +114,9 @@ func (t Team) check(ps *Problems, at string) {
 		if _, err := geo.ParseTopic(string(topic)); err != nil {
 			ps.add(fmt.Sprintf("%s.publish[%d]", at, i), "%v", err)
 		}
-		for _, other := range t.Publish[:i] { // a message that fits both would be stored twice
+		for _, other := range t.Publish[:i] { // a message that matches both would be stored twice
 			if topic.Overlaps(other) && !topic.Covers(other) && !other.Covers(topic) {
-				ps.add(fmt.Sprintf("%s.publish[%d]", at, i), "%s and %s have subjects in common; write one topic that has both", clip(string(topic)), clip(string(other)))
+				ps.add(fmt.Sprintf("%s.publish[%d]", at, i), "%s and %s overlap; use one topic that covers both", clip(string(topic)), clip(string(other)))
 			}
 		}
 	}
@@ -127,25 +127,25 @@ func (t Team) check(ps *Problems, at string) {
 	}
 	for i, group := range t.Groups {
 		if group == "" || strings.ContainsAny(group, ".*>/\\ \t\r\n") {
-			ps.add(fmt.Sprintf("%s.groups[%d]", at, i), "%s can't be a consumer group's name", clip(group))
+			ps.add(fmt.Sprintf("%s.groups[%d]", at, i), "%s is not a valid consumer group name", clip(group))
 		}
 	}
 }
 
-// checkName takes what can stand in commands, in URLs and on a page as it is.
+// checkName accepts names that need no escaping in commands, URLs or HTML.
 func checkName(ps *Problems, at, name, more string) {
 	const letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 	switch {
 	case name == "":
 		ps.add(at, "is required")
 	case len(name) > longestName:
-		ps.add(at, "%s has %d characters, at most %d fit", clip(name), len(name), longestName)
+		ps.add(at, "%s has %d characters, at most %d are allowed", clip(name), len(name), longestName)
 	case strings.Trim(name, letters+"-_"+more) != "" || !strings.Contains(letters, name[:1]):
-		ps.add(at, "%s can't be a name; use letters, digits, - and _, beginning with a letter or digit", clip(name))
+		ps.add(at, "%s is not a valid name; use letters, digits, - and _, beginning with a letter or digit", clip(name))
 	}
 }
 
-// clip quotes what a person wrote, as far as a message has room.
+// clip quotes and truncates user input for an error message.
 func clip(text string) string {
 	const longest = 60
 	if len(text) > longest {

@@ -1,16 +1,16 @@
-// Package users is who may do what in a deployment, as its users file says.
+// Package users authenticates users and holds their permissions, as defined in the users file.
 //
 //	directory, err := users.New(list, teams, false)
 //	if u := directory.ByPassword(name, password); u == nil {
-//		// nobody who is listed
+//		// unknown user or wrong password
 //	}
 //
-// A Directory never changes: who reads the file again makes another one. A nil *Directory lists nobody
-// and refuses nobody, like a deployment without a users file.
+// A Directory is immutable; reloading the file creates a new one. A nil *Directory has no users and refuses no one,
+// like a deployment without a users file.
 //
-// Passwords are kept as hashes of bcrypt, which take the processor some 50 ms each. So what was proved once
-// is remembered while the process runs, also by the directories that follow, and no more than half of the
-// processors compute at once. A name that isn't listed takes as long as a wrong password.
+// Passwords are stored as bcrypt hashes, which take about 50 ms of CPU to verify. Results are therefore cached for the
+// life of the process, across directories, and at most half of the CPUs verify at once. An unknown name takes as long
+// as a wrong password.
 //
-// All functions may be called from any number of goroutines. Package configs reads and writes the file.
+// All functions are safe for concurrent use. Package configs reads and writes the file.
 package users

@@ -16,22 +16,22 @@ import (
 	"golang.org/x/crypto/bcrypt"
 )
 
-// ErrPassword goes to who chooses a password that can't be one; the text says why.
-var ErrPassword = errors.New("not a password")
+// ErrPassword indicates an empty or overlong password.
+var ErrPassword = errors.New("invalid password")
 
-// Hash is what the users file keeps of a password.
+// Hash returns the bcrypt hash of a password for the users file.
 func Hash(password string) (string, error) {
 	if password == "" {
 		return "", fmt.Errorf("%w: it is empty", ErrPassword)
 	}
 	hash, err := bcrypt.GenerateFromPassword([]byte(password), bcrypt.DefaultCost)
 	if err != nil {
-		return "", fmt.Errorf("%w: it has %d bytes, at most 72 fit", ErrPassword, len(password))
+		return "", fmt.Errorf("%w: it has %d bytes, at most 72 are allowed", ErrPassword, len(password))
 	}
 	return string(hash), nil
 }
 
-// costOf is what a hash takes, 0 for what is none.
+// costOf returns the bcrypt cost of a hash, or 0 if it is invalid.
 func costOf(hash string) int {
 	cost, err := bcrypt.Cost([]byte(hash))
 	if err != nil {
@@ -40,15 +40,15 @@ func costOf(hash string) int {
 	return cost
 }
 
-// most bounds how many answers are remembered, of each kind.
+// maxCached limits the cached successes, and separately the cached failures.
 const most = 1 << 16
 
-// answers are what was computed of passwords, under a key that nobody else knows. Right and wrong ones are
-// kept apart, so that guesses push out no right one. The name belongs to the question: else who asks for a
-// password under two names would learn by the time whether both have the same hash, as strangers do.
+// passwordCache caches bcrypt results under an HMAC with a random key. Successes and failures are stored separately, so
+// that guesses cannot evict valid logins. The key includes the name; otherwise timing would reveal whether two names
+// share a hash, as all unknown names do.
 type answers struct {
 	secret [32]byte
-	places chan struct{} // one for each that computes
+	places chan struct{} // semaphore for bcrypt
 
 	mu    sync.Mutex // guards known
 	known map[bool]map[[32]byte]bool
@@ -73,7 +73,7 @@ func (a *answers) ask(name, hash, password string) bool {
 	}
 	a.places <- struct{}{}
 	defer func() { <-a.places }()
-	if right, known := a.find(key); known { // somebody asked the same meanwhile
+	if right, known := a.find(key); known { // verified concurrently
 		return right
 	}
 	right := bcrypt.CompareHashAndPassword([]byte(hash), []byte(password)) == nil
@@ -103,13 +103,13 @@ func (a *answers) keep(key [32]byte, right bool) {
 func signed(nkey, nonce, signature string) bool {
 	sig, err := base64.RawURLEncoding.DecodeString(signature)
 	if err != nil {
-		sig, err = base64.StdEncoding.DecodeString(signature) // as some older clients write it
+		sig, err = base64.StdEncoding.DecodeString(signature) // used by some older clients
 	}
 	key, wrong := nkeys.FromPublicKey(nkey)
 	return err == nil && wrong == nil && key.Verify([]byte(nonce), sig) == nil
 }
 
-// subject is a certificate's subject in one form, in whichever order its parts are.
+// subject returns a certificate subject in canonical form, with its attributes sorted.
 func subject(text string) string {
 	var parts []string
 	begin := 0

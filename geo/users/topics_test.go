@@ -7,7 +7,7 @@ import (
 	"geomq/geo"
 )
 
-// TestTopicsThatCrossAreRefused: a team's message would be stored twice.
+// TestOverlappingTeamTopicsAreRejected prevents a team's message from being stored twice.
 func TestTopicsThatCrossAreRefused(t *testing.T) {
 	for _, c := range []struct {
 		topics []geo.Topic

@@ -7,22 +7,22 @@ import (
 	"geomq/geo"
 )
 
-// Role is what orders somebody may give by the admin API, the commands and the dashboard; empty: none, nor
-// may they look.
+// Role determines which operations a user may run through the admin API, the command line and the dashboard. The empty
+// Role grants no access, not even to read.
 type Role string
 
 const (
-	// View may look at everything.
+	// View has read-only access to everything.
 	View Role = "view"
-	// Operate may also give orders that lose nothing for good.
+	// Operate may also run operations that cannot lose data permanently.
 	Operate Role = "operate"
-	// Admin may give all orders.
+	// Admin may run all operations.
 	Admin Role = "admin"
 )
 
 var roles = []Role{"", View, Operate, Admin}
 
-// Covers tells whether who has the role r may do what takes the role what.
+// Covers reports whether r includes the permissions of the required role.
 func (r Role) Covers(what Role) bool {
 	have, need := slices.Index(roles, r), slices.Index(roles, what)
 	return have >= need && need >= 0
@@ -43,19 +43,19 @@ const (
 // Readers is the implicit team of all users with RightsRead. It is not a valid name for a team in a users file.
 const Readers = "_readers"
 
-// User is somebody who logs in, by whichever of the three proofs is given.
+// User is an account that logs in with a password, an NKey or a certificate.
 type User struct {
 	Name string
-	// Password is a hash by bcrypt, see Hash.
+	// Password is a bcrypt hash; see Hash.
 	Password string
 	// NKey is the public key of a user, which begins with U.
 	NKey string
-	// Certificate is the whole subject of one, such as "CN=billing" or "CN=billing,O=Shop".
+	// Certificate is the full subject of the user's certificate, such as "CN=billing" or "CN=billing,O=Shop".
 	Certificate string
-	// Team is one of the Directory's; if it is empty, Rights applies.
+	// Team names a team in the Directory. If it is empty, Rights applies.
 	Team   string
 	Rights Rights
-	// Admin is the user's part in running the deployment.
+	// Admin is the user's administrative role.
 	Admin Role
 }
 
@@ -70,19 +70,19 @@ func (u User) BrokerTeam() string {
 	return u.Team
 }
 
-// Team is users with the same rights.
+// Team is a set of users with the same permissions.
 type Team struct {
 	Name string
-	// Publish are topics of logs that it may write.
+	// Publish are the log topics to which it may publish.
 	Publish []geo.Topic
-	// Read are logs that it may read.
+	// Read are the logs that it may read.
 	Read []geo.LogName
-	// Groups are consumer groups on these logs that are the team's.
+	// Groups are the team's consumer groups on these logs.
 	Groups []string
 	// CreateGroups permits the team's applications to create, update and delete the groups listed in Groups, as durable
 	// consumers on the log's name.
 	CreateGroups bool
-	// MaxBytes is what its own streams may keep in a region; 0 is no limit.
+	// MaxBytes limits the storage of its own streams in each region. Zero means unlimited.
 	MaxBytes uint64
 }
 
@@ -94,11 +94,11 @@ type Directory struct {
 	byName        map[string]*User
 	byKey         map[string]*User
 	byCertificate map[string]*User
-	dearest       string // the hash that takes longest
+	dearest       string // the hash with the highest cost
 }
 
-// New is the directory of these users and teams; refuseUnlisted keeps out everybody else. The error is
-// Problems, with all of them.
+// New returns a Directory of the given users and teams. If refuseUnlisted is set, no other client may connect. The
+// error has the type Problems.
 func New(users []User, teams []Team, refuseUnlisted bool) (*Directory, error) {
 	d := &Directory{
 		users: slices.Clone(users), teams: slices.Clone(teams), refuse: refuseUnlisted,
@@ -124,10 +124,10 @@ func New(users []User, teams []Team, refuseUnlisted bool) (*Directory, error) {
 	return d, nil
 }
 
-// RefusesUnlisted tells whether only those who are listed may connect.
+// RefusesUnlisted reports whether only listed users may connect.
 func (d *Directory) RefusesUnlisted() bool { return d != nil && d.refuse }
 
-// Users are all who are listed, in the order of the file.
+// Users returns all users in file order.
 func (d *Directory) Users() []User {
 	if d == nil {
 		return nil
@@ -135,7 +135,7 @@ func (d *Directory) Users() []User {
 	return slices.Clone(d.users)
 }
 
-// User is the one of that name.
+// User returns the named user.
 func (d *Directory) User(name string) (User, bool) {
 	if d == nil || d.byName[name] == nil {
 		return User{}, false
@@ -143,7 +143,7 @@ func (d *Directory) User(name string) (User, bool) {
 	return *d.byName[name], true
 }
 
-// Teams are all teams, in the order of the file.
+// Teams returns all teams in file order.
 func (d *Directory) Teams() []Team {
 	if d == nil {
 		return nil
@@ -170,7 +170,7 @@ func (d *Directory) Unrestricted() (names []string) {
 	return names
 }
 
-// Team is the one of that name.
+// Team returns the named team.
 func (d *Directory) Team(name string) (Team, bool) {
 	for _, t := range d.Teams() {
 		if t.Name == name {
@@ -180,7 +180,7 @@ func (d *Directory) Team(name string) (Team, bool) {
 	return Team{}, false
 }
 
-// ByCertificate is whose certificate c is; nil: nobody's. That an authority has signed it was checked before.
+// ByCertificate returns the user of a certificate, or nil. The caller must have verified the certificate.
 func (d *Directory) ByCertificate(c *x509.Certificate) *User {
 	if c == nil {
 		return nil
@@ -196,7 +196,7 @@ func (d *Directory) BySubject(name string) *User {
 	return d.byCertificate[subject(name)]
 }
 
-// BySignature is who signed nonce with the key of nkey; nil: nobody.
+// BySignature returns the user of nkey if signature is its signature of nonce, and nil otherwise.
 func (d *Directory) BySignature(nkey, nonce, signature string) *User {
 	if d == nil || d.byKey[nkey] == nil || !signed(nkey, nonce, signature) {
 		return nil
@@ -204,12 +204,12 @@ func (d *Directory) BySignature(nkey, nonce, signature string) *User {
 	return d.byKey[nkey]
 }
 
-// ByPassword is who has that name and password; nil: nobody.
+// ByPassword returns the user with that name and password, or nil.
 func (d *Directory) ByPassword(name, password string) *User {
 	if d == nil || d.dearest == "" {
 		return nil
 	}
-	u, hash := d.byName[name], d.dearest // so that nobody learns from the time it takes who is listed
+	u, hash := d.byName[name], d.dearest // so that timing does not reveal which users exist
 	if u != nil && u.Password != "" {
 		hash = u.Password
 	}

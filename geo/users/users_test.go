@@ -31,12 +31,12 @@ func TestRolesCoverLesserOnes(t *testing.T) {
 		}
 	}
 	if Admin.Covers("root") || Role("root").Covers("") {
-		t.Error("a role that there isn't covers something")
+		t.Error("an unknown role covers another")
 	}
 }
 
-// TestPasswords: many log in at once, one changes the password, and nobody gets in by an answer that was remembered
-// of another name or hash.
+// TestPasswords checks concurrent logins across a password change. A cached result must not apply to another name or
+// hash.
 func TestPasswords(t *testing.T) {
 	list := []User{{Name: "ann", Password: hashed(t, "one")}, {Name: "bob", Password: hashed(t, "two")}, {Name: "carl", Certificate: "CN=carl"}}
 	before, err := New(list, nil, false)
@@ -69,7 +69,7 @@ func TestPasswords(t *testing.T) {
 	all.Wait()
 }
 
-// TestAnswersAreBounded, and guesses push out no right one.
+// TestPasswordCacheIsBounded also checks that failures do not evict successes.
 func TestAnswersAreBounded(t *testing.T) {
 	a := newAnswers()
 	hash := hashed(t, "one")
@@ -89,7 +89,7 @@ func TestAStrangerTakesAsLongAsAWrongPassword(t *testing.T) {
 	}
 	wrong := func() int { return len(remembered.known[false]) }
 	for _, name := range []string{"ann", "nobody"} {
-		for i := range 3 { // computed each time: no answer for one name counts for the other
+		for i := range 3 { // results are not shared between names
 			before := wrong()
 			if d.ByPassword(name, fmt.Sprint("guess ", i)); wrong() != before+1 {
 				t.Errorf("a guess for %s was not computed", name)
@@ -115,14 +115,14 @@ func TestNKeysSign(t *testing.T) {
 		}
 	}
 	if u := d.BySignature(key, "another", base64.RawURLEncoding.EncodeToString(signature)); u != nil {
-		t.Error("a signature for another connection counts")
+		t.Error("a signature for another connection is accepted")
 	}
 	if u := d.BySignature(key, "nonce", "?"); u != nil {
-		t.Error("no signature counts")
+		t.Error("an invalid signature is accepted")
 	}
 }
 
-// TestSubjects: a certificate's subject counts as a whole, in any order and spelling of its parts.
+// TestSubjects checks that a subject must match completely, in any attribute order and case.
 func TestSubjects(t *testing.T) {
 	d, err := New([]User{{Name: "a", Certificate: "CN=billing"}, {Name: "b", Certificate: `o=Shop\, Ltd, CN=billing`}}, nil, false)
 	if err != nil {
@@ -143,7 +143,7 @@ func TestHashesAreChecked(t *testing.T) {
 		t.Fatal(err)
 	}
 	if d, err := New([]User{{Name: "ann", Password: hash}}, nil, false); err != nil || d.ByPassword("ann", "pay me") == nil {
-		t.Errorf("what Hash makes does not count: %v", err)
+		t.Errorf("the result of Hash is not accepted: %v", err)
 	}
 	for _, password := range []string{"", string(make([]byte, 73))} {
 		if _, err := Hash(password); !errors.Is(err, ErrPassword) {

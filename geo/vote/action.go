@@ -6,69 +6,61 @@ import (
 	"geomq/geo"
 )
 
-// Action is something that the caller has to do.
+// Action is an output of a Machine.
 type Action interface{ action() }
 
 type (
-	// Write brings Record into the own control log, on disk, in the order of the
-	// Writes, and tells Written. It may take any time; it must not be given up
-	// while the process lives.
+	// Write appends Record durably to the local control log, in the order of the Writes, and then reports Written. It
+	// may take any time, but must not be abandoned while the process runs.
 	Write struct {
 		ID     uint64
 		Record Record
 	}
-	// SendAsk sends a request straight to a voter. It may be lost.
+	// SendAsk sends a lease request directly to a voter. It may be lost.
 	SendAsk struct {
 		To  Party
 		Ask Ask
 	}
-	// SendGrant answers one. It may be lost.
+	// SendGrant answers a lease request. It may be lost.
 	SendGrant struct {
 		To    Party
 		Grant Grant
 	}
-	// Freeze lets nothing into the target's logs here but what comes from a
-	// holder whose table has an epoch from Epoch on (Machine.Accepts), and then
-	// tells Frozen. Who was their master fences them. It holds until the process
-	// ends, and on if the promise is on disk by then. An Opening that is under way
-	// is given up first, and changes nothing any more.
+	// Freeze restricts the target's local logs to entries from holders whose table has reached Epoch (see
+	// Machine.Accepts), and then reports Frozen. A former master fences its logs. The freeze lasts until the process
+	// ends, and beyond that once the promise is on disk. An Opening in progress must first be cancelled, and make no
+	// further changes.
 	Freeze struct {
 		Term  Term
 		Epoch uint64
 	}
-	// Opening is carried out by who was elected: for each log of Plans the tail is
-	// fetched from Sources, then Ready told. Nothing is recorded of the new epoch
-	// before Extend. A claim on a target without logs takes effect now. Who can't
-	// carry it out withdraws. Plans are for the logs of Config and for those that
-	// masters have added while they served. Note is the last one that may have been
-	// decided, zero if there is none: Ready repeats it under the new epoch.
+	// Opening is executed by the elected candidate: it fetches the tail of each log in Plans from its Sources, and then
+	// reports Ready, or withdraws if it cannot. Nothing about the new epoch may be recorded before Extend. A claim on a
+	// target without logs takes effect at this point. Plans cover the logs in Config and those that masters have added.
+	// Note is the last note that may have been committed, or zero; Ready must repeat it in the new epoch.
 	Opening struct {
 		Term  Term
 		Plans []Plan
 		Note  Reach
 	}
-	// Extend lets the master serve until then, on the clock that Step is given:
-	// lease.Guard.Extend. Reaches are the tables that it may record and the
-	// offsets that it may use: a majority has them on disk. Epochs that a log's
-	// own table lacks are recorded before anything is served; if the log is shorter
-	// than where they say that the last one ended (a fetched tail was lost in a
-	// crash), the master withdraws and claims anew instead.
+	// Extend allows the master to serve until the given time on Step's clock; see lease.Guard.Extend. Reaches are the
+	// tables that it may record and the offsets that it may use, which a majority has on disk. It must record missing
+	// epochs before it serves. If a log is shorter than they say the previous epoch was, because a crash lost a fetched
+	// tail, the master withdraws and claims again instead.
 	Extend struct {
 		Term    Term
 		Until   time.Duration
 		Reaches []Reach
 	}
-	// Fence stops serving at once: lease.Guard.Fence, and the logs' fences. An
-	// Opening that is under way is given up. An Extend may follow, where the lease
-	// had merely lapsed.
+	// Fence stops serving at once, by lease.Guard.Fence and by fencing the logs. It cancels an Opening in progress. If
+	// the lease merely expired, an Extend may follow.
 	Fence struct {
 		Term Term
 		Why  string
 	}
-	// Lost says that another's claim has won. The claim is over; Claim begins a
-	// new one.
+	// Lost reports that another candidate has won. The claim is over until the next Claim.
 	Lost struct{ To Term }
-	// Refused says why a Claim or a Reconfigure was not taken up.
+	// Refused reports why a Claim or Reconfigure was rejected.
 	Refused struct{ Why string }
 )
 
@@ -82,20 +74,18 @@ func (Fence) action()     {}
 func (Lost) action()      {}
 func (Refused) action()   {}
 
-// Plan is how one log goes on under a new term.
+// Plan describes how one log continues in a new term.
 type Plan struct {
 	Log string
-	// Sources are the holders that promised, the furthest first. The tail is
-	// fetched from the first of them that can be reached, up to its Reach; where
-	// that is another one than the first, PrevEnd is what it had.
+	// Sources are the holders that promised, most advanced first. The tail is fetched from the first reachable one, up
+	// to its Reach. If that is not the first source, PrevEnd is its end instead.
 	Sources []Source
-	// Table is the newest part of the log's table, ending with the new epoch. It
-	// names epochs of which nobody who promised has an entry, so that a holder of
-	// some will know where they ended.
+	// Table is the newest part of the log's epoch table, ending with the new epoch. It includes epochs of which no
+	// source has an entry, so that other holders can learn where they ended.
 	Table geo.Epochs
 }
 
-// Source is a holder and what it has.
+// Source is a holder and its position.
 type Source struct {
 	Party Party
 	Reach Reach

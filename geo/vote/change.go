@@ -6,26 +6,26 @@ import (
 	"slices"
 )
 
-// reconfigure takes a person's word for the next version of the voters.
+// reconfigure handles an operator's request for the next voter configuration.
 func (m *Machine) reconfigure(next Voters) {
 	switch problem := problemOfVoters(next); {
 	case problem != "" || len(next.Members) == 0:
-		m.do(Refused{fmt.Sprintf("The voters on %s stay as they are: %s.", m.cfg.Target, problem)})
+		m.do(Refused{fmt.Sprintf("The voters on %s are unchanged: %s.", m.cfg.Target, problem)})
 	case next.Same(m.voters):
 	case !m.voters.Has(m.cfg.Self):
-		m.do(Refused{fmt.Sprintf("%s does not vote on %s: name the change to a voter.", m.cfg.Self, m.cfg.Target)})
+		m.do(Refused{fmt.Sprintf("%s does not vote on %s: send the change to a voter.", m.cfg.Self, m.cfg.Target)})
 	case !next.follows(m.voters):
-		m.do(Refused{fmt.Sprintf("The voters on %s stay as they are: %s does not follow %s. Change one voter at a time, and wait for each change to be taken up.",
+		m.do(Refused{fmt.Sprintf("The voters on %s are unchanged: %s does not follow %s. Change one voter at a time, and wait for each change to take effect.",
 			m.cfg.Target, next, m.voters)})
 	case m.next != nil && m.next.Version == next.Version && !m.next.Same(next):
-		m.do(Refused{fmt.Sprintf("Another change of the voters on %s is under way: %s.", m.cfg.Target, m.next)})
+		m.do(Refused{fmt.Sprintf("Another change of the voters on %s is in progress: %s.", m.cfg.Target, m.next)})
 	default:
 		m.next = &next
 	}
 }
 
-// look takes note of later configurations that others vote under. Strangers are not
-// believed: who began with other voters has a history of its own.
+// findNewerVoters looks for later configurations in the votes of others. It ignores unrelated peers, which may have
+// started with other voters and have a separate history.
 func (m *Machine) look() {
 	for _, p := range slices.Sorted(maps.Keys(m.parties)) {
 		if vote := m.parties[p].vote; vote != nil && m.matters(p) {
@@ -43,9 +43,8 @@ func (m *Machine) propose(v Voters) {
 	}
 }
 
-// takenUp tells whether a majority of the members before v was seen to vote under v: then
-// no version before v can ever decide anything again. A vote under a later version may
-// follow a rival of v.
+// committed reports whether a majority of the previous members has voted under v, after which no earlier version can
+// decide anything. Votes under later versions do not count, because they may descend from a competitor of v.
 func (m *Machine) takenUp(v Voters) bool {
 	return len(v.Before) == 0 || majority(v.Before, func(p Party) bool {
 		at := m.parties[p]
@@ -53,15 +52,15 @@ func (m *Machine) takenUp(v Voters) bool {
 	})
 }
 
-// settle notes since when the configuration is known to be taken up.
+// settle records when the configuration was first known to be committed.
 func (m *Machine) settle() {
 	if m.of != m.voters.Version && m.takenUp(m.voters) {
 		m.of, m.settled = m.voters.Version, m.now
 	}
 }
 
-// adopt takes up a later configuration if it may, and tells whether that takes a
-// write: only who votes before or after has to remember.
+// adopt switches to a later configuration if that is allowed, and reports whether it wrote a vote. Only members of the
+// old or new configuration must persist it.
 func (m *Machine) adopt() bool {
 	m.look()
 	next := m.untie()
@@ -82,9 +81,8 @@ func (m *Machine) adopt() bool {
 	return true
 }
 
-// decidedBefore are the highest numbers of a term and of its epochs that may have won under
-// a version before the last one in front of next. Its voters and those of next may have
-// nobody in common.
+// decidedBefore returns the highest term and epoch numbers that may have won under any version older than the
+// predecessor of next. Such a version may share no voter with next.
 func (m *Machine) decidedBefore(next Voters) (number, epoch uint64) {
 	number, epoch = max(m.passed, m.lastVote().Term.N), m.lastVote().Epoch
 	for _, at := range m.parties {
@@ -92,21 +90,20 @@ func (m *Machine) decidedBefore(next Voters) (number, epoch uint64) {
 		case v == nil:
 		case v.Voters.Version < next.Version || v.Term.N <= v.Passed:
 			number, epoch = max(number, v.Term.N, v.Passed), max(epoch, v.Epoch)
-		default: // it has voted under next or later, for epochs above all that had passed
+		default: // it voted under next or later, for an epoch above all earlier ones
 			number, epoch = max(number, v.Passed), max(epoch, max(v.Epoch, 1)-1)
 		}
 	}
 	return number, epoch
 }
 
-// member tells whether p votes under v or did before.
+// member reports whether p is in v or its predecessor.
 func member(v Voters, p Party) bool { return v.Has(p) || slices.Contains(v.Before, p) }
 
-// mayAdopt: a version is followed by the next once it is taken up itself, and once
-// every lease under the one before it must have lapsed. Whoever votes under a later
-// version has seen to both, so all others may follow at once, also past versions whose
-// records were replaced while they were away. Who does not vote begins no other: nobody
-// would hear of it.
+// mayAdopt reports whether next may replace the current version. That requires the current version to be committed, and
+// all leases under its predecessor to have expired. A vote under a later version proves both, so others may follow at
+// once, even past versions whose records were compacted while they were away. A non-voter never starts a new version,
+// because no other peer would learn of it.
 func (m *Machine) mayAdopt(next Voters) bool {
 	if m.takenUp(next) || next.Version > m.voters.Version && m.begun(next) {
 		return true
@@ -114,7 +111,7 @@ func (m *Machine) mayAdopt(next Voters) bool {
 	return member(next, m.cfg.Self) && next.follows(m.voters) && m.of == m.voters.Version && m.now >= m.settled+m.cfg.Lease.Wait()
 }
 
-// begun tells whether one of those who vote now or did before votes under v.
+// begun reports whether a current or previous member has voted under v.
 func (m *Machine) begun(v Voters) bool {
 	for p, at := range m.parties {
 		if at.vote != nil && at.vote.Voters.Same(v) && member(m.voters, p) {
@@ -124,10 +121,8 @@ func (m *Machine) begun(v Voters) bool {
 	return false
 }
 
-// untie takes up what all choose where two people have named different versions at
-// once and neither got a majority: once every earlier member has chosen and the
-// choices are divided for good, nothing was ever decided under any of them, and
-// the first in order is as good as another.
+// breakTie resolves concurrent reconfigurations of which none can get a majority. Once every previous member has chosen
+// and the split is permanent, nothing can have been decided under any of them, so all adopt the first in sort order.
 func (m *Machine) untie() *Voters {
 	if m.takenUp(m.voters) {
 		return nil

@@ -8,37 +8,37 @@ import (
 	"geomq/geo/lease"
 )
 
-// claimState is a Machine's part as a claimant. Its durable part is the own claim.
+// claimState is a Machine's state as a candidate. Its durable part is its own claim.
 type claimState struct {
 	intent   intent
 	override *Override
-	claiming *pending // a claim on its way to the disk
+	claiming *pending // a claim that is being written
 	retry    time.Duration
 
-	// Of the claim of this process; an earlier one's that was not open is made anew.
+	// The following fields describe this process's claim. An earlier process's claim is restarted unless it was open.
 	mine    Term
-	elected time.Duration // when it was known to be
+	elected time.Duration // when the election was won
 	planned bool
 
 	lease    *lease.Holder
 	askNext  time.Duration
-	wanted   []Reach            // asked for with each request
-	scope    uint64             // counts what wanted was
-	scopes   map[uint64][]Reach // of the requests that are not granted yet, and the last one that is
+	wanted   []Reach            // included in each lease request
+	scope    uint64             // version of wanted
+	scopes   map[uint64][]Reach // ungranted scopes, and the last granted one
 	extended time.Duration
 	serving  bool
-	since    time.Duration // when the open claim last began to wait for its lease
+	since    time.Duration // when the open claim last started to wait for its lease
 }
 
 type intent int
 
 const (
-	undecided intent = iota // after a start: nothing is said yet about an earlier claim
+	undecided intent = iota // after a start, before Claim or Withdraw
 	claims
 	withdraws
 )
 
-// claim begins to claim, or goes on with a claim that an earlier process opened.
+// claim starts a claim, or resumes one that an earlier process opened.
 func (m *Machine) claim(o *Override) {
 	if why := m.problemOf(o); why != "" {
 		m.do(Refused{why})
@@ -54,12 +54,12 @@ func (m *Machine) claim(o *Override) {
 		return
 	}
 	m.override, m.mine = o, Term{}
-	for _, p := range o.Without { // a person may know before they are missed here
+	for _, p := range o.Without { // the operator may know before the timeout
 		m.at(p).answers = false
 	}
 }
 
-// problemOf says why a person's word can't be taken.
+// problemOf returns why an override is rejected, or "".
 func (m *Machine) problemOf(o *Override) string {
 	if o == nil {
 		return ""
@@ -70,17 +70,17 @@ func (m *Machine) problemOf(o *Override) string {
 	without := func(p Party) bool { return slices.Contains(o.Without, p) }
 	switch {
 	case count(m.voters.Members, without) == len(m.voters.Members):
-		return fmt.Sprintf("%s is not claimed: nobody is left to vote. Leave out only who can't be reached.", m.cfg.Target)
+		return fmt.Sprintf("%s is not claimed: no voter would be left. Exclude only unreachable voters.", m.cfg.Target)
 	case !m.voters.Majority(without) || o.Stopped:
 		return ""
 	}
-	return fmt.Sprintf("%s is not claimed: %s are a majority, and if they run they have a master of their own. Make sure that they are stopped, and say so.",
+	return fmt.Sprintf("%s is not claimed: %s are a majority, and have their own master if they are running. Make sure that they are stopped, and confirm it.",
 		m.cfg.Target, list(o.Without))
 }
 
 func (m *Machine) withdraw() { m.intent = withdraws }
 
-// enough tells whether these voters are a majority, or all that a person left.
+// enough reports whether the voters are a majority, or all that an override has left.
 func (m *Machine) enough(has func(Party) bool) bool {
 	if m.voters.Majority(has) {
 		return true
@@ -90,7 +90,7 @@ func (m *Machine) enough(has func(Party) bool) bool {
 	})
 }
 
-// pursue brings the claim forward by as much as what is known allows.
+// driveClaim advances the claim as far as possible.
 func (m *Machine) pursue() {
 	m.lapse()
 	if m.claiming != nil {
@@ -116,14 +116,14 @@ func (m *Machine) pursue() {
 	}
 }
 
-// outgrown tells whether a person's word has done its part: what was opened by it is
-// claimed anew once a majority is in reach again. Until then those left out have
-// never voted for it, and could elect another one were it cut off.
+// overrideObsolete reports whether a claim that was opened by override should be restarted, because a majority is
+// reachable again. Until then the excluded voters have not voted for it, and could elect another master if it were
+// partitioned.
 func (m *Machine) outgrown(c *Record) bool {
-	return m.override != nil && c.Stage == Open && m.voters.Majority(m.reaches)
+	return m.override != nil && c.Stage == Open && m.voters.Majority(m.reachable)
 }
 
-// winner is the highest term of another party that says it is elected.
+// winner returns the highest claim of another peer that is elected or open.
 func (m *Machine) winner() (best *Record) {
 	for p, at := range m.parties {
 		if c := at.claim; p != m.cfg.Self && c != nil && (c.Stage == Elected || c.Stage == Open) &&
@@ -134,14 +134,14 @@ func (m *Machine) winner() (best *Record) {
 	return best
 }
 
-// claimAnew takes the next number, if a majority is in reach.
+// newClaim starts a claim with the next term, if a majority is reachable.
 func (m *Machine) claimAnew() {
-	if m.now < m.retry || !m.enough(m.reaches) {
+	if m.now < m.retry || !m.enough(m.reachable) {
 		return
 	}
-	why := "it is claimed anew: too many voters have voted for something later"
-	if m.override != nil && m.voters.Majority(m.reaches) {
-		m.override, why = nil, "it is claimed anew: a majority is back, and needs nobody's word"
+	why := "the election restarts: too many voters have voted for a later term"
+	if m.override != nil && m.voters.Majority(m.reachable) {
+		m.override, why = nil, "the election restarts: a majority is reachable again, and the override is no longer needed"
 	}
 	m.fence(m.mine, why)
 	n, epoch := m.highest()
@@ -150,7 +150,7 @@ func (m *Machine) claimAnew() {
 	m.claiming = m.write(Record{Kind: KindClaim, Term: m.mine, Epoch: epoch + 1, Voters: m.voters, Stage: Wanted, Override: m.override})
 }
 
-// highest are the highest numbers of a term and of an epoch that anybody told of.
+// highest returns the highest term and epoch numbers that any peer has reported.
 func (m *Machine) highest() (n, epoch uint64) {
 	n, epoch = max(m.lastVote().Term.N, m.passed), max(m.lastVote().Epoch, m.knownEpoch(), m.floor())
 	for _, at := range m.parties {
@@ -185,8 +185,8 @@ func (m *Machine) advance(c Record) {
 	}
 }
 
-// votedFor tells who voted for t. That was under the voters of its claim, also where a later
-// version was taken up since: who does so keeps its last vote.
+// votedFor returns a predicate for the peers that voted for t. Such a vote was cast under the claim's configuration,
+// even if the peer has since adopted a later one, because adoption keeps the last vote.
 func (m *Machine) votedFor(t Term) func(Party) bool {
 	return func(p Party) bool {
 		at := m.parties[p]
@@ -194,20 +194,19 @@ func (m *Machine) votedFor(t Term) func(Party) bool {
 	}
 }
 
-// hopeless tells whether a later claim would do better than this one: voters
-// enough are in reach, but too few of them can still vote for it, or grant it the
-// lease. One that gets no lease although nothing seems to speak against it must
-// not go on asking for ever: the voters vote for nobody else meanwhile.
+// shouldRestart reports whether a new claim would do better: enough voters are reachable, but too few can still vote
+// for this one or grant its lease. A claim that gets no lease for no apparent reason must also restart, because it
+// keeps the voters from voting for anyone else.
 func (m *Machine) hopeless(c Record) bool {
 	could := m.mayGrant
 	if c.Stage == Wanted {
 		could = m.mayVoteFor
 	}
-	if m.serving || !m.enough(m.reaches) {
+	if m.serving || !m.enough(m.reachable) {
 		return false
 	}
 	stuck := c.Stage == Open && m.cfg.Lease.Length > 0 && m.now > m.since+2*(m.cfg.Lease.Wait()+m.cfg.Patience)
-	return stuck || !m.enough(func(p Party) bool { return m.reaches(p) && could(c, p) })
+	return stuck || !m.enough(func(p Party) bool { return m.reachable(p) && could(c, p) })
 }
 
 func (m *Machine) mayVoteFor(c Record, p Party) bool {
@@ -226,8 +225,7 @@ func (m *Machine) mayGrant(c Record, p Party) bool {
 	return at == nil || at.vote == nil || at.vote.Term.N <= c.Term.N
 }
 
-// again has the claim made anew after a pause, which differs between claimants so
-// that they don't go on dividing the votes.
+// backOff restarts the claim after a delay, which differs between candidates to avoid repeated split votes.
 func (m *Machine) again() {
 	rank := 0
 	for p := range m.parties {
@@ -243,29 +241,28 @@ func (m *Machine) restage(c Record, stage Stage, reaches []Reach) {
 	m.claiming = m.write(c)
 }
 
-// end gives the claim up; what was served is fenced first.
+// end fences the logs and withdraws the claim.
 func (m *Machine) end(c Record, why string) {
 	m.fence(c.Term, why)
 	m.mine, m.override = Term{}, nil
 	m.restage(c, Withdrawn, nil)
 }
 
-// promised tells whether every holder that is in reach has promised, oneself
-// always. Who is slow is not waited for longer than Patience.
+// promised reports whether this peer and all reachable holders have promised. It waits at most Patience for other
+// holders.
 func (m *Machine) promised(c Record) bool {
 	for _, p := range m.cfg.Holders {
 		at := m.parties[p]
 		done := at != nil && at.promise != nil && at.promise.Term == c.Term
 		late := p != m.cfg.Self && m.now >= m.elected+m.cfg.Patience
-		if !done && !late && m.reaches(p) {
+		if !done && !late && m.reachable(p) {
 			return false
 		}
 	}
 	return true
 }
 
-// plan decides how each log goes on, unless a holder knows of later epochs than
-// the claim's.
+// plan emits the Opening, or restarts the claim if a holder knows a later epoch.
 func (m *Machine) plan(c Record) {
 	var plans []Plan
 	for _, log := range m.logs() {
@@ -280,8 +277,8 @@ func (m *Machine) plan(c Record) {
 	m.do(Opening{Term: c.Term, Plans: plans, Note: m.known[NoteLog]})
 }
 
-// logs are the target's, with those that masters have added: nothing is written to a log
-// before a majority knows of it.
+// logs returns the configured logs and those that masters have added. A log is never written before a majority knows of
+// it.
 func (m *Machine) logs() []string {
 	logs := slices.Clone(m.cfg.Logs)
 	for _, r := range m.knownReaches() {
@@ -292,7 +289,7 @@ func (m *Machine) logs() []string {
 	return logs
 }
 
-// sources are the holders that promised a term, with what they have of a log.
+// sources returns the holders that promised a term, with their positions in a log.
 func (m *Machine) sources(t Term, log string) (sources []Source) {
 	for p, at := range m.parties {
 		if at.promise == nil || at.promise.Term != t {
@@ -307,9 +304,8 @@ func (m *Machine) sources(t Term, log string) (sources []Source) {
 	return sources
 }
 
-// ready has the claim say so; then the lease is asked for with these tables and
-// offsets. An epoch that its opener recorded before a majority knew of it might
-// contradict that of the next term, which nobody told of it.
+// ready moves the claim to Open, and requests the lease with these tables and offsets. An epoch that was recorded
+// before a majority knew of it could conflict with that of the next term.
 func (m *Machine) ready(e Ready) {
 	c := m.own().claim
 	if !m.planned || m.claiming != nil || c == nil || c.Stage != Elected || e.Term != m.mine || c.Term != m.mine ||

@@ -14,13 +14,12 @@ const (
 	maxName   = 160
 	maxLogs   = 64
 	maxVoters = 15
-	// maxNote bounds a note as it is written down.
+	// maxNote limits the encoded size of a note.
 	maxNote = 8 << 10
-	// MaxEpochs is how many epochs of a log's table a Reach holds. A holder that
-	// comes back with more epochs behind it than that, none of which anybody else
-	// has, is rebuilt.
+	// MaxEpochs is the number of epochs that a Reach holds. A returning holder is rebuilt if it has more epochs than
+	// that which no other peer has.
 	MaxEpochs = 6
-	// top bounds numbers and offsets: who tells of more is not believed.
+	// maxNumber bounds numbers and offsets. Records with larger values are rejected.
 	top = 1 << 60
 )
 
@@ -31,7 +30,7 @@ func (r Record) Encode() ([]byte, error) {
 	}
 	b, err := json.Marshal(r)
 	if err == nil && len(b) > maxRecord {
-		err = fmt.Errorf("%d bytes are more than %d", len(b), maxRecord)
+		err = fmt.Errorf("%d bytes exceed the limit of %d", len(b), maxRecord)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrRecord, err)
@@ -39,13 +38,12 @@ func (r Record) Encode() ([]byte, error) {
 	return b, nil
 }
 
-// Decode reads what Encode wrote. Fields that it does not know are passed over;
-// whatever can't be passed over comes with a new Format, for which the error wraps
-// ErrVersion. Else it wraps ErrRecord.
+// Decode parses the output of Encode, ignoring unknown fields. Incompatible changes use a new Format, for which the
+// error wraps ErrVersion. Other errors wrap ErrRecord.
 func Decode(b []byte) (Record, error) {
 	var r Record
 	if len(b) > maxRecord {
-		return Record{}, fmt.Errorf("%w: %d bytes are more than %d", ErrRecord, len(b), maxRecord)
+		return Record{}, fmt.Errorf("%w: %d bytes exceed the limit of %d", ErrRecord, len(b), maxRecord)
 	}
 	var head struct {
 		Format int `json:"format"`
@@ -54,7 +52,7 @@ func Decode(b []byte) (Record, error) {
 		return Record{}, fmt.Errorf("%w: %w", ErrRecord, err)
 	}
 	if head.Format > format {
-		return Record{}, fmt.Errorf("%w: it is %d, this program knows %d", ErrVersion, head.Format, format)
+		return Record{}, fmt.Errorf("%w: it has format %d, but this program supports %d", ErrVersion, head.Format, format)
 	}
 	if err := json.Unmarshal(b, &r); err != nil {
 		return Record{}, fmt.Errorf("%w: %w", ErrRecord, err)
@@ -83,9 +81,9 @@ func (r Record) head() string {
 	case !named(string(r.Target)):
 		return fmt.Sprintf("its target is %.40q", r.Target)
 	case !named(string(r.Party)):
-		return fmt.Sprintf("its party is %.40q", r.Party)
+		return fmt.Sprintf("its peer is %.40q", r.Party)
 	case r.Term.N >= top || r.Epoch >= top || r.Passed >= top:
-		return "its numbers are impossible"
+		return "its numbers are out of range"
 	}
 	return ""
 }
@@ -94,31 +92,31 @@ func (r Record) body() string {
 	switch r.Kind {
 	case KindClaim:
 		if stages[r.Stage] == 0 || r.Term.N == 0 || r.Term.Claimant != r.Party || r.Epoch == 0 {
-			return "it claims nothing"
+			return "it is not a valid claim"
 		}
 	case KindVote:
 		if (r.Term.N == 0) != (r.Term.Claimant == "") || r.Term.N > 0 && !named(string(r.Term.Claimant)) {
-			return "it votes for nobody"
+			return "it is not a valid vote"
 		}
 	case KindPromise:
 		if r.Term.N == 0 || !named(string(r.Term.Claimant)) || r.Epoch == 0 {
-			return "it promises nothing"
+			return "it is not a valid promise"
 		}
 	default:
 		return fmt.Sprintf("its kind is %.40q", r.Kind)
 	}
 	if r.Kind != KindClaim && (r.Stage != "" || r.Override != nil) {
-		return "it is no claim and has a stage"
+		return "only a claim can have a stage or an override"
 	}
 	if (r.Kind == KindPromise) != (len(r.Voters.Members) == 0) {
-		return "claims and votes count under a configuration, promises under none"
+		return "claims and votes must have voters, and promises must not"
 	}
 	return ""
 }
 
 func problemOfReaches(reaches []Reach) string {
 	if len(reaches) > maxLogs {
-		return fmt.Sprintf("it names %d logs, at most %d fit", len(reaches), maxLogs)
+		return fmt.Sprintf("it names %d logs, at most %d are allowed", len(reaches), maxLogs)
 	}
 	seen := map[string]bool{}
 	for _, r := range reaches {
@@ -130,9 +128,9 @@ func problemOfReaches(reaches []Reach) string {
 		case r.Epochs.Validate() != nil:
 			return fmt.Sprintf("the epochs of %s: %v", r.Log, r.Epochs.Validate())
 		case r.Offset >= top || r.Epochs.Latest().Number >= top || r.Epochs.Latest().First >= top:
-			return fmt.Sprintf("the reach of %s is impossible", r.Log)
+			return fmt.Sprintf("the position of %s is out of range", r.Log)
 		case (r.Log == NoteLog) != (r.Note != "") || !noteFits(r.Note):
-			return fmt.Sprintf("the note %.40q is none, or too long", r.Note)
+			return fmt.Sprintf("the note %.40q is invalid or too long", r.Note)
 		}
 		seen[r.Log] = true
 	}
@@ -145,26 +143,25 @@ func (r Record) problemOfOverride() string {
 	case o == nil:
 		return ""
 	case o.By == "" || o.Reason == "" || len(o.By)+len(o.Reason) > 1024:
-		return "it overrides without a name and a reason"
+		return "its override needs a name and a reason"
 	case len(o.Without) == 0 || len(o.Without) > maxVoters:
-		return "it overrides nobody"
+		return "its override excludes no voters, or too many"
 	}
 	for _, p := range o.Without {
 		if !named(string(p)) {
-			return fmt.Sprintf("it overrides %.40q", p)
+			return fmt.Sprintf("its override excludes %.40q", p)
 		}
 	}
 	return ""
 }
 
-// named tells whether text can be a name: printable ASCII that needs no escapes,
-// so that a record's length can be told beforehand.
+// validName reports whether text is printable ASCII that needs no JSON escapes, so that a record's size is predictable.
 func named(text string) bool {
 	bad := func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(`"\<>&*`, r) }
 	return text != "" && len(text) <= maxName && !strings.ContainsFunc(text, bad)
 }
 
-// Fits tells whether a note can be written down; who claims asks before it Raises one.
+// Fits reports whether the note is small enough to store. Check it before a Raise.
 func (r Reach) Fits() bool { return noteFits(r.Note) }
 
 func noteFits(note string) bool {
@@ -172,5 +169,5 @@ func noteFits(note string) bool {
 	return err == nil && len(text) <= maxNote
 }
 
-// newest is the end of a table that fits into a Reach.
+// newest returns the last MaxEpochs epochs of table.
 func newest(table geo.Epochs) geo.Epochs { return table[max(0, len(table)-MaxEpochs):] }

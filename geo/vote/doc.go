@@ -1,150 +1,127 @@
-// Package vote decides, between parties that reach each other sometimes, who may
-// do something alone: be the master of a log's queues, say that a region is down,
-// own a topic's traffic. It is a pure machine per party and target, over records
-// in the parties' control logs.
+// Package vote elects, among intermittently connected peers, the one that may act alone on a target: be the master of a
+// log's queues, declare a region down, or own a topic's traffic. Each peer runs a pure state machine per target, and
+// the peers communicate through records in their control logs.
 //
-// # Words
+// # Terms
 //
-// A party is whoever has a control log of its own. Voters are parties that count:
-// the configured regions and witnesses. Holders are the parties that keep the
-// target's logs. A claimant wants the target; it need not be a voter. A term is
-// (number, claimant). A party can be all of these at once; a Machine is.
+// A peer (Party) has its own control log. Voters are the configured regions and witnesses. Holders store the target's
+// logs. A candidate (claimant) wants the target, and need not be a voter. A term is a pair of number and candidate. One
+// Machine plays all of these roles.
 //
 // # Guarantees
 //
-//   - A term is won by one claimant at most, by votes of more than half of ALL
-//     configured voters, its own included, each of them on disk and read.
-//   - A voter votes once per target and number, whatever crashes: its vote is a
-//     record on disk before anybody can count it, and it never votes for a number
-//     that is not higher than that of its last vote.
-//   - At any instant at most one party may serve a target that has leases: it has
-//     an Extend whose time has not come, on its own clock. This holds whatever
-//     is lost, late, twice or out of order between parties, and whoever sleeps,
-//     as long as no clock's rate is off by more than lease.Terms.Drift.
-//   - What a holder has promised, once on disk, is kept over crashes: nothing
-//     enters its logs but from a holder that has the promised epoch or a later
-//     one in its table.
-//   - No offset is used in two epochs, whoever lost what: see Offsets.
-//   - When a majority of voters and a holder that claims reach each other, the
-//     claim is served within a few of Patience and lease.Terms.Wait.
+//   - At most one candidate wins a term number. It needs durable votes from more than half of all configured voters.
+//   - A voter votes once per target and number, even across crashes. Its vote is on disk before anyone can count it,
+//     and each vote is for a higher number than the last.
+//   - At any instant, at most one peer may serve a target that has leases, meaning that it has an unexpired Extend on
+//     its own clock. This holds despite lost, delayed, duplicated or reordered messages and paused processes, provided
+//     that no clock drifts by more than lease.Terms.Drift.
+//   - A holder keeps a durable promise across crashes: its logs accept entries only from holders that have the promised
+//     epoch or a later one.
+//   - No offset is used in two epochs, whatever data is lost; see Offsets.
+//   - If a majority of voters and a claiming holder are connected, the claim is served within a few multiples of
+//     Patience and lease.Terms.Wait.
 //
-// Not guaranteed: anything against a party that lies, or that loses records that
-// were on disk (see Config.Abstain); that a target without leases has one owner at
-// an instant: there the highest term counts, and whoever acts on a decision says
-// for which term.
+// There is no protection against Byzantine peers, or peers that lose durable records (see Config.Abstain). A target
+// without leases may briefly have two owners: the highest term wins, and every action on a decision carries its term.
 //
-// # Why it is safe
+// # Safety argument
 //
-// The letters stand for conditions of the code.
+// The letters name conditions in the code.
 //
-//  1. A claimant writes a claim with a number above all it knows of: term (n, c),
-//     and the number F of the epochs it would open, above all it knows of.
-//  2. A voter votes for it if (a) n is above the number of its own last vote, (b)
-//     F is above the epoch of its last vote and of all that it knows to be
-//     opened, (c) the claim is under the same version of the voters, and (d)
-//     everything that it has granted to others must have lapsed. The vote binds
-//     from when it is handed to the disk (no grants, no other vote), and counts
-//     when it is on disk. So it is one vote per number, before and after a crash.
-//     A claim that is already open may have opened F itself. Such a late vote
-//     elects nobody, and only lets the voter grant the lease.
-//  3. The claimant is elected once it has READ votes for its term from a majority.
-//     Two majorities share a voter, which voted once per number: one winner per
-//     number. The claimant writes that down, and only then do holders act on it.
-//  4. Each holder that reads so freezes its logs: it stops accepting what comes
-//     from tables that end before F, looks where they end, and writes that down:
-//     the promise. The claimant waits for every holder that it has heard of
-//     lately, for Patience at most, and for itself.
-//  5. From the promises follow where the furthest tail is (by epoch, then
-//     offset), and where the new epoch begins. The tail is fetched, and the
-//     claimant writes that it is open, and with what tables.
-//  6. It serves once a majority of voters has granted it the lease: a voter grants
-//     to the term of its last vote, on disk, and to no other. The lease is counted
-//     as package lease says: from sending at the holder, from answering and longer
-//     at the voter.
-//  7. Say c serves under n, and c' was elected under n' > n. Some voter v granted
-//     to n and voted for n'. It did not grant to n after it voted for n' (6), and
-//     voted when its grants had lapsed (2d). So v's part of c's lease had ended
-//     before c' was elected: before c' could serve, c had stopped. A v that crashed
-//     in between remembers the vote, and takes everything as granted just before
-//     it started.
-//  8. F rises from each elected term to the next: the shared voter requires it
-//     (2b). So the order of epochs is that of terms, and a promise for F bars all
-//     earlier terms.
+// 1. A candidate writes a claim with a term (n, c) and an epoch number F, both above all that it knows.
+//
+// 2. A voter votes for it if (a) n is above the number of its last vote, (b) F is above the epoch of its last vote and
+// all epochs known to be opened, (c) the claim has the same voter configuration, and (d) all its grants to others have
+// expired. The vote is binding (no grants, no other vote) from when its write starts, and counts once it is on disk.
+// There is therefore one vote per number, even across a crash. A claim that is already open may have opened F itself.
+// Such a late vote elects nobody, and only lets the voter grant the lease.
+//
+// 3. The candidate is elected once it has read votes for its term from a majority. Any two majorities share a voter,
+// which votes once per number, so each number has one winner. The candidate records its election, and only then do
+// holders act.
+//
+// 4. Each holder that reads this freezes its logs: it rejects entries from tables that end before F, and records where
+// its logs end. This is its promise. The candidate waits for itself and, for at most Patience, for every recently seen
+// holder.
+//
+// 5. The promises determine the most advanced tail (by epoch, then offset) and the start of the new epoch. The
+// candidate fetches the tail, and records that it is open, with its tables.
+//
+// 6. It serves once a majority of voters has granted the lease. A voter grants only to the term of its last durable
+// vote. Package lease defines how both sides count the time.
+//
+// 7. Suppose c serves under n, and c' is elected under n' > n. Some voter v granted to n and voted for n'. It did not
+// grant to n after that vote (6), and voted only after its grants had expired (2d). So v's grant to c ended before c'
+// was elected, and c stopped before c' could serve. If v crashed in between, it remembers the vote, and assumes that it
+// granted just before it started.
+//
+// 8. F increases with each elected term, because the shared voter requires it (2b). Epochs are therefore ordered like
+// terms, and a promise for F excludes all earlier terms.
 //
 // # Offsets
 //
-// A master that dies may have used offsets that nobody alive has seen. So a lease
-// is for a time and for offsets: a request names, for each log, its epochs and the
-// last offset that the master is going to use (some seconds of traffic ahead, more
-// is asked for in time), and a voter grants when these are on its disk, in its
-// vote. The next winner's votes come from a majority, so one of them names them.
-// An epoch is recorded in a log only after the first grant: what is in any table is
-// known to a majority, so that no later table contradicts it.
-// The next epoch begins behind these, behind every promised end, plus the margin; its
-// table names the epochs of which no holder in reach has an entry, so that who
-// comes back with some finds out where they ended, and moves them to the ledger.
+// A failed master may have used offsets that no surviving peer has seen. A lease therefore covers offsets as well as
+// time. A request names each log's epochs and the last offset that the master will use, a few seconds of traffic ahead,
+// and a voter grants it once these are on disk in its vote. The next winner reads votes from a majority, so at least
+// one contains them. An epoch is recorded in a log only after the first grant, so every epoch in any table is known to
+// a majority and cannot be contradicted later.
 //
-// # The voters change
+// The next epoch starts after these offsets and every promised end, plus a margin. Its table includes the epochs of
+// which no reachable holder has an entry, so that a returning holder can find out where they ended and move the excess
+// to the ledger.
 //
-// A configuration has a version, and differs from the one before by one voter: then
-// any majority of the one and any majority of the other share a voter, because
-// floor(m/2)+1 + floor((m+1)/2)+1 is more than m+1. Two versions apart they may not.
-// So version v+1 is taken up by a voter only when (a) a majority of the members of
-// v−1 votes under v, which ends all decisions under v−1, and by reading so it has
-// read all that they had voted for; (b) it has waited since for the leases under
-// v−1 to lapse. A claim under v wins, and a lease under v counts, only once (a)
-// holds for v. So a single vote under v+1 shows that (a) and (b) are done with, and
-// that nothing before v decides any more: whoever reads one of a party that it votes
-// with joins at once, however many versions it missed. It has not read what was voted
-// for meanwhile; the vote names the highest number that may have won (Passed), and the
-// epochs and offsets that may have been used, and who joins keeps to them. One change
-// at a time: others are refused until the last is taken up. Should two people name
-// different versions of one number at once, at most one of them gets a majority; where
-// neither can, all choose the first in order as soon as every member has shown its
-// choice. So (a) is told by votes under v itself: later ones may follow its rival.
+// # Reconfiguration
+//
+// Each version of the voters differs from its predecessor by one voter. Majorities of consecutive versions then
+// intersect, because floor(m/2)+1 + floor((m+1)/2)+1 exceeds m+1. Majorities two versions apart may not. A voter
+// therefore adopts version v+1 only when (a) a majority of the members of v−1 votes under v, which ends all decisions
+// under v−1 and means that it has read all their votes, and (b) it has since waited for the leases under v−1 to
+// expire. A claim or lease under v is valid only once (a) holds for v.
+//
+// A single vote under v+1 thus proves (a) and (b), and that no version before v can decide anything. A peer that reads
+// such a vote from a fellow member adopts it at once, however many versions it missed. It has not read the intervening
+// votes, so the vote carries the highest number that may have won (Passed) and the epochs and offsets that may have
+// been used, and the peer honours them.
+//
+// Only one change may be in progress. If two operators propose different configurations with the same version, at most
+// one gets a majority. If neither can, all members adopt the first in sort order once every member has shown its
+// choice. Condition (a) therefore counts only votes under v itself, since later ones may descend from its competitor.
 //
 // # Without a majority
 //
-// Nothing is decided, and Status says that a person is needed and why. A person's
-// Override names the voters to do without, and is part of the claim's record. Then
-// the votes and grants of all others are needed. Where those left out could not be
-// a majority among themselves this is as safe as a majority: any majority contains
-// one of the others. So in a deployment of two, either may be left out by the
-// other, and the one left out fences itself when its lease lapses; but both at
-// once must not be left out by each other. Where they could be a majority, the
-// person has to say that they are stopped, and the promise rests on that. It ends
-// when a majority is back: the target is claimed anew then, without the person's word.
+// Nothing is decided, and Status reports that an operator is needed. An Override, which is part of the claim's record,
+// names voters to exclude; the votes and grants of all others are then required. If the excluded voters are not a
+// majority, this is as safe as a majority, since any majority contains one of the others. With two voters, either may
+// exclude the other, which fences itself when its lease expires, but they must not exclude each other at the same time.
+// If the excluded voters are a majority, the operator must confirm that they are stopped, and safety depends on that.
+// Once a majority is reachable again, the target is claimed again without the override.
 //
-// # Use
+// # Usage
 //
-// The caller turns what happens into events, hands them to Step with a reading of
-// lease/clock, and does the actions in their order. Records go into the own control
-// log under Record.Key, which is always flushed, last per key; Asks, Grants and
-// heartbeats go straight, over links, and may be lost. Who opened a log asks a
-// lease.Guard before serving. Who may claim, and when, is the caller's to judge;
-// a claim on a target that is served well waits, and hurts nobody.
+// The caller passes events to Step with a reading of lease/clock, and executes the actions in order. Records go to the
+// local control log, which is fsynced and compacted by Record.Key. Asks, Grants and heartbeats are sent directly over
+// links, and may be lost. A master checks a lease.Guard before serving. The caller decides who claims and when; a claim
+// on a target with a healthy master just waits.
 //
-// A voter does not vote for a claimant that it has not heard of lately, and gives
-// who it voted for Patience to win: that keeps claims from chasing each other, and
-// safety does not rest on it.
+// A voter votes only for recently seen candidates, and gives its candidate Patience to win. This prevents duelling
+// candidates, and is not needed for safety.
 //
-// # Concurrency, failure, memory
+// # Concurrency, failure and memory
 //
-// A Machine is used from one goroutine, knows no clock and does no I/O. It can't
-// fail: what makes no sense is passed over. Records of others count as far as they
-// pass Decode. It keeps three records per party that is a voter or a holder, and
-// the reach of 64 logs.
+// A Machine uses no clock, does no I/O, and is not safe for concurrent use. It never fails: invalid input is ignored.
+// It keeps three records per voter or holder, and the positions of up to 64 logs.
 //
-// # Testing against it
+// # Testing
 //
-// See world_test.go: a simulation with disks, crashes, paths, and clocks as bad as
-// allowed. A crash is a new Machine with what is on the disk.
+// world_test.go simulates disks, crashes, networks and worst-case clocks. A crash is a new Machine created from the
+// records on disk.
 //
-// Sources: L. Lamport, The Part-Time Parliament (1998) and Paxos Made Simple (2001),
-// for votes, majorities, and what a winner has to learn from them; D. Ongaro and J.
-// Ousterhout, In Search of an Understandable Consensus Algorithm (2014), and D.
-// Ongaro's thesis (2014, sections 4.1 and 6.4) with his correction of 2015, for
-// terms, comparing ends, changes of one voter, and leases; B. Oki and B. Liskov,
-// Viewstamped Replication (1988), for ends that are promised at a change of view;
-// those of package lease for leases.
+// # References
+//
+// L. Lamport, The Part-Time Parliament (1998) and Paxos Made Simple (2001), for votes, majorities, and what a winner
+// must learn from them. D. Ongaro and J. Ousterhout, In Search of an Understandable Consensus Algorithm (2014), and D.
+// Ongaro's thesis (2014, sections 4.1 and 6.4) with his correction of 2015, for terms, log comparison, single-voter
+// changes and leases. B. Oki and B. Liskov, Viewstamped Replication (1988), for log ends promised at a view change. See
+// also package lease.
 package vote

@@ -2,54 +2,52 @@ package vote
 
 import "time"
 
-// Event is something that the caller learnt or did.
+// Event is an input to a Machine.
 type Event interface{ event() }
 
 type (
-	// Read is a record in another party's control log, as far as it has come
-	// here. Records of one log come in its order, later than they were written,
-	// perhaps twice, and without those that a later one of their key replaced.
+	// Read is a record from another peer's control log. The records of one log arrive in order, but may be delayed,
+	// duplicated, or compacted away by a later record with the same key.
 	Read struct {
 		From   Party
 		Record Record
 	}
-	// Written says that the record of a Write is on disk in the own control log.
+	// Written reports that the record of a Write is on disk.
 	Written struct{ ID uint64 }
-	// Heard says that From answers: a heartbeat has come straight from it.
+	// Heard reports a heartbeat received directly from a peer.
 	Heard struct{ From Party }
-	// Asked is a request for a lease that has come straight from another party.
+	// Asked is a lease request received directly from a peer.
 	Asked struct {
 		From Party
 		Ask  Ask
 	}
-	// Granted is the answer of a voter.
+	// Granted is a voter's grant.
 	Granted struct {
 		From  Party
 		Grant Grant
 	}
-	// Frozen says that a Freeze stands, and what the logs hold.
+	// Frozen reports that a Freeze is in effect, and the positions of the logs.
 	Frozen struct {
 		Term    Term
 		Reaches []Reach
 	}
-	// Ready says that an Opening has been carried out: the tails are here, and on
-	// disk. Reaches are the logs with their new tables, which are not recorded yet,
-	// and the offsets that are to be used at first, some seconds of traffic ahead.
+	// Ready reports that an Opening has completed, and the tails are on disk. Reaches holds the new tables, which are
+	// not recorded yet, and the initial offsets to reserve, a few seconds of traffic ahead.
 	Ready struct {
 		Term    Term
 		Reaches []Reach
 	}
-	// Raise asks for more offsets, before those that are granted are used up. Its
-	// Reaches name all logs and take nothing back.
+	// Raise reserves more offsets before the granted ones run out. Its Reaches must name all logs, and must not
+	// decrease.
 	Raise struct{ Reaches []Reach }
-	// Claim begins to claim the target, or goes on with an earlier process's
-	// claim. Saying it again changes nothing. Override is a person's, or nil.
+	// Claim starts a claim on the target, or resumes that of an earlier process. It is idempotent. Override is
+	// optional.
 	Claim struct{ Override *Override }
-	// Withdraw ends a claim. A master has stopped serving before.
+	// Withdraw ends a claim. A master must have stopped serving first.
 	Withdraw struct{}
-	// Reconfigure names the next version of the voters.
+	// Reconfigure proposes the next version of the voters.
 	Reconfigure struct{ Voters Voters }
-	// Tick lets time pass; it comes ten times in a lease's length at least.
+	// Tick advances the time. It must be sent at least ten times per lease length.
 	Tick struct{}
 )
 
@@ -66,26 +64,25 @@ func (Withdraw) event()    {}
 func (Reconfigure) event() {}
 func (Tick) event()        {}
 
-// Ask is a request for a lease. It is not written down.
+// Ask is a lease request. It is not persisted.
 type Ask struct {
 	Target Target `json:"target"`
 	Term   Term   `json:"term"`
-	// Life tells processes of one party apart, Number the requests of one.
+	// Life identifies the peer's process, and Number the request within it.
 	Life   uint64 `json:"life"`
 	Number uint64 `json:"number"`
-	// Length is how long the asker counts a lease. It gets none from a voter that
-	// counts less.
+	// Length is the requester's lease length. A voter with a shorter one does not grant.
 	Length time.Duration `json:"length"`
-	// Reaches are the offsets that the asker wants to use.
+	// Reaches are the offsets that the requester wants to reserve.
 	Reaches []Reach `json:"reaches,omitempty"`
 }
 
-// Grant answers an Ask. It is not written down.
+// Grant answers an Ask. It is not persisted.
 type Grant struct {
 	Target Target `json:"target"`
 	Term   Term   `json:"term"`
 	Life   uint64 `json:"life"`
 	Number uint64 `json:"number"`
-	// Under is the version of the voters that the voter votes under.
+	// Under is the version of the voter's configuration.
 	Under uint64 `json:"under"`
 }

@@ -9,48 +9,44 @@ import (
 	"geomq/geo/lease"
 )
 
-// Config is what a party knows of a target.
+// Config configures a peer's Machine for one target.
 type Config struct {
 	Self   Party
 	Target Target
-	// Voters are those that the party starts with; what its records say is newer.
+	// Voters is the initial configuration. The peer's records take precedence.
 	Voters Voters
-	// Logs are the target's, none for one that is a mere decision. Holders are the
-	// parties that keep them.
+	// Logs are the target's logs, or none if it is only a decision. Holders are the peers that store them.
 	Logs    []string
 	Holders []Party
-	// Lease is the same at all parties.
+	// Lease must be the same at all peers.
 	Lease lease.Terms
-	// Started is when this process began, on the clock that Step is given, or
-	// later; Life a number that no other process of this party ever had.
+	// Started is no earlier than the start of this process, on Step's clock. Life is a number that is unique among this
+	// peer's processes.
 	Started time.Duration
 	Life    uint64
-	// Silence is after how long a party that was not heard of counts as out of
-	// reach, Patience how long a claim that can't win waits before it is made
-	// anew, and how long a holder that is in reach is waited for.
+	// Silence is the timeout after which a peer counts as unreachable. Patience scales the delay before a failed claim
+	// is retried, and bounds the wait for a reachable holder.
 	Silence, Patience time.Duration
-	// Margin is what the logs may take in 10 s at peak rate. Less than MinMargin
-	// counts as MinMargin.
+	// Margin is the number of entries that the logs can accept in 10 s at peak rate. It is raised to MinMargin.
 	Margin uint64
-	// Abstain says why this party must not vote: its control log may have lost
-	// records that were on disk, as with a new disk or an older image of it. It is
-	// a voter again under another name, or when the voters have been changed
-	// twice: without it, and with it again and its folder made anew.
+	// Abstain is the reason why this peer must not vote: its control log may have lost durable records, as with a new
+	// or restored disk. It can vote again under another name, or after it was removed from the voters and added again
+	// with a new data directory.
 	Abstain string
 }
 
 func (c Config) problem() string {
 	switch {
 	case !named(string(c.Self)) || !named(string(c.Target)):
-		return fmt.Sprintf("the party %.40q or the target %.40q has no name", c.Self, c.Target)
+		return fmt.Sprintf("the peer %.40q or the target %.40q has an invalid name", c.Self, c.Target)
 	case len(c.Voters.Members) == 0:
-		return "nobody votes"
+		return "there are no voters"
 	case len(c.Logs) > maxLogs:
-		return fmt.Sprintf("%d logs are more than %d: divide the target", len(c.Logs), maxLogs)
+		return fmt.Sprintf("%d logs exceed the limit of %d: split the target", len(c.Logs), maxLogs)
 	case c.Life >= top:
-		return "its life is no number of a life"
+		return "its incarnation number is out of range"
 	case c.Silence <= 0 || c.Patience <= 0:
-		return "it has no silence or no patience"
+		return "Silence and Patience must be positive"
 	}
 	if problem := problemOfVoters(c.Voters); problem != "" {
 		return problem
@@ -60,21 +56,20 @@ func (c Config) problem() string {
 	}
 	for _, log := range c.Logs {
 		if !named(log) {
-			return fmt.Sprintf("a log is called %.40q", log)
+			return fmt.Sprintf("a log has the invalid name %.40q", log)
 		}
 	}
 	return ""
 }
 
-// party is what is known of one, oneself included.
+// peer is the known state of a peer, or of this one.
 type party struct {
 	claim, vote, promise *Record // durable
 	heard                time.Duration
-	answers              bool // was heard of, and not left out by a person since
+	answers              bool // seen, and not excluded by an override since
 }
 
-// Machine is one party's part in deciding about one target. It is used from one
-// goroutine.
+// Machine is one peer's election state for one target. It is not safe for concurrent use.
 type Machine struct {
 	cfg     Config
 	now     time.Duration
@@ -88,9 +83,8 @@ type Machine struct {
 	claimState
 }
 
-// New takes up where the own control log ends: own are its records of this
-// target, in order, and what it holds of other targets is passed over. The error
-// wraps ErrConfig.
+// New restores a Machine from the records of the local control log, in order. Records of other targets are ignored. The
+// error wraps ErrConfig.
 func New(cfg Config, own []Record) (*Machine, error) {
 	if problem := cfg.problem(); problem != "" {
 		return nil, fmt.Errorf("%w: %s", ErrConfig, problem)
@@ -108,9 +102,8 @@ func New(cfg Config, own []Record) (*Machine, error) {
 	return m, nil
 }
 
-// Step takes note of an event and says what to do, in this order. now is a
-// reading of a clock as in lease/clock, later than Config.Started; it never goes
-// back. What does not fit is passed over.
+// Step applies an event and returns the actions to execute, in order. now is a reading of a monotonic clock (see
+// lease/clock), later than Config.Started. Invalid events are ignored.
 func (m *Machine) Step(now time.Duration, event Event) []Action {
 	m.now = max(m.now, now)
 	m.actions = nil
@@ -147,7 +140,7 @@ func (m *Machine) Step(now time.Duration, event Event) []Action {
 
 func (m *Machine) do(a Action) { m.actions = append(m.actions, a) }
 
-// write hands a record over and says under which number it will be Written.
+// write emits a Write and returns the pending record.
 func (m *Machine) write(r Record) *pending {
 	r.Format, r.Target, r.Party = format, m.cfg.Target, m.cfg.Self
 	m.writes++
@@ -155,13 +148,13 @@ func (m *Machine) write(r Record) *pending {
 	return &pending{id: m.writes, record: r}
 }
 
-// pending is a record that is not known to be on disk.
+// pending is a record that is not yet known to be on disk.
 type pending struct {
 	id     uint64
 	record Record
 }
 
-// written lets a record count, as if it had been read.
+// written applies a record that has reached the disk.
 func (m *Machine) written(id uint64) {
 	for _, slot := range []**pending{&m.voting, &m.promising, &m.claiming} {
 		if p := *slot; p != nil && p.id == id {
@@ -171,18 +164,18 @@ func (m *Machine) written(id uint64) {
 	}
 }
 
-// maxParties bounds whom the machine remembers beside those who matter.
+// maxPeers limits how many peers are tracked before irrelevant ones are ignored.
 const maxParties = 4 * maxVoters
 
-// read passes over what is not from who it says. Who does not matter yet may soon, and its
-// record does not come again.
+// read applies a record unless its author is not the owner of the log. It also keeps records of peers that are not
+// relevant yet, because they are not delivered again.
 func (m *Machine) read(e Read) {
 	if e.From == e.Record.Party && e.From != m.cfg.Self && (m.matters(e.From) || len(m.parties) < maxParties) {
 		m.take(e.From, e.Record)
 	}
 }
 
-// matters tells whether p has a part in the decisions about the target.
+// matters reports whether p takes part in decisions about the target.
 func (m *Machine) matters(p Party) bool {
 	return p == m.cfg.Self || m.voters.Has(p) || slices.Contains(m.voters.Before, p) || slices.Contains(m.cfg.Holders, p) ||
 		m.next != nil && m.next.Has(p)
@@ -194,8 +187,8 @@ func (m *Machine) heardOf(p Party) {
 	}
 }
 
-// reaches tells whether p was heard of lately.
-func (m *Machine) reaches(p Party) bool {
+// reachable reports whether p was seen recently.
+func (m *Machine) reachable(p Party) bool {
 	at, known := m.parties[p]
 	return p == m.cfg.Self || known && at.answers && m.now-at.heard < m.cfg.Silence
 }
@@ -209,7 +202,7 @@ func (m *Machine) at(p Party) *party {
 
 func (m *Machine) own() *party { return m.at(m.cfg.Self) }
 
-// take keeps a durable record unless a later one of its kind is there.
+// take stores a durable record, unless a later one of its kind is known.
 func (m *Machine) take(from Party, r Record) {
 	if r.Target != m.cfg.Target || r.validate() != nil {
 		return
@@ -223,14 +216,13 @@ func (m *Machine) take(from Party, r Record) {
 	if r.Kind != KindPromise {
 		m.learn(r.Reaches)
 	}
-	// Only what this voter granted for: a log that is read again from its beginning
-	// tells of earlier terms once more.
+	// Release only the term that this voter granted: replaying a log repeats the withdrawals of earlier terms.
 	if r.Kind == KindClaim && r.Stage == Withdrawn && r.Term == m.lastVote().Term {
 		m.granter.Release(m.now, string(from))
 	}
 }
 
-// older tells whether r comes before s in the log of who wrote both.
+// older reports whether r precedes s in their author's log.
 func older(r, s Record) bool {
 	switch {
 	case r.Term.N != s.Term.N:
@@ -241,7 +233,7 @@ func older(r, s Record) bool {
 	return stages[r.Stage] < stages[s.Stage]
 }
 
-// learn adds to what is known of the offsets that writers may have used.
+// learn merges offsets that writers may have used into m.known.
 func (m *Machine) learn(reaches []Reach) {
 	for _, r := range reaches {
 		if _, there := m.known[r.Log]; there || len(m.known) < maxLogs {

@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// TestMain keeps the simulation short unless the command line says otherwise, e.g.
-// -rapid.checks 3000. A failure prints the seed that repeats it.
+// TestMain keeps the simulation short by default; override it with -rapid.checks 3000. A failure prints its seed.
 func TestMain(m *testing.M) {
 	for name, value := range map[string]string{"rapid.checks": "15", "rapid.shrinktime": "5s", "rapid.nofailfile": "true"} {
 		if err := flag.Set(name, value); err != nil {

@@ -8,7 +8,7 @@ import (
 	"geomq/geotest/mistakes"
 )
 
-// mutation is one deliberate mistake that the tests must notice.
+// mutation is a deliberate bug that the tests must detect.
 type mutation struct {
 	name     string
 	file     string // from the module's root
@@ -31,34 +31,33 @@ var mutations = []mutation{
 	{"a voter grants to a term that it has left", "geo/vote/voter.go", "own.Term == e.Ask.Term && m.lastVote().Term == e.Ask.Term", "own.Term.N >= e.Ask.Term.N"},
 	{"offsets may be used before a majority knows", "geo/vote/voter.go", "if !covers(m.own().vote.Reaches, e.Ask.Reaches) {", "if false {"},
 	{"a new epoch begins at the furthest promised end", "geo/vote/plan.go", "used := max(end, p.known.Offset, table.Latest().First-1)", "used := end"},
-	{"logs that masters have added are forgotten", "geo/vote/claimant.go", "for _, log := range m.logs() {", "for _, log := range m.cfg.Logs {"},
+	{"logs that masters have added are forgotten", "geo/vote/candidate.go", "for _, log := range m.logs() {", "for _, log := range m.cfg.Logs {"},
 	{"notes of two terms are compared by their numbers", "geo/vote/plan.go", "if s.compare(r) > 0 {", "if s.Offset > r.Offset {"},
-	{"epochs that nobody reached has are left out", "geo/vote/plan.go", "if e.Number > table.Latest().Number {", "if false {"},
+	{"epochs that no reachable holder has are omitted", "geo/vote/plan.go", "if e.Number > table.Latest().Number {", "if false {"},
 }
 
-// rare are mistakes whose occasion the simulation hardly ever comes to: a story leads there.
+// rare are mutations that the simulation hardly ever triggers. Dedicated tests cover them.
 var rare = []mutation{
 	{"a version of the voters follows while leases from before the last one last", "geo/vote/change.go", " && m.now >= m.settled+m.cfg.Lease.Wait()", ""},
-	{"a version of the voters follows before the last one is taken up", "geo/vote/change.go", " && m.of == m.voters.Version", ""},
+	{"a version of the voters follows before the last one is committed", "geo/vote/change.go", " && m.of == m.voters.Version", ""},
 	{"votes under a later version speak for any before", "geo/vote/change.go", "at.vote != nil && at.vote.Voters.Same(v)\n\t})", "at.vote != nil && (at.vote.Voters.Same(v) || at.vote.Voters.Version > v.Version)\n\t})"},
-	{"numbers of terms begin anew with the voters", "geo/vote/change.go", "m.passed = passed", "_ = passed"},
-	{"numbers of epochs begin anew with the voters", "geo/vote/change.go", "m.vote(m.lastVote().Term, epoch)", "_ = epoch\n\tm.vote(m.lastVote().Term, m.lastVote().Epoch)"},
+	{"term numbers restart with new voters", "geo/vote/change.go", "m.passed = passed", "_ = passed"},
+	{"epoch numbers restart with new voters", "geo/vote/change.go", "m.vote(m.lastVote().Term, epoch)", "_ = epoch\n\tm.vote(m.lastVote().Term, m.lastVote().Epoch)"},
 	{"grants to an earlier process count", "geo/vote/serving.go", " && g.Life == m.cfg.Life", ""},
 }
 
-// TestSlowMistakesTurnTheSimulationRed makes one mistake at a time
-// and expects the simulation to fail, or, for what the steps of
-// an election mostly take long enough to hide, the play of one lease.
+// TestSlowMistakesTurnTheSimulationRed applies one mutation at a time, and expects the simulation to fail. The lease
+// test covers mutations that an election's duration usually hides.
 func TestSlowMistakesTurnTheSimulationRed(t *testing.T) {
-	turnRed(t, mutations, "OneWrites|HoldersPart")
+	turnRed(t, mutations, "AtMostOneMaster|HolderExpiresBeforeVoter")
 }
 
-// TestSlowRareMistakesTurnStoriesRed: those of who votes, and of late answers.
+// TestSlowRareMistakesTurnStoriesRed covers mutations of reconfiguration and late grants.
 func TestSlowRareMistakesTurnStoriesRed(t *testing.T) {
-	turnRed(t, rare, "TwoChangesAtOnce|TurnedToOtherVoters|DecidedOnce|EarlierProcess")
+	turnRed(t, rare, "ConsecutiveReconfigurations|AbandonedConfiguration|TermNumbersSurvive|EarlierProcess")
 }
 
-// turnRed expects that these tests notice each of the mistakes.
+// expectDetected checks that the given tests fail for each mutation.
 func turnRed(t *testing.T, all []mutation, tests string) {
 	args := []string{"-timeout", "4m", "-run", tests, "./geo/vote", "./geo/lease", "-rapid.checks"}
 	mistakes.None(t, append(args, "100")...)

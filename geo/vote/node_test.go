@@ -35,7 +35,7 @@ func (n *node) carryOut(a Action) {
 	}
 }
 
-// later has something done within d, unless the process ends before.
+// later runs do within d, unless the process ends first.
 func (n *node) later(d time.Duration, do func() Event) {
 	life := n.life
 	n.w.after(n.w.takes(d), func() {
@@ -48,7 +48,7 @@ func (n *node) later(d time.Duration, do func() Event) {
 	})
 }
 
-// write brings a record to the disk, in order; a crash before loses it.
+// write persists records in order. A crash loses those still pending.
 func (n *node) write(a Write) {
 	life := n.life
 	n.lastWrite = max(n.lastWrite, n.w.now) + n.w.takes(40*time.Millisecond)
@@ -64,8 +64,7 @@ func (n *node) write(a Write) {
 	})
 }
 
-// stumble crashes the process at the worst moment: when a record is on disk, and
-// it may not know.
+// maybeCrash sometimes crashes the process just after a record reached the disk, before it is told.
 func (n *node) stumble(kind Kind) {
 	odds := 60
 	if kind == KindPromise {
@@ -82,7 +81,7 @@ func (n *node) reach(offset geo.Offset) Reach {
 	return Reach{Log: theLog, Epochs: newest(n.table), Offset: offset}
 }
 
-// openEpoch fetches the tail and says with what table the log is to go on.
+// openEpoch fetches the tail and returns Ready with the new table.
 func (n *node) openEpoch(o Opening) Event {
 	if n.opening != o.Term {
 		return nil
@@ -103,7 +102,7 @@ func (n *node) openEpoch(o Opening) Event {
 		if e.Number <= table.Latest().Number {
 			continue
 		}
-		if i == len(plan.Table)-1 { // less than planned where the furthest could not be reached
+		if i == len(plan.Table)-1 { // earlier than planned if the best source was unreachable
 			e.PrevEnd = max(n.end, table.Latest().First-1)
 		}
 		table = append(table, e)
@@ -116,7 +115,7 @@ func (n *node) openEpoch(o Opening) Event {
 	return Ready{Term: o.Term, Reaches: n.notes.wants()}
 }
 
-// fetch takes what another holder has, as a link does.
+// fetch copies another holder's entries, as a link does.
 func (n *node) fetch(from *node, through geo.Offset) {
 	if !from.table.Extends(n.table) {
 		if !n.table.Extends(from.table) {
@@ -134,7 +133,7 @@ func (n *node) fetch(from *node, through geo.Offset) {
 	n.table, n.end = from.table, max(n.end, min(from.end, through))
 }
 
-// work serves, and follows whoever is further.
+// work produces entries as master, or replicates from other holders.
 func (n *node) work() {
 	if n.machine != nil && !n.asleep {
 		n.produce()
@@ -154,7 +153,7 @@ func (n *node) produce() {
 		}
 		n.end++
 		if n.end <= n.w.newest {
-			n.w.fail("%s gives offset %d in epoch %d, and %d was given before", n.name, n.end, n.table.Latest().Number, n.w.newest)
+			n.w.fail("%s assigns offset %d in epoch %d, but %d was already assigned", n.name, n.end, n.table.Latest().Number, n.w.newest)
 		}
 		n.w.newest = n.end
 	}
@@ -165,7 +164,7 @@ func (n *node) produce() {
 	n.decide()
 }
 
-// raise asks for more offsets of the log.
+// raise reserves more offsets.
 func (n *node) raise(r Reach) {
 	reaches := []Reach{r}
 	if n.notes != nil {
@@ -205,7 +204,7 @@ func (n *node) extend(a Extend) {
 	n.obey()
 }
 
-// record begins the epochs that the table lacks.
+// record starts the epochs that are missing from the table.
 func (n *node) record(epochs geo.Epochs) {
 	for _, e := range epochs {
 		if e.Number <= n.table.Latest().Number {
@@ -218,7 +217,7 @@ func (n *node) record(epochs geo.Epochs) {
 	}
 }
 
-// latest is the newest record of a kind on the disk.
+// latest returns the newest durable record of a kind.
 func (n *node) latest(kind Kind) *Record {
 	for i := len(n.disk) - 1; i >= 0; i-- {
 		if n.disk[i].Kind == kind {
@@ -228,8 +227,8 @@ func (n *node) latest(kind Kind) *Record {
 	return nil
 }
 
-// checkOneWriter is I7: whoever may serve now is alone. Leases of others count by
-// what their clocks will show, also where the process is stopped.
+// checkOneWriter verifies I7: at most one node may serve. Leases are judged by each node's own clock, even if its
+// process is paused.
 func (w *world) checkOneWriter(n *node) {
 	for _, other := range w.nodes {
 		if other != n && other.valid() {
@@ -238,7 +237,7 @@ func (w *world) checkOneWriter(n *node) {
 	}
 }
 
-// checkOffsets has a majority know, on disk, what may be used.
+// checkOffsets verifies that a majority has the reserved offsets on disk.
 func (w *world) checkOffsets(n *node, a Extend) {
 	voters := n.machine.Status().Voters
 	if !voters.Majority(func(p Party) bool {
@@ -255,7 +254,7 @@ func (w *world) checkPromise(n *node, epoch uint64) {
 	}
 }
 
-// checkRecord looks at a record when it reaches the disk.
+// checkRecord verifies a record when it reaches the disk.
 func (w *world) checkRecord(n *node, r Record) {
 	switch {
 	case r.Kind == KindVote:
@@ -267,7 +266,7 @@ func (w *world) checkRecord(n *node, r Record) {
 	}
 }
 
-// checkVote: votes of a term never change, and none goes back.
+// checkVote verifies that a vote never changes within a term, and never goes back.
 func (w *world) checkVote(n *node, r Record) {
 	last := n.latest(KindVote)
 	if last == nil {
@@ -284,7 +283,7 @@ func (w *world) checkVote(n *node, r Record) {
 	}
 }
 
-// checkElection: a term has one winner, and the votes of a majority are on disk.
+// checkElection verifies that a term has one winner, with a majority of durable votes.
 func (w *world) checkElection(r Record) {
 	if other, there := w.winners[r.Term.N]; there && other != r.Party {
 		w.fail("%s and %s have won term %d", other, r.Party, r.Term.N)

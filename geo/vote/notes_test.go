@@ -9,17 +9,16 @@ import (
 	"geomq/geo"
 )
 
-// notes are what a master decides while it serves: that the target has one more log. Each
-// decision is a letter and a dot, and a note has all of them. A log that was added has no
-// copies: whoever is master next knows of it, and of its offsets, from the voters alone.
+// notes are a master's decisions to add logs to the target. Each decision is a letter and a dot, and a note holds all
+// of them. Added logs have no replicas, so the next master learns of them and their offsets only from the voters.
 type notes struct {
 	epoch uint64           // of the term
-	all   map[string]Reach // what the voters are to know
-	// begins tells where the added logs go on; nil once the term serves.
+	all   map[string]Reach // the positions to store at the voters
+	// begins holds the first offsets of the added logs. It is nil once the term serves.
 	begins map[string]geo.Offset
 }
 
-// mostDecisions bounds how many logs are added.
+// maxDecisions limits the added logs.
 const mostDecisions = 12
 
 func (s *notes) wants() []Reach {
@@ -33,7 +32,7 @@ func reachOf(reaches []Reach, log string) Reach {
 	return Reach{}
 }
 
-// inherit goes on with what masters before have decided.
+// inherit takes over the decisions of earlier masters.
 func (n *node) inherit(o Opening, log Reach) *notes {
 	s := &notes{epoch: o.Plans[0].Table.Latest().Number, all: map[string]Reach{theLog: log}, begins: map[string]geo.Offset{}}
 	for _, plan := range o.Plans[1:] {
@@ -51,7 +50,7 @@ func (s *notes) note(number geo.Offset, text string) {
 	s.all[NoteLog] = Reach{Log: NoteLog, Epochs: geo.Epochs{{Number: s.epoch, First: 1}}, Offset: number, Note: text}
 }
 
-// decide adds a log now and then, and writes to those that there are.
+// decide sometimes adds a log, and writes to the existing ones.
 func (n *node) decide() {
 	w := n.w
 	if n.notes == nil || !n.valid() {
@@ -69,7 +68,7 @@ func (n *node) decide() {
 	}
 }
 
-// obey goes by a decision once a majority knows of it. None that was gone by is forgotten.
+// applyNotes applies a decision once a majority knows it, and checks that no applied decision is lost.
 func (n *node) obey() {
 	w := n.w
 	if n.notes == nil {
@@ -77,13 +76,13 @@ func (n *node) obey() {
 	}
 	for log, last := range w.added {
 		if begins := n.notes.begins; begins != nil && begins[log] <= last {
-			w.fail("%s begins %s at %d, and %d was given before", n.name, log, begins[log], last)
+			w.fail("%s begins %s at %d, but %d was already assigned", n.name, log, begins[log], last)
 		}
 	}
 	n.notes.begins = nil
 	decided := reachOf(n.reaches, NoteLog).Note
 	if !strings.HasPrefix(decided, w.decided) {
-		w.fail("%s goes by the decisions %q, and %q were made", n.name, decided, w.decided)
+		w.fail("%s applies the decisions %q, but %q were made", n.name, decided, w.decided)
 	}
 	if w.decided = decided; decided == "" {
 		return

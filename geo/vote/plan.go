@@ -7,18 +7,15 @@ import (
 	"geomq/geo"
 )
 
-// MinMargin is the least number of offsets that a new epoch keeps between itself
-// and everything known.
+// MinMargin is the minimum gap between all known offsets and a new epoch.
 const MinMargin = 10_000
 
-// compare orders reaches of one log by how much of it they have: an entry of a
-// later epoch is worth more than any of an earlier one.
+// compare orders positions in one log by epoch, and then by offset.
 func (r Reach) compare(s Reach) int {
 	return cmp.Or(cmp.Compare(r.Epochs.Latest().Number, s.Epochs.Latest().Number), cmp.Compare(r.Offset, s.Offset))
 }
 
-// Merge is what r and s know together of the offsets that may have been used. Of two notes
-// the later one counts.
+// Merge combines the offsets that r and s say may have been used. Of two notes, the later wins.
 func (r Reach) Merge(s Reach) Reach {
 	if s.Note != "" {
 		if s.compare(r) > 0 {
@@ -34,14 +31,14 @@ func (r Reach) Merge(s Reach) Reach {
 	return r
 }
 
-// planning is what a claimant knows when it plans one log.
+// planning is a candidate's input for planning one log.
 type planning struct {
 	log     string
 	self    Party
 	epoch   uint64
 	margin  uint64
-	sources []Source // who promised, and what
-	known   Reach    // what any writer may have used; zero if none ever wrote
+	sources []Source // the promises
+	known   Reach    // offsets that any writer may have used; zero if none ever wrote
 }
 
 func (p planning) plan() Plan {
@@ -60,7 +57,7 @@ func (p planning) plan() Plan {
 	return Plan{Log: p.log, Sources: p.sources, Table: newest(append(table, next))}
 }
 
-// far is 0 for the claimant itself: what it has needs no fetching.
+// distance is 0 for the candidate itself, whose entries need no fetching.
 func (p planning) far(party Party) int {
 	if party == p.self {
 		return 0
@@ -68,8 +65,8 @@ func (p planning) far(party Party) int {
 	return 1
 }
 
-// complete adds to the furthest holder's table the epochs that were opened and of
-// which it has nothing, and says where the last of them ended.
+// complete extends the most advanced holder's table with the opened epochs of which it has no entries. It also returns
+// where the last of them ended.
 func (p planning) complete(furthest Reach) (geo.Epochs, geo.Offset) {
 	table, end := slices.Clone(furthest.Epochs), max(furthest.Offset, furthest.Epochs.Latest().First-1)
 	for _, e := range p.known.Epochs {
@@ -80,8 +77,8 @@ func (p planning) complete(furthest Reach) (geo.Epochs, geo.Offset) {
 	return table, end
 }
 
-// first is where the new epoch begins: behind everything that anybody may have
-// used. A log that was never written to begins at 1.
+// first returns the start of the new epoch, after all offsets that may have been used. A log that was never written
+// starts at 1.
 func (p planning) first(table geo.Epochs, end geo.Offset) geo.Offset {
 	used := max(end, p.known.Offset, table.Latest().First-1)
 	for _, s := range p.sources {

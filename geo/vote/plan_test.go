@@ -29,23 +29,23 @@ func TestWhereALogGoesOn(t *testing.T) {
 			sources: []Source{source("me", "1:0:1", 0), source("other", "1:0:1", 0)},
 			first:   "me", want: "1:0:1,9:0:1",
 		},
-		"behind the furthest end and the margin": {
+		"after the furthest end and the margin": {
 			sources: []Source{source("me", "1:0:1", 10), source("other", "1:0:1", 50)},
 			first:   "other", want: "1:0:1,9:50:10051",
 		},
-		"of equals the claimant itself needs no fetching": {
+		"among equals, the candidate itself comes first": {
 			sources: []Source{source("eu", "1:0:1", 50), source("me", "1:0:1", 50)},
 			first:   "me", want: "1:0:1,9:50:10051",
 		},
-		"a later epoch is worth more than a longer log, whose offsets are used all the same": {
+		"a later epoch beats a longer log, whose offsets still count as used": {
 			sources: []Source{source("me", "1:0:1", 70_000), source("other", "1:0:1,4:90:20000", 20_005)},
 			first:   "other", want: "1:0:1,4:90:20000,9:20005:80001",
 		},
-		"behind what the last master may have used": {
+		"after the offsets that the last master reserved": {
 			sources: []Source{source("me", "1:0:1", 10)}, known: Reach{Log: theLog, Epochs: table("1:0:1"), Offset: 5000},
 			first: "me", want: "1:0:1,9:10:15001",
 		},
-		"an epoch of which nobody here has anything": {
+		"an epoch of which no source has entries": {
 			sources: []Source{source("me", "1:0:1", 10)}, known: Reach{Log: theLog, Epochs: table("1:0:1,4:10:10011"), Offset: 12_000},
 			first: "me", want: "1:0:1,4:10:10011,9:10010:22001",
 		},

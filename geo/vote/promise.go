@@ -2,16 +2,14 @@ package vote
 
 import "slices"
 
-// holderState is a Machine's part as a holder of the target's logs. Its durable
-// part is the own promise.
+// holderState is a Machine's state as a holder of the target's logs. Its durable part is its own promise.
 type holderState struct {
-	freezing  *Record  // the claim that a Freeze is under way for
-	promising *pending // a promise on its way to the disk
+	freezing  *Record  // the claim for which a Freeze is in progress
+	promising *pending // a promise that is being written
 }
 
-// promise freezes the logs for a claim that says it is elected, unless something
-// later was promised. Votes for something later don't matter: it asks for its own
-// promise if it wins.
+// promise freezes the logs for an elected claim, unless a later term was promised. Votes for later terms are
+// irrelevant: such a term requests its own promise if it wins.
 func (m *Machine) promise() {
 	if m.promising != nil || !slices.Contains(m.cfg.Holders, m.cfg.Self) {
 		return
@@ -35,7 +33,7 @@ func (m *Machine) mayPromise(c Record) bool {
 	return own == nil || own.Term.Compare(c.Term) < 0 && own.Epoch < c.Epoch
 }
 
-// frozen promises what the logs hold now that nothing older gets in any more.
+// frozen writes the promise, now that the logs reject older epochs.
 func (m *Machine) frozen(e Frozen) {
 	if m.freezing == nil || m.freezing.Term != e.Term || problemOfReaches(e.Reaches) != "" {
 		return
@@ -44,12 +42,11 @@ func (m *Machine) frozen(e Frozen) {
 	m.freezing = nil
 }
 
-// Accepts tells whether the logs here may take entries from a holder whose table
-// ends with this epoch. It is asked before each batch, or after each Freeze by
-// whoever takes entries. What an Opening fetches is exempt.
+// Accepts reports whether the local logs may accept entries from a holder whose table ends with this epoch. Check it
+// before each batch, or after each Freeze. Entries fetched by an Opening are exempt.
 func (m *Machine) Accepts(epoch uint64) bool { return epoch >= m.floor() }
 
-// floor is the epoch that promises, durable or under way, bar everything below.
+// floor returns the lowest epoch that durable and pending promises allow.
 func (m *Machine) floor() (floor uint64) {
 	if own := m.own().promise; own != nil {
 		floor = own.Epoch

@@ -9,7 +9,7 @@ import (
 	"geomq/geo"
 )
 
-// alone lets time pass, and fails as soon as two serve at once.
+// passWithOneMaster advances the time, and fails if two peers serve at once.
 func (p *pair) alone(d time.Duration) {
 	p.t.Helper()
 	for end := p.now + d; p.now < end; {
@@ -24,8 +24,8 @@ func (p *pair) serving() []Party {
 	return slices.DeleteFunc(sortedParties(p.machines), func(self Party) bool { return !p.machines[self].Status().Serving })
 }
 
-// TestTwoChangesAtOnceLeaveNoTwoMasters: the voters of two versions on need nobody who granted
-// the master's lease, so the second change waits until that has lapsed.
+// TestConsecutiveReconfigurationsWaitForLease covers a majority, two versions later, that contains no voter of the
+// master's lease. The second change must wait for the lease to expire.
 func TestTwoChangesAtOnceLeaveNoTwoMasters(t *testing.T) {
 	first := FirstVoters("a", "b", "c")
 	second, _ := first.With("d")
@@ -51,8 +51,8 @@ func TestTwoChangesAtOnceLeaveNoTwoMasters(t *testing.T) {
 	p.wantServing("d", true)
 }
 
-// TestAnswersToAnEarlierProcessAreNoLease: the requests of both have the same numbers, and the
-// voters have turned to somebody else in between.
+// TestGrantsToAnEarlierProcessAreIgnored covers a restarted process that reuses request numbers, after the voters have
+// elected another master.
 func TestAnswersToAnEarlierProcessAreNoLease(t *testing.T) {
 	p := newPair(t, theTopic, FirstVoters("a", "b", "c"), "a", "b", "c")
 	p.pass(time.Second)
@@ -80,9 +80,8 @@ func TestAnswersToAnEarlierProcessAreNoLease(t *testing.T) {
 	}
 }
 
-// TestWhoTurnedToOtherVotersDecidesNothing: two people have named different voters at once. All
-// others have turned to those with x by now, and c votes under the version after. That speaks
-// for x, and not for the voters with y, for which y still counts the votes of a and b.
+// TestAbandonedConfigurationCannotElect covers two concurrent reconfigurations. All others have adopted the one with x,
+// and c votes under its successor. That does not commit the one with y, for which y still counts the votes of a and b.
 func TestWhoTurnedToOtherVotersDecidesNothing(t *testing.T) {
 	first := FirstVoters("a", "b", "c", "d")
 	withX, _ := first.With("x")
@@ -101,10 +100,10 @@ func TestWhoTurnedToOtherVotersDecidesNothing(t *testing.T) {
 	for _, party := range []Party{"a", "b"} {
 		p.tell("y", vote(party, mine, withY))
 	}
-	p.wantText("y", "3 of 5 votes are read")
+	p.wantText("y", "it has 3 of 5 votes")
 
 	m := p.machines["y"]
-	m.vote(mine, mine.N) // while its disk is slow it follows nobody
+	m.vote(mine, mine.N) // a pending write keeps it from adopting
 	for _, a := range m.Step(p.now, vote("c", Term{N: mine.N, Claimant: "x"}, later)) {
 		if w, ok := a.(Write); ok {
 			t.Error(w.Record)
@@ -112,8 +111,8 @@ func TestWhoTurnedToOtherVotersDecidesNothing(t *testing.T) {
 	}
 }
 
-// TestWhoKnowsOfTooManyLogsGrantsNothing: a master that adds more than fit loses its lease, and
-// is elected again without them.
+// TestVoterWithTooManyLogsDoesNotGrant expects a master that adds too many logs to lose its lease, and to be re-elected
+// without them.
 func TestWhoKnowsOfTooManyLogsGrantsNothing(t *testing.T) {
 	p := newPair(t, theTopic, FirstVoters("a", "b", "c"), "a", "b", "c")
 	p.pass(time.Second)

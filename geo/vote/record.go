@@ -7,20 +7,19 @@ import (
 	"geomq/geo"
 )
 
-// Party is the name of whoever has a control log of its own: a region, a witness,
-// or a broker.
+// Party is the name of a peer with its own control log: a region, a witness or a broker.
 type Party string
 
-// Target is what is decided, e.g. "master/ORDERS@us-east/2" or "down/eu-west".
+// Target is the subject of an election, e.g. "master/ORDERS@us-east/2" or "down/eu-west".
 type Target string
 
-// Term is the number of a claim and who claims.
+// Term is a claim's number and candidate.
 type Term struct {
 	N        uint64 `json:"n"`
 	Claimant Party  `json:"claimant"`
 }
 
-// Compare orders terms: by number, then by claimant.
+// Compare orders terms by number, and then by candidate.
 func (t Term) Compare(u Term) int {
 	return cmp.Or(cmp.Compare(t.N, u.N), cmp.Compare(t.Claimant, u.Claimant))
 }
@@ -28,7 +27,7 @@ func (t Term) Compare(u Term) int {
 // String writes t as "7 of eu-west".
 func (t Term) String() string { return fmt.Sprintf("%d of %s", t.N, t.Claimant) }
 
-// Kind says what a Record does.
+// Kind is the type of a Record.
 type Kind string
 
 // The kinds of records; they are part of the wire format.
@@ -38,81 +37,78 @@ const (
 	KindPromise Kind = "vote.promise"
 )
 
-// Stage is how far a claim has come.
+// Stage is the progress of a claim.
 type Stage string
 
 // The stages of a claim, in their order.
 const (
-	Wanted    Stage = "wanted"    // asks for votes
-	Elected   Stage = "elected"   // has read its votes, asks holders for promises
-	Open      Stage = "open"      // has the tails, and opens its epochs with its first lease
-	Withdrawn Stage = "withdrawn" // is given up, or handed back
+	Wanted    Stage = "wanted"    // collecting votes
+	Elected   Stage = "elected"   // elected, and collecting promises
+	Open      Stage = "open"      // has the tails; opens its epochs with the first lease
+	Withdrawn Stage = "withdrawn" // abandoned or released
 )
 
 var stages = map[Stage]int{Wanted: 1, Elected: 2, Open: 3, Withdrawn: 4}
 
-// Record is what a party writes into its control log. The last one of a Key
-// stands for it.
+// Record is an entry in a peer's control log. It replaces earlier records with the same Key.
 type Record struct {
-	// Format is that of the record, 1 now.
+	// Format is the record format, currently 1.
 	Format int    `json:"format"`
 	Kind   Kind   `json:"kind"`
 	Target Target `json:"target"`
 	Party  Party  `json:"party"`
-	// Term is what is claimed, voted for or promised to. In a vote it is the
-	// highest that the party ever voted for, or the zero Term.
+	// Term is the term claimed, voted for or promised. In a vote, it is the highest that the peer has voted for, or
+	// zero.
 	Term Term `json:"term"`
-	// Epoch is the number of the epochs that the term opens. In a vote and a
-	// promise: nothing of a lower one is voted for or accepted any more.
+	// Epoch is the epoch number that the term opens. After a vote or promise, lower epochs are rejected.
 	Epoch uint64 `json:"epoch,omitempty"`
-	// Voters is the configuration that a claim or a vote counts under.
+	// Voters is the configuration of a claim or vote.
 	Voters Voters `json:"voters,omitzero"`
-	// Passed is, in a vote, the highest number that may have been decided under earlier
-	// versions of the voters: nothing up to it is voted for under this one.
+	// Passed is, in a vote, the highest term number that may have won under earlier configurations. The voter votes
+	// only for higher ones.
 	Passed uint64 `json:"passed,omitempty"`
-	Stage  Stage  `json:"stage,omitempty"` // of a claim
-	// Reaches are, in a promise, what the party has of each log; in a vote and in
-	// an open claim, the offsets that the log's writers may have used.
+	Stage  Stage  `json:"stage,omitempty"` // claims only
+	// Reaches holds, in a promise, the peer's position in each log. In a vote or an open claim, it holds the offsets
+	// that writers may have used.
 	Reaches  []Reach   `json:"reaches,omitempty"`
-	Override *Override `json:"override,omitempty"` // of a claim
+	Override *Override `json:"override,omitempty"` // claims only
 }
 
-// Key names what the record replaces in its control log.
+// Key returns the record's compaction key.
 func (r Record) Key() string { return string(r.Kind) + "/" + string(r.Target) + "/" + string(r.Party) }
 
-// Reach is how far a log goes.
+// Reach is a position in a log.
 type Reach struct {
 	Log string `json:"log"`
-	// Epochs are the newest ones of the log's table, at most MaxEpochs.
+	// Epochs are the newest epochs of the log's table, at most MaxEpochs.
 	Epochs geo.Epochs `json:"epochs"`
-	// Offset is the last offset: that is held, or that may be used.
+	// Offset is the last offset that is stored or reserved.
 	Offset geo.Offset `json:"offset"`
-	// Note is what a master has decided for those after it. It stands in a Reach of its
-	// own, whose Log is NoteLog: the epoch is the term's, the offset counts the term's notes.
+	// Note is a master's decision for its successors. It has its own Reach, whose Log is NoteLog, whose epoch is the
+	// term's, and whose offset counts the term's notes.
 	Note string `json:"note,omitempty"`
 }
 
-// NoteLog is the Log of a Reach that is a note. It can't be a log's name: so versions that
-// know nothing of notes refuse a record or request with one, and can't lose it.
+// NoteLog is the Log of a Reach that holds a note. It is not a valid log name, so versions without notes reject such a
+// record or request instead of dropping the note.
 const NoteLog = "*"
 
-// Override is a person's word for voters that can't be asked.
+// Override is an operator's decision to proceed without unreachable voters.
 type Override struct {
 	By      string  `json:"by"`
 	Reason  string  `json:"reason"`
 	Without []Party `json:"without"`
-	// Stopped says that the person has made sure that what is named in Without
-	// serves nobody. It is required where those voters could be a majority among
-	// themselves.
+	// Stopped is the operator's confirmation that the voters in Without are not serving. It is required if they are a
+	// majority.
 	Stopped bool `json:"stopped,omitempty"`
 }
 
-// String says what is overridden, by whom and why.
+// String describes the override.
 func (o Override) String() string {
 	return fmt.Sprintf("%s decided without %s: %s", o.By, list(o.Without), o.Reason)
 }
 
-// String tells a person what the record says.
+// String describes the record.
 func (r Record) String() string {
 	switch {
 	case r.Kind == KindVote && r.Term.N == 0:

@@ -82,7 +82,7 @@ func TestWhatIsNoRecordIsRefused(t *testing.T) {
 	}
 }
 
-// TestTheLargestRecordFits: what passes validation can be written.
+// TestTheLargestRecordFits checks that every valid record can be encoded.
 func TestTheLargestRecordFits(t *testing.T) {
 	r := claimRecord()
 	r.Reaches = nil
@@ -100,8 +100,8 @@ func TestTheLargestRecordFits(t *testing.T) {
 	}
 }
 
-// TestOlderVersionsRefuseNotes: they know nothing of Reach.Note, and would lose it. What keeps
-// them from granting is that a log's name must be one.
+// TestOlderVersionsRefuseNotes checks that NoteLog is an invalid log name. Older versions do not know Reach.Note, and
+// must reject it rather than drop it.
 func TestOlderVersionsRefuseNotes(t *testing.T) {
 	if named(NoteLog) {
 		t.Errorf("%s can be a log's name", NoteLog)

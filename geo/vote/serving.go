@@ -8,11 +8,10 @@ import (
 	"geomq/geo/lease"
 )
 
-// asksPerLease is how many requests are sent in a lease's length: some may be
-// lost.
+// renewalsPerLease is the number of requests per lease length, so that some may be lost.
 const asksPerLease = 5
 
-// ask asks all voters for the lease when it is time.
+// requestLease sends a lease request to all voters if one is due.
 func (m *Machine) ask(c Record) {
 	if m.cfg.Lease.Length <= 0 || m.now < m.askNext {
 		return
@@ -39,12 +38,12 @@ func (m *Machine) granted(e Granted) {
 	}
 }
 
-// quorum is enough for package lease.
+// quorum adapts enough to lease.Quorum.
 func (m *Machine) quorum(has func(string) bool) bool {
 	return m.enough(func(p Party) bool { return has(string(p)) })
 }
 
-// raise asks for more offsets with the next request, which is sent at once.
+// raise reserves more offsets with an immediate lease request.
 func (m *Machine) raise(reaches []Reach) {
 	c := m.own().claim
 	if problemOfReaches(reaches) == "" && c != nil && c.Stage == Open && m.mine == c.Term {
@@ -55,7 +54,7 @@ func (m *Machine) raise(reaches []Reach) {
 
 func (m *Machine) want(reaches []Reach) {
 	reaches = slices.Clone(reaches)
-	for i, r := range reaches { // a greater scope contains a smaller one
+	for i, r := range reaches { // a greater scope must include all smaller ones
 		if at := slices.IndexFunc(m.wanted, func(w Reach) bool { return w.Log == r.Log }); at >= 0 {
 			reaches[i] = m.wanted[at].Merge(r)
 		}
@@ -70,7 +69,7 @@ func (m *Machine) want(reaches []Reach) {
 	m.scopes[m.scope] = reaches
 }
 
-// extend lets the master serve while the lease lasts.
+// extend emits an Extend if a quorum has extended the lease.
 func (m *Machine) extend(c Record) {
 	until := m.lease.Until(m.voters.Version, m.quorum)
 	reaches, ok := m.offsets()
@@ -81,7 +80,7 @@ func (m *Machine) extend(c Record) {
 	m.do(Extend{Term: c.Term, Until: until, Reaches: reaches})
 }
 
-// offsets are those that a quorum has on disk as ones that may be used.
+// offsets returns the reserved offsets that a quorum has on disk.
 func (m *Machine) offsets() (reaches []Reach, ok bool) {
 	granted, best := m.lease.Scope(m.voters.Version, m.quorum), uint64(0)
 	for scope, r := range m.scopes {
@@ -92,15 +91,15 @@ func (m *Machine) offsets() (reaches []Reach, ok bool) {
 	return reaches, ok
 }
 
-// lapse fences a master whose lease has run out. The Guard has said no before.
+// checkExpiry fences a master whose lease has expired. The Guard has already stopped it.
 func (m *Machine) lapse() {
 	if m.serving && m.now >= m.extended {
 		m.serving, m.extended, m.since = false, 0, m.now
-		m.do(Fence{Term: m.mine, Why: "its lease has lapsed: too few voters answer"})
+		m.do(Fence{Term: m.mine, Why: "its lease has expired: too few voters are reachable"})
 	}
 }
 
-// fence ends what a term serves, or what it is about to.
+// fence stops a term that is serving or about to serve.
 func (m *Machine) fence(t Term, why string) {
 	if m.serving || m.planned {
 		m.serving, m.planned, m.extended = false, false, 0
@@ -108,7 +107,7 @@ func (m *Machine) fence(t Term, why string) {
 	}
 }
 
-// LeaseLeft is for how much longer the master may serve, 0 if it may not.
+// LeaseLeft returns how much longer the master may serve, or 0.
 func (m *Machine) LeaseLeft(now time.Duration) time.Duration {
 	if !m.serving {
 		return 0

@@ -12,8 +12,8 @@ import (
 
 var names = []Party{"ap-south", "eu-west", "sa-east", "us-east", "us-west", "witness-1", "witness-2"}
 
-// TestWhateverHappensOneWrites lets parties crash, sleep, be cut off and claim at
-// once, with clocks as bad as they may be, and then has everything heal.
+// TestElectionHasAtMostOneMaster runs crashes, pauses, partitions and concurrent claims with worst-case clocks, and
+// then checks liveness after healing.
 func TestWhateverHappensOneWrites(t *testing.T) {
 	served, changed := 0, 0
 	rapid.Check(t, func(t *rapid.T) {
@@ -29,16 +29,16 @@ func TestWhateverHappensOneWrites(t *testing.T) {
 			t.Fatalf("%s\n%s", w.failed, strings.Join(w.trace[max(0, len(w.trace)-80):], "\n"))
 		}
 		if took > 20*time.Second {
-			t.Fatalf("nobody served for %v after all was well\n%s", took, strings.Join(w.trace[max(0, len(w.trace)-60):], "\n"))
+			t.Fatalf("no master for %v after healing\n%s", took, strings.Join(w.trace[max(0, len(w.trace)-60):], "\n"))
 		}
 		if apart := w.agree(20 * time.Second); apart != "" {
 			t.Fatalf("%s\n%s", apart, strings.Join(w.trace[max(0, len(w.trace)-60):], "\n"))
 		}
 	})
-	t.Logf("%d terms served, %d changes of the voters taken up", served, changed)
+	t.Logf("%d terms served, %d changes of the voters adopted", served, changed)
 }
 
-// chaos has things happen at random moments.
+// chaos injects faults at random times.
 func (w *world) chaos(events int) {
 	for range events {
 		w.happen()
@@ -49,7 +49,7 @@ func (w *world) chaos(events int) {
 func (w *world) happen() {
 	n := w.nodes[w.rand.IntN(len(w.nodes))]
 	if at := slices.IndexFunc(w.nodes, (*node).valid); at >= 0 && w.rand.IntN(2) == 0 {
-		n = w.nodes[at] // who serves is worth most
+		n = w.nodes[at] // prefer the master
 	}
 	other := w.nodes[w.rand.IntN(len(w.nodes))]
 	switch w.rand.IntN(22) {
@@ -85,7 +85,7 @@ func (w *world) happen() {
 	}
 }
 
-// isolate cuts one party off, in one direction or in both.
+// isolate partitions one peer, in one or both directions.
 func (w *world) isolate(n *node) {
 	way := w.rand.IntN(3)
 	w.say("%s is cut off, way %d", n.name, way)
@@ -97,8 +97,8 @@ func (w *world) isolate(n *node) {
 	}
 }
 
-// siege cuts off who serves while all other holders claim and voters crash: the
-// moment at which a second one could come to serve too early.
+// siege partitions the master while all other holders claim and voters crash. This is when a second master could start
+// too early.
 func (w *world) siege() {
 	at := slices.IndexFunc(w.nodes, (*node).valid)
 	if at < 0 {
@@ -128,7 +128,7 @@ func (n *node) restart() {
 	}
 }
 
-// divide cuts the parties into two sides.
+// partition splits the peers into two sides.
 func (w *world) divide() {
 	side := map[Party]bool{}
 	for _, n := range w.nodes {
@@ -144,7 +144,7 @@ func (w *world) divide() {
 	}
 }
 
-// claimants has one or more holders claim at once.
+// claimants makes random holders claim at once.
 func (w *world) claimants() {
 	for _, n := range w.nodes {
 		if slices.Contains(n.holders, n.name) && w.rand.IntN(2) == 0 {
@@ -153,7 +153,7 @@ func (w *world) claimants() {
 	}
 }
 
-// change has a person add or remove a voter.
+// change adds or removes a voter, as an operator would.
 func (w *world) change(n *node) {
 	if n.machine == nil {
 		return
@@ -190,7 +190,7 @@ func (w *world) heal() {
 	}
 }
 
-// agree waits until all vote under the same voters, and says who doesn't.
+// agree waits until all peers have the same configuration, and otherwise describes the difference.
 func (w *world) agree(patience time.Duration) (apart string) {
 	for end := w.now + patience; w.now < end; w.run(100 * time.Millisecond) {
 		apart = ""
@@ -207,8 +207,8 @@ func (w *world) agree(patience time.Duration) (apart string) {
 	return apart
 }
 
-// serve says how long it takes until somebody serves for two seconds on end, if
-// holders claim as soon as nobody does.
+// serve returns how long it takes until a master serves for two seconds without interruption. Holders claim whenever
+// there is none.
 func (w *world) serve(patience time.Duration) (took time.Duration) {
 	start, since := w.now, w.now
 	for w.failed == "" && w.now < start+patience {

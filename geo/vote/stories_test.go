@@ -8,8 +8,8 @@ import (
 	"geomq/geo/stories"
 )
 
-// TestStories plays testdata/stories. The first line names the target and who takes part, all of
-// them voters unless voters= says who is. Below a line stands what is new about a party.
+// TestStories runs the scripts in testdata/stories. The first line names the target and the peers, which all vote
+// unless voters= is given. The output is each change of a peer's status.
 func TestStories(t *testing.T) {
 	stories.Play(t, "stories", func() stories.Teller { return (&council{t: t}).tell })
 }
@@ -58,7 +58,7 @@ func (c *council) begin(line stories.Line) {
 	}
 }
 
-// happens reads "a claims", "a is cut off", "after 2s".
+// apply executes a line such as "a claims", "a is cut off" or "after 2s".
 func (c *council) happens(line stories.Line) {
 	if line.At(0) == "after" {
 		c.pass(stories.Duration(line.At(1)))
@@ -88,11 +88,11 @@ func (c *council) happens(line stories.Line) {
 		next.Version = line.Number("version", next.Version)
 		c.pair.tell(self, Reconfigure{next})
 	default:
-		panic("nothing that happens: " + line.From(1))
+		panic("unknown event: " + line.From(1))
 	}
 }
 
-// override reads by=anna without=a,b stopped=yes reason=both_burn, a person's word.
+// override parses by=anna without=a,b stopped=yes reason=both_burn.
 func override(line stories.Line) *Override {
 	if line.Text("without", "") == "" {
 		return nil
@@ -108,8 +108,8 @@ func partiesOf(text string) (all []Party) {
 	return all
 }
 
-// standing is what people are told, without the time that goes down with each look; how far an own
-// claim is; the oldest epoch of which it takes entries; and the voters, once they were changed.
+// summary returns a peer's status text without the remaining lease time, its open epoch, the oldest epoch that it
+// accepts, and the voters if they have changed.
 func standing(m *Machine) string {
 	s := m.Status()
 	text := s.Text
@@ -124,13 +124,13 @@ func standing(m *Machine) string {
 		oldest++
 	}
 	if oldest > 1 {
-		text += fmt.Sprintf(" It takes entries from epoch %d on.", oldest)
+		text += fmt.Sprintf(" It accepts entries from epoch %d on.", oldest)
 	}
 	if s.Voters.Version > 1 {
-		text += fmt.Sprintf(" It votes by %s.", s.Voters)
+		text += fmt.Sprintf(" It votes under %s.", s.Voters)
 	}
 	if !s.Settled {
-		text += " Not all have taken these up."
+		text += " It is not committed yet."
 	}
 	return text
 }

@@ -11,8 +11,7 @@ import (
 	"geomq/geo/lease"
 )
 
-// pair are machines whose records, requests and grants reach each other at once,
-// unless they are cut off.
+// pair is a set of machines whose records, requests and grants are delivered instantly, unless they are partitioned.
 type pair struct {
 	t        *testing.T
 	now      time.Duration
@@ -41,7 +40,7 @@ func newPair(t *testing.T, target Target, voters Voters, parties ...Party) *pair
 	return p
 }
 
-// tell gives one machine an event, and carries out what follows.
+// tell sends an event to one machine, and executes the resulting actions.
 func (p *pair) tell(to Party, e Event) {
 	for _, a := range p.machines[to].Step(p.now, e) {
 		p.done = append(p.done, a)
@@ -88,8 +87,7 @@ func sortedParties(machines map[Party]*Machine) (all []Party) {
 	return all
 }
 
-// back ends a party's being cut off: the control logs catch up. They have the last record
-// of each kind.
+// back ends a peer's partition, and replicates the compacted control logs.
 func (p *pair) back(party Party) {
 	p.away[party] = false
 	for _, other := range sortedParties(p.machines) {
@@ -112,7 +110,7 @@ func (p *pair) stands(party Party) (records []Record) {
 	return records
 }
 
-// restart gives a party a new process with what is on its disk.
+// restart replaces a peer's process, keeping its disk.
 func (p *pair) restart(self Party) {
 	cfg := p.machines[self].cfg
 	cfg.Started, cfg.Life = p.now, cfg.Life+1
@@ -123,7 +121,7 @@ func (p *pair) restart(self Party) {
 	p.machines[self] = m
 }
 
-// pass lets time pass with heartbeats.
+// pass advances the time, with heartbeats.
 func (p *pair) pass(d time.Duration) {
 	for end := p.now + d; p.now < end; {
 		p.now += 100 * time.Millisecond
@@ -159,8 +157,8 @@ func (p *pair) refusal() (text string) {
 	return text
 }
 
-// TestANumberIsDecidedOnce, also where those who vote now have heard nothing of who decided two
-// changes ago.
+// TestTermNumbersSurviveReconfiguration checks that a number is not reused by voters that never saw the winner from two
+// versions ago.
 func TestANumberIsDecidedOnce(t *testing.T) {
 	first := FirstVoters("a", "b", "c", "d", "e")
 	p := newPair(t, "down/x", first, "a", "b", "c", "d", "e", "f", "g")
@@ -182,7 +180,7 @@ func TestANumberIsDecidedOnce(t *testing.T) {
 		p.pass(time.Second)
 	}
 	p.away = map[Party]bool{"a": true, "b": true, "c": true}
-	for _, party := range []Party{"e", "f", "g"} { // the last word of d is all they hear
+	for _, party := range []Party{"e", "f", "g"} { // they see only d's last vote
 		p.tell(party, Read{From: "d", Record: *p.machines["d"].own().vote})
 	}
 	p.pass(time.Second)
@@ -198,14 +196,14 @@ func TestANumberIsDecidedOnce(t *testing.T) {
 func TestMachinesThatCantBe(t *testing.T) {
 	good := Config{Self: "a", Target: "t", Voters: FirstVoters("a"), Silence: 1, Patience: 1}
 	for name, spoil := range map[string]func(*Config){
-		"no name":          func(c *Config) { c.Self = "" },
-		"nobody votes":     func(c *Config) { c.Voters = Voters{} },
-		"odd voters":       func(c *Config) { c.Voters.Version = 0 },
-		"many logs":        func(c *Config) { c.Logs = make([]string, maxLogs+1) },
-		"a nameless log":   func(c *Config) { c.Logs = []string{""} },
-		"no patience":      func(c *Config) { c.Patience = 0 },
-		"a broken clock":   func(c *Config) { c.Lease.Drift = 1 },
-		"no life's number": func(c *Config) { c.Life = top },
+		"no name":           func(c *Config) { c.Self = "" },
+		"nobody votes":      func(c *Config) { c.Voters = Voters{} },
+		"odd voters":        func(c *Config) { c.Voters.Version = 0 },
+		"many logs":         func(c *Config) { c.Logs = make([]string, maxLogs+1) },
+		"a nameless log":    func(c *Config) { c.Logs = []string{""} },
+		"no Patience":       func(c *Config) { c.Patience = 0 },
+		"a broken clock":    func(c *Config) { c.Lease.Drift = 1 },
+		"Life out of range": func(c *Config) { c.Life = top },
 	} {
 		c := good
 		spoil(&c)

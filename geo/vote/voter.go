@@ -7,25 +7,25 @@ import (
 	"geomq/geo/lease"
 )
 
-// voterState is a Machine's part as a voter. Its durable part is the own vote.
+// voterState is a Machine's state as a voter. Its durable part is its own vote.
 type voterState struct {
-	voters  Voters // the configuration that it votes under
+	voters  Voters // the current configuration
 	granter lease.Granter
-	voting  *pending // a vote on its way to the disk; it binds, and does not count yet
+	voting  *pending // a vote being written: binding, but not counted yet
 	votedAt time.Duration
-	waiting *Asked // granted when the offsets it asks for are on disk
+	waiting *Asked // granted once its offsets are on disk
 
 	passed  uint64  // see Record.Passed
-	next    *Voters // a later configuration that was heard of
+	next    *Voters // a later configuration that was seen
 	settled time.Duration
-	// of is the version that settled tells the time of.
+	// of is the version that was committed at the time settled.
 	of uint64
 }
 
-// votes tells whether this party votes now.
+// votes reports whether this peer is an active voter.
 func (m *Machine) votes() bool { return m.cfg.Abstain == "" && m.voters.Has(m.cfg.Self) }
 
-// lastVote is the vote that binds: the one on its way to the disk if there is one.
+// lastVote returns the binding vote, which may still be being written.
 func (m *Machine) lastVote() Record {
 	switch own := m.own().vote; {
 	case m.voting != nil:
@@ -36,7 +36,7 @@ func (m *Machine) lastVote() Record {
 	return Record{Kind: KindVote}
 }
 
-// consider votes, or takes up a later configuration, if there is reason to.
+// consider votes or adopts a later configuration if possible.
 func (m *Machine) consider() {
 	if m.voting != nil {
 		return
@@ -49,14 +49,14 @@ func (m *Machine) consider() {
 	if c == nil || !m.granter.Lapsed(m.now, string(c.Party)) || m.hurried(c.Party) {
 		return
 	}
-	if c.Party != m.lastVote().Term.Claimant { // who claims again and again has no more time than others
+	if c.Party != m.lastVote().Term.Claimant { // repeated claims do not extend a candidate's time
 		m.votedAt = m.now
 	}
 	m.vote(c.Term, c.Epoch)
 }
 
-// hurried tells whether somebody else's claim was voted for so lately that it has
-// had no time to win. Safety does not rest on it.
+// hurried reports whether this voter voted for another candidate too recently for that one to have won. It is not
+// needed for safety.
 func (m *Machine) hurried(claimant Party) bool {
 	return m.votedAt > 0 && m.now < m.votedAt+m.cfg.Patience && m.lastVote().Term.Claimant != claimant
 }
@@ -65,13 +65,13 @@ func (m *Machine) vote(term Term, epoch uint64) {
 	m.voting = m.write(Record{Kind: KindVote, Term: term, Epoch: epoch, Voters: m.voters, Passed: m.passed, Reaches: m.knownReaches()})
 }
 
-// bestClaim is the highest claim that this voter may vote for, or nil. Those of
-// parties that are out of reach are let be, for they can't make use of it.
+// bestClaim returns the highest claim that this voter may vote for, or nil. It ignores unreachable candidates, which
+// could not use the vote.
 func (m *Machine) bestClaim() (best *Record) {
 	last := m.lastVote()
 	for p, at := range m.parties {
 		c := at.claim
-		if c == nil || c.Stage == Withdrawn || c.Term.N <= max(last.Term.N, m.passed) || !c.Voters.Same(m.voters) || !m.reaches(p) {
+		if c == nil || c.Stage == Withdrawn || c.Term.N <= max(last.Term.N, m.passed) || !c.Voters.Same(m.voters) || !m.reachable(p) {
 			continue
 		}
 		// A voter that missed the election already knows the winner's epoch. It must still vote, or it never grants the lease.
@@ -83,7 +83,7 @@ func (m *Machine) bestClaim() (best *Record) {
 	return best
 }
 
-// knownEpoch is the highest number of an epoch that a writer may have opened.
+// knownEpoch returns the highest epoch number that a writer may have opened.
 func (m *Machine) knownEpoch() (number uint64) {
 	for _, r := range m.known {
 		number = max(number, r.Epochs.Latest().Number)
@@ -91,8 +91,7 @@ func (m *Machine) knownEpoch() (number uint64) {
 	return number
 }
 
-// asked grants a lease to the term that this voter voted for last, once the
-// offsets that the master wants to use are on disk here.
+// asked grants a lease to the term of this voter's last vote, once the requested offsets are on disk here.
 func (m *Machine) asked(e Asked) {
 	m.heardOf(e.From)
 	if !m.grantable(e) || problemOfReaches(e.Ask.Reaches) != "" {
@@ -100,7 +99,7 @@ func (m *Machine) asked(e Asked) {
 	}
 	if !covers(m.own().vote.Reaches, e.Ask.Reaches) {
 		m.learn(e.Ask.Reaches)
-		if covers(m.knownReaches(), e.Ask.Reaches) { // else it knows of too many logs already
+		if covers(m.knownReaches(), e.Ask.Reaches) { // otherwise it tracks too many logs
 			m.waiting = &e
 		}
 		return
@@ -114,7 +113,7 @@ func (m *Machine) grantable(e Asked) bool {
 		own.Term == e.Ask.Term && m.lastVote().Term == e.Ask.Term
 }
 
-// answerWaiting grants what waited for the disk, or writes down what it waits for.
+// answerWaiting grants the waiting request if its offsets are on disk, and otherwise writes them.
 func (m *Machine) answerWaiting() {
 	if m.waiting == nil {
 		return
@@ -141,7 +140,7 @@ func (m *Machine) grant(e Asked) {
 	m.do(SendGrant{To: e.From, Grant: g})
 }
 
-// covers tells whether everything that is asked for is among what is there.
+// covers reports whether have includes all positions in asked.
 func covers(there, asked []Reach) bool {
 	return !slices.ContainsFunc(asked, func(a Reach) bool {
 		return !slices.ContainsFunc(there, func(t Reach) bool {

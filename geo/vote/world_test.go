@@ -14,33 +14,32 @@ import (
 const (
 	theLog   = "ORDERS@us-east"
 	theTopic = Target("master/ORDERS@us-east")
-	// ahead is for how many offsets a master asks beyond those it has used.
+	// ahead is how many offsets a master reserves beyond those it has used.
 	ahead = 300
 )
 
 var terms = lease.Terms{Length: time.Second, Drift: 0.05}
 
-// world is a number of parties, their disks, clocks and paths, in a time of its
-// own. Everything that happens is drawn from one seed.
+// world simulates peers with their disks, clocks and network, deterministically from one seed.
 type world struct {
 	rand  *rand.Rand
 	now   time.Duration // true time, which no party knows
 	queue moments
 	count int
 	nodes []*node
-	cut   map[[2]Party]bool // paths that lose everything, by sender and receiver
+	cut   map[[2]Party]bool // partitioned paths, by sender and receiver
 	calm  bool              // no message is lost or slow
-	swift bool              // everything that is done takes next to no time
+	swift bool              // operations take almost no time
 	lives uint64
 
-	newest  geo.Offset            // the last offset that was ever given to an entry
-	added   map[string]geo.Offset // the same of logs that masters have added
-	decided string                // what masters went by, one decision behind the other
-	winners map[uint64]Party      // of terms
+	newest  geo.Offset            // the highest offset ever assigned
+	added   map[string]geo.Offset // the same for logs that masters have added
+	decided string                // the decisions that masters have applied, concatenated
+	winners map[uint64]Party      // by term number
 	trace   []string
 	failed  string
 	served  int // how many terms served
-	changed int // configurations taken up
+	changed int // configurations adopted
 }
 
 type moment struct {
@@ -63,7 +62,7 @@ func (q *moments) Pop() any {
 	return last
 }
 
-// node is a party: what its disk has outlives its process.
+// node is a simulated peer. Its disk survives crashes.
 type node struct {
 	w       *world
 	name    Party
@@ -76,16 +75,16 @@ type node struct {
 	table geo.Epochs
 	end   geo.Offset
 
-	// Of the process.
+	// Volatile state.
 	machine   *Machine
 	life      uint64
 	asleep    bool
 	backlog   []Event
-	read      map[Party]int // how much of the others' control logs
+	read      map[Party]int // read positions in the other control logs
 	until     time.Duration // the Guard
 	reaches   []Reach
-	asked     geo.Offset // the offsets asked for last
-	notes     *notes     // of the term that it has opened, nil for an earlier process's
+	asked     geo.Offset // the last reserved offset
+	notes     *notes     // nil unless this process opened the term
 	opening   Term
 	serves    Term
 	lastWrite time.Duration
@@ -100,7 +99,7 @@ func newWorld(seed uint64, names []Party, voters, holders int) *world {
 	for _, name := range names {
 		n := &node{w: w, name: name, initial: first, holders: sorted(keep[:holders]), table: geo.FirstEpochs()}
 		n.rate = 1 + terms.Drift*(2*w.rand.Float64()-1)
-		if w.rand.IntN(2) == 0 { // the worst there may be
+		if w.rand.IntN(2) == 0 { // worst-case drift
 			n.rate = 1 + terms.Drift*float64(2*w.rand.IntN(2)-1)
 		}
 		n.zero = w.span(0, 100*time.Hour)
@@ -120,7 +119,7 @@ func (w *world) span(from, to time.Duration) time.Duration {
 	return from + time.Duration(w.rand.Int64N(int64(to-from)+1))
 }
 
-// takes is a time that something takes: rarely as long as it may, or next to none.
+// takes returns a random duration for an operation.
 func (w *world) takes(upTo time.Duration) time.Duration {
 	if w.swift {
 		upTo /= 20
@@ -133,7 +132,7 @@ func (w *world) after(d time.Duration, do func()) {
 	heap.Push(&w.queue, moment{w.now + d, w.count, do})
 }
 
-// run lets time pass.
+// run advances the time.
 func (w *world) run(d time.Duration) {
 	end := w.now + d
 	for w.failed == "" && len(w.queue) > 0 && w.queue[0].at <= end {
@@ -154,11 +153,10 @@ func (w *world) fail(format string, args ...any) {
 	}
 }
 
-// open tells whether a message gets through.
+// open reports whether a message gets through.
 func (w *world) open(from, to Party) bool { return !w.cut[[2]Party{from, to}] }
 
-// send carries a message straight from one node to another, or loses it, or
-// brings it twice.
+// send delivers a message directly, and may lose, delay or duplicate it.
 func (w *world) send(from, to Party, event Event) {
 	times := 1
 	if !w.calm {
@@ -179,10 +177,10 @@ func (w *world) node(name Party) *node {
 	return w.nodes[slices.IndexFunc(w.nodes, func(n *node) bool { return n.name == name })]
 }
 
-// clock is what the node's clock shows.
+// clock returns the node's clock reading.
 func (n *node) clock() time.Duration { return n.zero + time.Duration(float64(n.w.now)*n.rate) }
 
-// valid is the Guard's word.
+// valid models Guard.Valid.
 func (n *node) valid() bool { return n.machine != nil && n.clock() < n.until }
 
 func (n *node) start() {
@@ -200,8 +198,7 @@ func (n *node) start() {
 	n.machine = machine
 }
 
-// kept is what the control log holds: the last record of each key, or some of the
-// others besides.
+// kept returns the partly compacted control log.
 func (n *node) kept() (records []Record) {
 	for i, r := range n.disk {
 		if !n.replaced(i) || n.w.rand.IntN(2) == 0 {
@@ -215,13 +212,13 @@ func (n *node) replaced(i int) bool {
 	return slices.ContainsFunc(n.disk[i+1:], func(r Record) bool { return r.Kind == n.disk[i].Kind })
 }
 
-// crash ends the process: what was not on disk is gone.
+// crash ends the process, losing its volatile state.
 func (n *node) crash() {
 	n.w.say("%s crashes", n.name)
 	n.machine, n.until, n.life = nil, 0, 0
 }
 
-// sleep stops the process, or the machine, for a while; its clock goes on.
+// sleep pauses the process while its clock keeps running.
 func (n *node) sleep(d time.Duration) {
 	life := n.life
 	n.asleep = true
@@ -232,7 +229,7 @@ func (n *node) sleep(d time.Duration) {
 		}
 		n.asleep = false
 		n.w.say("%s wakes", n.name)
-		n.produce() // before anything else gets its turn
+		n.produce() // before it handles any event
 		for _, e := range n.backlog {
 			n.step(e)
 		}
@@ -256,7 +253,7 @@ func (n *node) beat() {
 	n.w.after(200*time.Millisecond, n.beat)
 }
 
-// poll reads what has come of the other control logs.
+// poll reads new records from the other control logs.
 func (n *node) poll() {
 	for _, from := range n.w.nodes {
 		if from == n || n.machine == nil || n.asleep || !n.w.open(from.name, n.name) {
@@ -264,7 +261,7 @@ func (n *node) poll() {
 		}
 		at := n.read[from.name]
 		if at > 0 && n.w.rand.IntN(10) == 0 {
-			at = n.w.rand.IntN(at) // a reader that begins again
+			at = n.w.rand.IntN(at) // a reader that restarts
 		}
 		to := len(from.disk)
 		if !n.w.calm && n.w.rand.IntN(3) == 0 && to > at {
@@ -280,7 +277,7 @@ func (n *node) poll() {
 	n.w.after(10*time.Millisecond+n.w.takes(200*time.Millisecond), n.poll)
 }
 
-// wire is what comes of a record through a control log.
+// wire encodes and decodes a record.
 func wire(r Record) Record {
 	b, err := r.Encode()
 	if err != nil {

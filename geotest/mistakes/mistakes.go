@@ -1,4 +1,4 @@
-// Package mistakes shows that tests notice deliberate mistakes in the code that they test.
+// Package mistakes supports mutation testing: it checks that tests detect deliberate bugs.
 package mistakes
 
 import (
@@ -13,12 +13,11 @@ import (
 	"time"
 )
 
-// patience bounds one run, its build among it: machines may have much else to do.
+// runTimeout limits one run, including its build, on a busy machine.
 const patience = 5 * time.Minute
 
-// Notice runs `go test ARGS` as if a file, named from the module's root, had new where it has
-// old, and expects it to fail. The file stays as it is, so many mistakes may be tried at once. It
-// returns what a test said first.
+// Detect runs `go test ARGS` with old replaced by new in file, which is relative to the module root, and expects a
+// failure. It uses an overlay, so mutations can run in parallel. It returns the first test message.
 func Notice(t *testing.T, file, old, new string, args ...string) (verdict string) {
 	t.Helper()
 	path := filepath.Join(root(t), file)
@@ -27,7 +26,7 @@ func Notice(t *testing.T, file, old, new string, args ...string) (verdict string
 		t.Fatal(err)
 	}
 	if n := strings.Count(string(source), old); n != 1 {
-		t.Fatalf("%s holds %q %d times, want once: follow the code", file, old, n)
+		t.Fatalf("%s contains %q %d times, want once: update the mutation", file, old, n)
 	}
 	mistaken := filepath.Join(t.TempDir(), filepath.Base(file))
 	write(t, mistaken, []byte(strings.Replace(string(source), old, new, 1)))
@@ -39,18 +38,18 @@ func Notice(t *testing.T, file, old, new string, args ...string) (verdict string
 	out, green := run(t, append([]string{"-overlay", mistaken + ".json"}, args...))
 	switch {
 	case green:
-		t.Errorf("the tests stay green: go test %s", strings.Join(args, " "))
+		t.Errorf("the mutation survived: go test %s", strings.Join(args, " "))
 	case strings.Contains(out, "[build failed]"), strings.Contains(out, "[setup failed]"):
-		t.Errorf("the mistake does not compile:\n%s", out)
+		t.Errorf("the mutation does not compile:\n%s", out)
 	}
 	return first(out)
 }
 
-// None expects `go test ARGS` to succeed without any mistake.
+// Baseline expects `go test ARGS` to pass without a mutation.
 func None(t *testing.T, args ...string) {
 	t.Helper()
 	if out, green := run(t, args); !green {
-		t.Fatalf("red without any mistake:\n%s", out)
+		t.Fatalf("the tests fail without a mutation:\n%s", out)
 	}
 }
 
@@ -70,7 +69,7 @@ func run(t *testing.T, args []string) (out string, green bool) {
 	return string(text), err == nil
 }
 
-// first is the line that says what went wrong.
+// first returns the first test message in out.
 func first(out string) string {
 	for line := range strings.Lines(out) {
 		if _, said, ok := strings.Cut(line, "_test.go:"); ok {
@@ -80,7 +79,7 @@ func first(out string) string {
 	return "it timed out"
 }
 
-// root is the module's folder.
+// root returns the module's directory.
 func root(t *testing.T) string {
 	t.Helper()
 	out, err := exec.Command("go", "env", "GOMOD").Output()

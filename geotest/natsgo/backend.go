@@ -1,10 +1,10 @@
-// Package natsgo runs the tests that nats.go has of itself against geomq's nodes.
+// Package natsgo runs the test suite of nats.go against geomq nodes.
 //
 //	go test -timeout 50m .
 //
-// They ask a service for servers. Here that service starts a region of geomq for each, with one node or
-// several, in processes of their own. differs.txt and virtual.txt name the tests that don't pass, each with the reason.
-// The module is one of its own, so that geomq doesn't depend on what only these tests need.
+// The suite requests servers from a service, which here starts a geomq region of one or more processes for each
+// request. differs.txt and virtual.txt list the failing tests with reasons. This is a separate module to keep its
+// dependencies out of geomq.
 package natsgo
 
 import (
@@ -19,19 +19,19 @@ import (
 	"github.com/synadia-io/orbit.go/ntf/backend"
 )
 
-// errConfigured is for tests that give the server a configuration of their own.
-var errConfigured = errors.New("geomq's nodes have no file of nats-server's configuration")
+// errConfigured is returned for tests that supply their own server configuration.
+var errConfigured = errors.New("geomq nodes do not accept a nats-server configuration file")
 
-// regions starts each instance that is asked for as a region.
+// regions starts a region for each requested instance.
 type regions struct {
 	program string // geomq
 	folder  string
 	logs    string // of each node, in YAML
 	ports   ports
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	nodes   map[string][]*node
-	refused map[string]bool // tests that gave a configuration
+	refused map[string]bool // tests that supplied a configuration
 }
 
 func (r *regions) Capabilities() []backend.Capability {
@@ -83,7 +83,7 @@ func hasFiles(nodes []*backend.NodePlan) bool {
 	return false
 }
 
-// lay gives each node of a plan its ports and folder.
+// newNodes assigns ports and a directory to each node of a plan.
 func (r *regions) lay(plan *backend.InstancePlan) (nodes []*node) {
 	for _, planned := range plan.Nodes {
 		n := &node{program: r.program, logs: r.logs, name: planned.Name, folder: filepath.Join(r.folder, plan.ID, planned.Dir), plan: planned}
@@ -112,7 +112,7 @@ func (r *regions) Teardown(ctx context.Context, instance string) error {
 
 func (r *regions) Close() error { return nil }
 
-// place is where the nodes of an instance listen and store.
+// placement assigns an instance's addresses and directories.
 type place struct {
 	of     *regions
 	folder string
@@ -130,8 +130,7 @@ func (p place) InstanceDir() string { return p.folder }
 
 func (p place) StoreDir(dir string) string { return filepath.Join(p.folder, dir) }
 
-// ports are below those that systems give to outgoing connections, so that a node that starts again finds
-// its own free.
+// ports allocates ports below the ephemeral range, so that they are still free when a node restarts.
 type ports struct {
 	mu   sync.Mutex
 	last int

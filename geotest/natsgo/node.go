@@ -16,18 +16,18 @@ import (
 	"github.com/synadia-io/orbit.go/ntf/backend"
 )
 
-// node is a process of geomq.
+// node is a geomq process.
 type node struct {
 	program, name, folder, logs  string
 	plan                         *backend.NodePlan
 	nats, cluster, gossip, admin backend.Endpoint
 
-	mu      sync.Mutex // guards what follows
-	process *exec.Cmd  // nil: it doesn't run
+	mu      sync.Mutex // guards the fields below
+	process *exec.Cmd  // nil if not running
 	ended   chan struct{}
 }
 
-// write puts down the configuration of one of a region's nodes.
+// write writes the node's configuration file.
 func (n *node) write(all []*node) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "region: us-east\nnode: %s\ndata: %s\n", strings.ToLower(n.name), filepath.Join(n.folder, "data"))
@@ -60,7 +60,7 @@ func (n *node) launch() error {
 		return err
 	}
 	go func() {
-		_ = process.Wait() // it is ended by us, or the test finds it gone
+		_ = process.Wait() // the test detects an unexpected exit
 		close(ended)
 	}()
 	n.mu.Lock()
@@ -69,7 +69,7 @@ func (n *node) launch() error {
 	return nil
 }
 
-// await returns when the node serves.
+// await waits until the node is ready.
 func (n *node) await(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -92,7 +92,7 @@ func (n *node) await(ctx context.Context) error {
 	}
 }
 
-// end stops the process by a signal, and waits for that.
+// end sends a signal and waits for the process to exit.
 func (n *node) end(by os.Signal) error {
 	n.mu.Lock()
 	process, ended := n.process, n.ended

@@ -18,12 +18,11 @@ import (
 	"github.com/synadia-io/orbit.go/ntf/backend"
 )
 
-// listening are tests that wait, five seconds at a time, to see requests to JetStream's API. geomq keeps those from
-// clients.
+// listening matches tests that wait to observe JetStream API requests, which geomq hides from clients.
 const listening = "^Test(JetStream_)?((Create|CreateOrUpdate|Update)Consumer|DeleteMsg|SecureDeleteMsg)$"
 
-// TestTheSuiteOfNatsGo runs nats.go's own tests of streams, consumers, buckets, object stores and services.
-// Whatever fails there has its reason in differs.txt, or gave the server a configuration.
+// The suite covers streams, consumers, buckets, object stores and services. Every failure must be listed in differs.txt
+// or need a server configuration.
 func TestTheSuiteOfNatsGo(t *testing.T) {
 	runSuite(t, source(t), "[{name: SHOP, topics: [shop.of.geomq.>]}]", "", listening, "differs.txt")
 }
@@ -65,7 +64,7 @@ func runSuite(t *testing.T, folder, logs, pattern, skip, file string) {
 	}
 	for name := range differs {
 		if passed[name] {
-			t.Errorf("%s passes by now: take it out of %s", name, file)
+			t.Errorf("%s passes now: remove it from %s", name, file)
 		}
 	}
 	t.Logf("%d tests pass; of %d others %d give the server a configuration", len(passed), len(failed), len(r.refused))
@@ -95,7 +94,7 @@ func source(t *testing.T) string {
 	return folder
 }
 
-// run has the tests in a folder ask the service at url for servers, and returns what the failed ones said.
+// run runs the tests in dir against the service at url, and returns the output of the failed ones.
 func run(t *testing.T, folder, url, pattern, skip string) (passed map[string]bool, failed map[string]string) {
 	running := exec.CommandContext(t.Context(), "go", "test", "-modfile=go_test.mod", "-tags=internal_testing", "-vet=off", "-count=1", "-timeout="+cmp.Or(os.Getenv("GEOMQ_NATSGO_TIMEOUT"), "25m"), "-json", "-p=1",
 		"-run", pattern, "-skip", skip, "./jetstream/test", "./micro/test")
@@ -117,7 +116,7 @@ func run(t *testing.T, folder, url, pattern, skip string) (passed map[string]boo
 		}
 		name, _, _ := strings.Cut(e.Test, "/")
 		switch said[name] += e.Output; {
-		case name == "" || name != e.Test: // a package, or a part of a test
+		case name == "" || name != e.Test: // a package or a subtest
 		case e.Action == "pass":
 			passed[name] = true
 		case e.Action == "fail":
@@ -127,7 +126,7 @@ func run(t *testing.T, folder, url, pattern, skip string) (passed map[string]boo
 	_ = running.Wait() // some tests fail
 	for name, text := range said {
 		if _, known := failed[name]; name != "" && !passed[name] && !known && !strings.Contains(text, "--- SKIP") {
-			failed[name] = text // it has not ended
+			failed[name] = text // it did not finish
 		}
 	}
 	if len(passed) == 0 {
@@ -136,7 +135,7 @@ func run(t *testing.T, folder, url, pattern, skip string) (passed map[string]boo
 	return passed, failed
 }
 
-// reasons are those in a file: a test's name, a colon, and why it differs.
+// reasons parses lines of the form "TestName: reason".
 func reasons(t *testing.T, file string) map[string]string {
 	text, err := os.ReadFile(file)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// module is the folder of this module.
+// module returns this module's directory.
 var module = sync.OnceValue(func() string {
 	out, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "geomq").Output()
 	if err != nil {
@@ -27,7 +27,7 @@ func read(t *testing.T, document string) string {
 	return string(text)
 }
 
-// documents lists all of them, e.g. "README.md" and "docs/operating.md".
+// documents lists the Markdown files, such as "README.md" and "docs/operating.md".
 func documents(t *testing.T) []string {
 	t.Helper()
 	var found []string
@@ -88,7 +88,7 @@ func blocksIn(document, language string) []block {
 	return found
 }
 
-// step is a command and the output that a document promises.
+// step is a command and its documented output.
 type step struct {
 	command string
 	output  []string
@@ -117,12 +117,12 @@ func steps(b block) []step {
 	return all
 }
 
-// goesOn tells whether a command continues on the next line.
+// continues reports whether a command continues on the next line.
 func goesOn(line string) bool {
 	return strings.HasSuffix(line, `\`) || strings.HasSuffix(line, "|")
 }
 
-// between stands between several words in the first cell of a row: "| `number`, `offset` |".
+// between separates several terms in the first cell of a row: "| `number`, `offset` |".
 const between = "`, `"
 
 // table returns the cells of the rows whose first cell is code, such as

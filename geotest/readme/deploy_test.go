@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// TestAlertsAndBoardsKnowWhatIsServed: a metric that is spelt wrongly never wakes anybody, and a
-// paragraph that is not there helps nobody who was woken.
+// Alerts and dashboards must use metrics that exist and link to runbook sections that exist.
 func TestAlertsAndBoardsKnowWhatIsServed(t *testing.T) {
 	var served []string
 	for _, line := range servedMetrics(t) {
@@ -18,7 +17,7 @@ func TestAlertsAndBoardsKnowWhatIsServed(t *testing.T) {
 	rules := read(t, "deploy/prometheus/geomq.yml")
 	names := regexp.MustCompile(`\bgeomq_[a-z_]+`).FindAllString(rules+read(t, "deploy/grafana/geomq.json"), -1)
 	if len(names) < 10 {
-		t.Fatalf("only %q are looked at", names)
+		t.Fatalf("found only %q", names)
 	}
 	for _, name := range names {
 		if !slices.Contains(served, name) {
@@ -27,7 +26,7 @@ func TestAlertsAndBoardsKnowWhatIsServed(t *testing.T) {
 	}
 	alerts, books := strings.Count(rules, "- alert:"), regexp.MustCompile(`runbook: (\S+)#(\S+)`).FindAllStringSubmatch(rules, -1)
 	if len(books) != alerts {
-		t.Errorf("%d alerts name %d paragraphs", alerts, len(books))
+		t.Errorf("%d alerts have %d runbook links", alerts, len(books))
 	}
 	for _, book := range books {
 		if !slices.Contains(anchors(read(t, book[1])), book[2]) {

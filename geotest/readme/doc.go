@@ -1,27 +1,22 @@
-// Package readme holds the documents to what the program does. Its tests run
-// every command that README.md and the guides under docs/ show, against a real
-// deployment, and compare what the documents print with what comes back; they
-// compare tables of options, metrics, causes and symptoms with the code; and they
-// look up every link and every test that a document names.
+// Package readme checks the documentation against the program. Its tests run every command in README.md and the guides
+// under docs/ against a real deployment and compare the output. They also compare the tables of options, metrics,
+// causes and symptoms with the code, and resolve every link and test name.
 //
-// # What is run, and what is changed on the way
+// # README
 //
-// The console blocks of README.md are its tour, one shell session: a line that
-// begins with "$ " is a command (a backslash or a pipe at its end continues it),
-// what follows is its output. "…" in an output stands for anything, alone on a
-// line for any lines; durations, sizes and ports may be others than printed, and
-// the shell's own word about a killed process does not count. A command that only
-// looks may look again for a while. Three things are changed, so that the tour
-// disturbs nobody:
+// The console blocks of README.md form one shell session. A line that begins with "$ " is a command, continued by a
+// trailing backslash or pipe, and the following lines are its output. "…" matches any text, or any lines if it is
+// alone on a line. Durations, sizes and ports may differ, and the shell's messages about killed processes are ignored.
+// Read-only commands are retried for a while. Three changes isolate the session:
 //
-//   - the line that builds the program is left out, since the test has one;
-//   - "dev" gets "--ports random", and once it is up, GEOMQ_ADMIN its address;
-//   - "go run" happens inside this module, with the ports that dev got.
+//   - The build command is skipped, because the test has a binary.
+//   - "dev" gets "--ports random", and GEOMQ_ADMIN is set to its address.
+//   - "go run" runs inside this module, with dev's ports.
 //
-// The sh blocks of the guides run the same way, each guide in a session and a
-// folder of its own unless it goes on with the deployment of another one, and each
-// block must end with exit code 0. Where they
-// use 127.0.0.11 and the like as machines, these are in a network of the run's own; such blocks
-// are skipped where loopback has only 127.0.0.1. Blocks marked text are not run.
-// There must be a bash; without one these tests are skipped.
+// # Guides
+//
+// The sh blocks of the guides run in the same way and must exit with 0. Each guide has its own session and directory
+// unless it continues another guide's deployment. Addresses such as 127.0.0.11 are mapped to a range reserved for the
+// run, and such blocks are skipped if loopback has only 127.0.0.1. Blocks marked text are not run. The tests are
+// skipped without bash.
 package readme

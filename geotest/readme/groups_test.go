@@ -6,7 +6,7 @@ import (
 	"geomq/admin"
 )
 
-// Groups and what follows implement admin.GroupKeeper.
+// The following methods implement admin.GroupKeeper.
 func (everything) Groups(context.Context) ([]admin.Group, error) {
 	return []admin.Group{{Name: "BILLING", Parts: []admin.GroupPart{{Log: "ORDERS@us-east", Region: "eu-west"}}}}, nil
 }

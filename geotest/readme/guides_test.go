@@ -15,7 +15,7 @@ import (
 	"geomq/geotest"
 )
 
-// sequels are pages whose blocks go on with the deployments of another page, behind all of its blocks.
+// sequels maps pages to the page whose deployments they continue to use.
 var sequels = map[string]string{"docs/backup.md": "docs/operating.md"}
 
 // TestTheGuides runs the sh blocks of README.md and of every document below docs/.
@@ -54,18 +54,18 @@ func scripts(t *testing.T, document string) (all []script) {
 	return all
 }
 
-// story is what a document does with one deployment.
+// scenario is a document's blocks for one deployment.
 type story struct {
-	deployment string // its data folder
-	functions  string // of the shell, which the document makes first
+	deployment string // its data directory
+	functions  string // shell functions that the document defines first
 	blocks     []script
 }
 
 // deployed finds the deployment that a block is about.
 var deployed = regexp.MustCompile(`(?m)(?:^start|--dev|-C) (\w+)`)
 
-// stories are apart, so that none waits for another one. A block that names no deployment is
-// part of the story before.
+// scenarios groups blocks by deployment, so that they can run in parallel. A block that names no deployment belongs to
+// the previous scenario.
 func stories(all []script) []*story {
 	var found []*story
 	byName := map[string]*story{}
@@ -91,8 +91,8 @@ func stories(all []script) []*story {
 	return found
 }
 
-// machines are addresses of loopback that stand for several, 127.0.0.11 and so on. Each run has them in a
-// network of its own, so that two at once don't meet.
+// machines matches loopback addresses that represent separate machines. Each run maps them to its own network to avoid
+// collisions.
 var (
 	machines = regexp.MustCompile(`127\.0\.0\.(1\d)\b`)
 	network  = fmt.Sprintf("127.%d.%d.", 1+rand.IntN(250), rand.IntN(250))
@@ -108,8 +108,7 @@ func (s *story) tell(t *testing.T) {
 	}
 	shell.run(t, s.functions)
 	for _, b := range s.blocks {
-		// In a shell of its own options like -e end the block, not the session;
-		// and with them whatever goes wrong in the middle is noticed.
+		// These options make a failure in the middle of a block fail the test.
 		output, code := shell.run(t, "set -e -o pipefail\n"+machines.ReplaceAllString(b.text(), network+"$1")+"set +e")
 		if code != 0 {
 			t.Fatalf("%s, block at line %d ends with %d:\n%s", b.document, b.line, code, output)

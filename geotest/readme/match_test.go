@@ -11,10 +11,10 @@ const (
 	volatile = amount + ` (?:ns|µs|ms|s|min|h|d)\b|` + amount + ` (?:B|KiB|MiB|GiB)\b|` + amount + `×|127\.0\.0\.1:\d+`
 )
 
-// variable finds what an output may have otherwise than a document prints it.
+// variable matches the parts of an output that may differ from the document.
 var variable = regexp.MustCompile(`…|\s+|` + volatile)
 
-// matches tells whether got is what want promises.
+// matches reports whether got matches the documented output.
 func matches(want []string, got string) bool {
 	var b strings.Builder
 	b.WriteString(`\A`)

@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// link is one in a document: a file, a heading in it, or both.
+// link matches a Markdown link to a file, a heading or both.
 var link = regexp.MustCompile(`\]\(([^)#\s]*)(?:#([^)\s]*))?\)`)
 
 func TestLinksLeadSomewhere(t *testing.T) {
@@ -34,7 +34,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 	}
 }
 
-// anchors are what a document's headings are called in links, as GitHub has it.
+// anchors returns the GitHub anchors of a document's headings.
 func anchors(document string) (all []string) {
 	for _, heading := range heading.FindAllStringSubmatch(document, -1) {
 		text := strings.ToLower(link.ReplaceAllString(heading[1], "]"))
@@ -53,7 +53,7 @@ var (
 	besideWords = regexp.MustCompile(`[^\p{L}\p{N}_ -]`)
 )
 
-// fileName is how the pages on the design name files of the code: `fence.go`, `orders*.go`.
+// fileName matches source file names in design pages: `fence.go`, `operations*.go`.
 var fileName = regexp.MustCompile("`(?:[a-z]+/)*([a-z_*]+\\.go)`")
 
 func TestFilesThatAreNamedExist(t *testing.T) {
@@ -78,7 +78,7 @@ func TestFilesThatAreNamedExist(t *testing.T) {
 	}
 }
 
-// testName is how documents name tests, and patterns that begin like one.
+// testName matches test names in documents.
 var testName = regexp.MustCompile("`((?:Test|Fuzz)[A-Z][A-Za-z0-9]*)`")
 
 func TestTestsThatAreNamedExist(t *testing.T) {
@@ -119,16 +119,16 @@ func TestTheMapShowsEveryPackage(t *testing.T) {
 	}
 	for _, folder := range shown {
 		if info, err := os.Stat(filepath.Join(module(), folder)); err != nil || !info.IsDir() {
-			t.Errorf("docs/ARCHITECTURE.md shows %s, which is no folder", folder)
+			t.Errorf("docs/ARCHITECTURE.md shows %s, which is not a directory", folder)
 		}
 	}
 }
 
-// folderName is how the map names a folder: `node/`, `lease/clock/`.
+// dirName matches a directory in the map: `node/`, `lease/clock/`.
 var folderName = regexp.MustCompile("`([^`\\s]+/)`")
 
-// mapped are the folders in the tables of the section "Map". The first one of a row is named from
-// the top of the module, and the others lie in it.
+// mapped returns the directories in the section "Map". The first in each row is relative to the module root, and the
+// others are relative to it.
 func mapped(architecture string) (folders []string) {
 	_, section, _ := strings.Cut(architecture, "\n## Map\n")
 	section, _, _ = strings.Cut(section, "\n## ")

@@ -19,11 +19,10 @@ import (
 	"geomq/geotest"
 )
 
-// patience bounds what one command may take.
+// commandTimeout limits one command.
 const patience = 3 * time.Minute
 
-// session is a bash that runs commands in a folder of its own, in which ./geomq
-// is the program, and in whose path it is too.
+// session is a bash in its own directory, with geomq available as ./geomq and on the PATH.
 type session struct {
 	folder string
 	in     io.Writer
@@ -60,7 +59,7 @@ func openSession(t *testing.T) *session {
 	w.Close()
 	go s.read(r)
 	t.Cleanup(func() {
-		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // all that the commands have left running
+		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // kill leftover processes
 		_ = cmd.Wait()                                      // it was killed
 		for range s.lines {
 		}
@@ -68,9 +67,8 @@ func openSession(t *testing.T) *session {
 	return s
 }
 
-// writeProgram writes a file that can be run at once. A child that another test
-// forks meanwhile would hold it open for writing until it runs its own program, and
-// nobody can run a file that somebody may write.
+// writeProgram writes an executable that can be run immediately. It holds ForkLock, because a concurrently forked child
+// would inherit the open file and cause ETXTBSY.
 func writeProgram(path, text string) error {
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
@@ -119,7 +117,7 @@ func (s *session) run(t *testing.T, command string) (output string, code int) {
 	}
 }
 
-// autopsy is what deployments that still run say, and the ends of their logs.
+// diagnostics returns the status and log tails of the running deployments.
 func (s *session) autopsy() string {
 	cmd := exec.Command("sh", "-c", `for d in */dev.json; do ./geomq status --dev "${d%/dev.json}"; done; grep -h -A 25 -e "^panic" -e "^fatal error" -e "DATA RACE" ./*.log; tail -n 20 ./*.log`)
 	cmd.Dir, cmd.WaitDelay = s.folder, 10*time.Second
@@ -127,11 +125,10 @@ func (s *session) autopsy() string {
 	return string(text)
 }
 
-// region says where one of `geomq dev` is reached.
+// region has the addresses of a `geomq dev` region.
 type region struct{ NATS, Admin string }
 
-// follow waits until the `geomq dev` that was just started with its data in
-// folder data answers, tells the shell where, and returns its regions.
+// follow waits for the `geomq dev` with the given data directory, sets GEOMQ_ADMIN and returns its regions.
 func (s *session) follow(t *testing.T, data string) []region {
 	t.Helper()
 	var dev struct{ Regions []region }

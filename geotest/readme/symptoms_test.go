@@ -8,11 +8,10 @@ import (
 	"testing"
 )
 
-// TestSymptomsAreWhatGeomqSays: who searches docs/on-call.md for what geomq has printed must
-// find it there. "…" stands for what differs.
+// Each symptom in docs/on-call.md must appear in the source, so that operators can search for it. "…" is a wildcard.
 func TestSymptomsAreWhatGeomqSays(t *testing.T) {
 	source := source(t)
-	for _, heading := range []string{"## What `geomq status` says", "## A node does not start"} {
+	for _, heading := range []string{"## Status messages", "## A node does not start"} {
 		rows := table(read(t, "docs/on-call.md"), heading)
 		if len(rows) < 5 {
 			t.Errorf("%s has only %d symptoms", heading, len(rows))
@@ -27,10 +26,9 @@ func TestSymptomsAreWhatGeomqSays(t *testing.T) {
 	}
 }
 
-// pointer is how messages and comments name a page and, behind a comma, one of its headings.
+// pointer matches a reference to a page, optionally followed by a comma and a heading.
 var pointer = regexp.MustCompile(`(docs/[a-z/-]+\.md)(?:, ([a-z ]+))?`)
 
-// TestMessagesPointAtPagesThatExist: at headings, too.
 func TestMessagesPointAtPagesThatExist(t *testing.T) {
 	for _, found := range pointer.FindAllStringSubmatch(source(t), -1) {
 		page, heading := found[1], strings.TrimSpace(found[2])
@@ -42,7 +40,7 @@ func TestMessagesPointAtPagesThatExist(t *testing.T) {
 	}
 }
 
-// source is the text of all Go files but tests.
+// source returns the text of all non-test Go files.
 func source(t *testing.T) string {
 	t.Helper()
 	var all strings.Builder

@@ -46,7 +46,7 @@ func TestTheTablesOfOptionsOfOtherFilesAreTheirReferences(t *testing.T) {
 		page, heading string
 		reference     []configs.Field
 	}{
-		{"docs/reference.md", "### Options of a gateway that runs alone", configs.GatewayReference()},
+		{"docs/reference.md", "### Standalone gateway options", configs.GatewayReference()},
 		{"docs/users.md", "## The users file", configs.UsersReference()},
 	} {
 		var want [][]string
@@ -59,8 +59,7 @@ func TestTheTablesOfOptionsOfOtherFilesAreTheirReferences(t *testing.T) {
 	}
 }
 
-// TestTheChineseTourIsTheOneThatRuns: its blocks are those of README.md, which
-// TestTheTour runs.
+// Its blocks must equal those of README.md, which TestTheTour runs.
 func TestTheChineseTourIsTheOneThatRuns(t *testing.T) {
 	var run []string
 	for _, b := range blocksIn(read(t, "README.md"), "console") {
@@ -93,8 +92,7 @@ func TestTheTableOfMetricsIsWhatANodeServes(t *testing.T) {
 	}
 }
 
-// servedMetrics lists "name | type | help" of all of geomq's metrics at a node
-// where everything that may be absent is there.
+// servedMetrics lists "name | type | help" for every geomq metric, including optional ones.
 func servedMetrics(t *testing.T) []string {
 	t.Helper()
 	server, err := admin.New(admin.Config{Listen: "127.0.0.1:0", Backend: everything{}, Log: slog.New(slog.DiscardHandler)})
@@ -135,7 +133,7 @@ func servedMetrics(t *testing.T) []string {
 	return all
 }
 
-// everything is a node with a log and a link that have every figure.
+// fullBackend is a node whose log and link report every optional value.
 type everything struct{}
 
 func (everything) Local() admin.Status {
@@ -188,7 +186,7 @@ func TestEveryCauseIsExplained(t *testing.T) {
 	})
 	var explained []string
 	for _, row := range slices.Concat(
-		table(read(t, "docs/reference.md"), "## Causes that a new session mends"),
+		table(read(t, "docs/reference.md"), "## Transient link errors"),
 		table(read(t, "docs/on-call.md"), "### Causes that halt a link"),
 	) {
 		explained = append(explained, strings.Split(row[0], between)...)

@@ -18,11 +18,11 @@ var (
 	looks  = regexp.MustCompile(`^\./geomq (status|verify|events|trace|(region|link|log) (ls|show))`)
 )
 
-// TestTheTour runs the sessions of the README and of the guide, which goes on in docs/later.md.
+// TestTheTour runs the sessions of the README and of the guide, which continues in docs/later.md.
 func TestTheTour(t *testing.T) {
 	t.Parallel()
-	least := map[string]int{"README.md": 3, "docs/guide.md": 3, "docs/later.md": 2}
-	for _, pages := range [][]string{{"README.md"}, {"docs/guide.md", "docs/later.md"}} {
+	least := map[string]int{"README.md": 2, "docs/tutorial.md": 2, "docs/guide.md": 3, "docs/later.md": 2}
+	for _, pages := range [][]string{{"README.md", "docs/tutorial.md"}, {"docs/guide.md", "docs/later.md"}} {
 		t.Run(filepath.Base(pages[0]), func(t *testing.T) {
 			t.Parallel()
 			shell := openSession(t)
@@ -34,7 +34,7 @@ func TestTheTour(t *testing.T) {
 	}
 }
 
-// tour runs the console blocks of a document, which has so many at least, and compares what they print.
+// tour runs a document's console blocks, of which there must be at least least, and compares their output.
 func (s *session) tour(t *testing.T, document string, least int) {
 	t.Helper()
 	blocks := blocksIn(document, "console")
@@ -58,8 +58,7 @@ func (s *session) tour(t *testing.T, document string, least int) {
 	}
 }
 
-// keep runs a step and compares its output. What only looks may look again, since
-// what it looks at follows a heartbeat later.
+// checkStep runs a step and compares its output. Read-only commands are retried, because status lags by a heartbeat.
 func (s *session) keep(t *testing.T, step step) {
 	t.Helper()
 	for late := time.Now().Add(20 * time.Second); ; <-time.After(100 * time.Millisecond) {
@@ -75,8 +74,8 @@ func (s *session) keep(t *testing.T, step step) {
 	}
 }
 
-// inModule writes the Go program of the document that begins with the file's name, or else the first one, to
-// that file, with the ports that the regions have, and returns the command that runs it.
+// inModule writes the document's Go program for file, or else its first one, with the regions' ports substituted. It
+// returns the command that runs it.
 func (s *session) inModule(t *testing.T, document, file string, regions []region) string {
 	t.Helper()
 	programs := blocksIn(document, "go")

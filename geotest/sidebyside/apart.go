@@ -9,11 +9,11 @@ import (
 	"testing"
 )
 
-// apart is set in the environment of a process that runs one test for another.
+// isolatedEnv is set in a child process that runs a single test.
 const apart = "GEOMQ_TEST_APART"
 
-// Apart lets a test that changes its whole process, as its environment or its limits, run beside
-// the others: in a process of its own. The test returns at once where done is true.
+// Isolate runs a test that changes process-wide state, such as the environment or limits, in its own process so that it
+// can be parallel. The caller must return immediately if done is true.
 func Apart(t *testing.T) (done bool) {
 	t.Helper()
 	if os.Getenv(apart) == "" {
@@ -24,12 +24,12 @@ func Apart(t *testing.T) (done bool) {
 	return false
 }
 
-// Examples runs a package's examples beside its parallel tests instead of behind them. Each has a
-// process, since its output is compared.
+// Examples runs a package's examples in parallel with its tests instead of after them. Each runs in its own process,
+// because its output is compared.
 func Examples(t *testing.T) {
 	t.Helper()
 	if flag.Lookup("test.skip").Value.String() == "" {
-		_ = flag.Set("test.skip", "^Example") // any text may be set
+		_ = flag.Set("test.skip", "^Example") // any value is valid
 	}
 	t.Parallel()
 	names := strings.Fields(again(t, "-test.list=^Example"))
@@ -65,7 +65,7 @@ func runChild(t *testing.T, name string) {
 // logged matches a message in the output of go test -v.
 var logged = regexp.MustCompile(`_test\.go:\d+: (.*)`)
 
-// again runs this test binary with the given flags and returns its output.
+// runSelf runs this test binary with the given flags and returns its output.
 func again(t *testing.T, flags ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), os.Args[0], flags...)

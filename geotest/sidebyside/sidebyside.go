@@ -1,6 +1,5 @@
-// Package sidebyside runs tests at once that wait for timers and for each other most of
-// the time, more of them than there are processors. What they write stays in memory, where an
-// fsync costs nothing.
+// Package sidebyside runs mostly idle tests with more parallelism than there are CPUs, and keeps their temporary files
+// in memory, where fsync is free.
 package sidebyside
 
 import (
@@ -16,45 +15,44 @@ import (
 )
 
 const (
-	// memory is a folder that lies in memory, on systems that have one.
+	// tmpfsDir is a memory-backed directory, on systems that have one.
 	memory = "/dev/shm"
-	// enough is how much room has to be there for tests to use it.
+	// minFreeBytes is the free space required to use it.
 	enough = 4 << 30
-	// noPrograms is the flag of a file system from which none may be run (ST_NOEXEC).
+	// noExecFlag is ST_NOEXEC.
 	noPrograms = 8
-	// prefix begins the names of a process's folders; its number follows.
+	// prefix begins the names of temporary directories, followed by the process id.
 	prefix = "geomq-test-"
-	// garbage lets heaps, which are small in tests, grow three times as large before they
-	// are searched for garbage. More costs more in fresh memory than it saves.
+	// gcPercent reduces garbage collection of the small heaps in tests. A higher value costs more in page faults than
+	// it saves.
 	garbage = 200
 )
 
-// disk is where temporary files lay before Run.
+// disk is the temporary directory before Run changes it.
 var disk = os.TempDir()
 
-// Run is a TestMain's last line. Of the parallel tests n run at once, unless -parallel says
-// how many. Where the variables TMPDIR and GOGC are set they count; else child processes
-// have them from here.
+// Run runs the tests and exits. Call it at the end of TestMain. n is the default for -parallel. It sets TMPDIR and
+// GOGC, also for child processes, unless they are already set.
 func Run(m *testing.M, n int) {
 	flag.Parse()
 	told := false
 	flag.Visit(func(f *flag.Flag) { told = told || f.Name == "test.parallel" })
 	if !told {
-		_ = flag.Set("test.parallel", strconv.Itoa(n)) // which is a number
+		_ = flag.Set("test.parallel", strconv.Itoa(n)) // always a valid number
 	}
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(garbage)
-		_ = os.Setenv("GOGC", strconv.Itoa(garbage)) // fails for names that are none
+		_ = os.Setenv("GOGC", strconv.Itoa(garbage)) // fails only for an invalid name
 	}
 	folder := inMemory()
 	code := m.Run()
 	if folder != "" {
-		_ = os.RemoveAll(folder) // else the next one sweeps it
+		_ = os.RemoveAll(folder) // otherwise a later run removes it
 	}
 	os.Exit(code)
 }
 
-// inMemory lets temporary files lie in memory, and returns the folder, if there is room.
+// inMemory points TMPDIR at a memory-backed directory and returns it, or "" if there is not enough space.
 func inMemory() string {
 	var room syscall.Statfs_t
 	if os.Getenv("TMPDIR") != "" || syscall.Statfs(memory, &room) != nil ||
@@ -69,23 +67,23 @@ func inMemory() string {
 	return folder
 }
 
-// Folder is a temporary one for the life of this process.
+// TempDir returns a temporary directory for the lifetime of this process.
 func Folder() (string, error) { return own(os.TempDir()) }
 
-// own makes a folder of this process, and removes those of processes that are gone. A
-// process can't do so at its own end: tests may end it in any way.
+// processDir creates a directory for this process and removes those of dead processes. A process cannot clean up after
+// itself, because tests may kill it.
 func own(parent string) (string, error) {
-	folders, _ := filepath.Glob(filepath.Join(parent, prefix+"*-*")) // the pattern is sound
+	folders, _ := filepath.Glob(filepath.Join(parent, prefix+"*-*")) // the pattern is valid
 	for _, folder := range folders {
 		var owner int
 		if _, err := fmt.Sscanf(filepath.Base(folder), prefix+"%d-", &owner); err == nil && errors.Is(syscall.Kill(owner, 0), syscall.ESRCH) {
-			_ = os.RemoveAll(folder) // else the next one tries
+			_ = os.RemoveAll(folder) // otherwise a later run retries
 		}
 	}
 	return os.MkdirTemp(parent, fmt.Sprintf("%s%d-", prefix, os.Getpid()))
 }
 
-// OnDisk is a folder for tests that have to know what an fsync has done.
+// OnDisk returns a temporary directory on a real disk, for tests that depend on fsync.
 func OnDisk(t testing.TB) string {
 	t.Helper()
 	folder, err := own(disk)

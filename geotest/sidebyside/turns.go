@@ -11,34 +11,34 @@ import (
 )
 
 const (
-	// All is how many parallel tests a package has at most: Deploy says then whose turn it is.
+	// All is a parallelism high enough for every test, which leaves scheduling to Deploy.
 	All = 1000
-	// few brokers of a package run at once however busy the machine is, and most if it is not.
+	// minBrokers may always run at once, and maxBrokers if the machine is idle.
 	few, most = 8, 56
-	// look is for how long the processors are watched before more begin: it takes that
-	// long until those before show. perLook is how many brokers begin then, or one deployment.
+	// sampleInterval is how long CPU use is sampled before more brokers start, so that the previous ones show. Then
+	// brokersPerSample brokers, or one deployment, may start.
 	look, perLook = 150 * time.Millisecond, 4
-	// spare is the part of the processors' time that has to be left over meanwhile.
+	// minIdle is the idle CPU fraction required to start more.
 	spare = 0.1
-	// usualPriority is what Linux says of a process that is not run by nice.
+	// defaultPriority is the priority that Linux reports for a process without nice.
 	usualPriority = 20
 )
 
-// turns are those of the tests of a package.
+// scheduler admits the deployments of a package's tests.
 var turns = struct {
 	sync.Mutex
 	next    *sync.Cond
-	long    map[string]bool // by name: a test that is kept keeps all that any test has started
+	long    map[string]bool // by name, because retaining a test retains everything that any test started
 	waiting []int           // their ranks
-	looking bool            // one of them waits for the machine
-	free    int             // brokers that may begin without another look
+	looking bool            // one of them is sampling CPU use
+	free    int             // brokers that may start without another sample
 	running int             // brokers
 }{long: map[string]bool{}}
 
 func init() { turns.next = sync.NewCond(&turns.Mutex) }
 
-// Long is t.Parallel for a test that waits for ten seconds or more. It begins before the others, which would else
-// be over while it still waits.
+// Long is t.Parallel for a test that waits ten seconds or more. It is scheduled first, so that it does not run alone at
+// the end.
 func Long(t *testing.T) {
 	turns.Lock()
 	turns.long[t.Name()] = true
@@ -46,9 +46,9 @@ func Long(t *testing.T) {
 	t.Parallel()
 }
 
-// Deploy waits until the machine has time for a test's deployment of so many brokers, and counts them
-// until the test ends. Many run at once where they wait for timers, and few where others need the machine: there
-// brokers would miss their deadlines. Long ones go first, and then those of most brokers.
+// Deploy blocks until the machine has capacity for that many brokers, and reserves it until the test ends. Many
+// deployments run at once if they are idle, and few on a busy machine, where brokers would miss deadlines. Long tests
+// go first, then larger deployments.
 func Deploy(t testing.TB, brokers int) {
 	t.Helper()
 	RealNodes(t)
@@ -84,7 +84,7 @@ func Deploy(t testing.TB, brokers int) {
 	})
 }
 
-// busy watches the processors for a while. Where they can't be watched they are never busy.
+// busy samples CPU use. It returns false if that is not possible.
 func busy() bool {
 	idle, all, err := processors()
 	<-time.After(look)
@@ -92,8 +92,8 @@ func busy() bool {
 	return err == nil && errNow == nil && float64(idleNow-idle) < spare*float64(allNow-all)
 }
 
-// processors returns for how long they were idle since the machine's start, of how long. What is run by nice
-// makes way for tests that are not, and counts as idle for them.
+// cpuTimes returns the idle and total CPU time since boot. Time used by niced processes counts as idle unless this
+// process is niced too.
 func processors() (idle, all uint64, err error) {
 	text, err := os.ReadFile("/proc/stat")
 	if err != nil {

@@ -1,13 +1,13 @@
-// Package frames keeps entries in a file or a stream of bytes, packed as links pack them.
+// Package frames stores entries in a file or byte stream, in the frame format of replication links.
 //
 //	w := frames.NewWriter(to)
-//	err := w.Add(&e) // in ascending order; offsets may be left out
-//	err = w.Close()  // writes the end, without which nothing counts as whole
+//	err := w.Add(&e) // in ascending order; offsets may be skipped
+//	err = w.Close()  // writes the terminator, without which the stream is invalid
 //
 //	for entries, err := range frames.Read(from) { … }
 //
-// Each frame stands behind its length, and has a checksum. A length of zero is the end. Writers and readers
-// belong to one goroutine.
+// Each frame has a length prefix and a checksum. A zero length terminates the stream. Writers and readers are not safe
+// for concurrent use.
 package frames
 
 import (
@@ -22,17 +22,17 @@ import (
 	"geomq/mirror"
 )
 
-// ErrDamaged goes to who reads what no Writer has written to its end.
-var ErrDamaged = errors.New("damaged or cut off")
+// ErrDamaged indicates that a stream is corrupt or truncated.
+var ErrDamaged = errors.New("corrupt or truncated")
 
 const (
-	// full is how many bytes of entries make a frame.
+	// targetFrameSize is the size of the entries at which a frame is written.
 	full = 224 << 10
-	// longest bounds a frame: the largest message that NATS allows, and some.
+	// maxFrameSize is the largest message that NATS allows, plus a margin.
 	longest = 80 << 20
 )
 
-// Writer packs entries.
+// Writer packs entries into frames.
 type Writer struct {
 	to     io.Writer
 	packer mirror.Packer
@@ -40,10 +40,10 @@ type Writer struct {
 	buffer []byte
 }
 
-// NewWriter writes to to. Whoever gave it that closes it.
+// NewWriter returns a Writer that writes to to. The caller remains responsible for closing to.
 func NewWriter(to io.Writer) *Writer { return &Writer{to: to, codec: mirror.Zstd} }
 
-// Add writes an entry, sooner or later. It may be used again afterwards.
+// Add buffers an entry for writing. The caller may reuse e afterwards.
 func (w *Writer) Add(e *entry.Entry) error {
 	if n := w.packer.Count(); n > 0 && (w.packer.Next() != e.Offset || n == mirror.MaxEntries || w.packer.Size()+e.Size() > full) {
 		if err := w.flush(); err != nil {
@@ -88,7 +88,7 @@ func (w *Writer) Append(from io.Reader, each func([]entry.Entry) error) error {
 	}
 }
 
-// Close writes what is left, and the end.
+// Close writes the buffered entries and the terminator.
 func (w *Writer) Close() error {
 	if w.packer.Count() > 0 {
 		if err := w.flush(); err != nil {
@@ -99,8 +99,8 @@ func (w *Writer) Close() error {
 	return err
 }
 
-// Read gives the entries of each frame. They are valid until the next ones. An error, which wraps ErrDamaged
-// or is from's, is the last that comes.
+// Read yields the entries of each frame, which are valid until the next iteration. An error ends the sequence; it
+// either wraps ErrDamaged or comes from the underlying reader.
 func Read(from io.Reader) iter.Seq2[[]entry.Entry, error] {
 	return func(yield func([]entry.Entry, error) bool) {
 		r := reader{from: bufio.NewReaderSize(from, 1<<20)}
@@ -123,7 +123,7 @@ type reader struct {
 	entries  []entry.Entry
 }
 
-// next returns io.EOF behind the end that a Writer has written.
+// next returns io.EOF after the terminator.
 func (r *reader) next() ([]entry.Entry, error) {
 	var length [4]byte
 	if _, err := io.ReadFull(r.from, length[:]); err != nil {
@@ -133,7 +133,7 @@ func (r *reader) next() ([]entry.Entry, error) {
 	switch {
 	case n == 0:
 		if _, err := r.from.ReadByte(); err != io.EOF {
-			return nil, fmt.Errorf("%w: something follows the end", ErrDamaged)
+			return nil, fmt.Errorf("%w: trailing data after the end", ErrDamaged)
 		}
 		return nil, io.EOF
 	case n > longest:

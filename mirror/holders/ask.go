@@ -6,7 +6,7 @@ import (
 	"geomq/geo"
 )
 
-// asks lists whom to ask now.
+// dueQueries returns the holders to query now.
 func (c *Chooser) asks(now time.Duration) []geo.Region {
 	if !c.chooses() {
 		return nil
@@ -21,12 +21,12 @@ func (c *Chooser) asks(now time.Duration) []geo.Region {
 	return ask
 }
 
-// chooses tells whether there is anything to choose, and so to ask.
+// hasChoice reports whether there are alternatives, and so a reason to query holders.
 func (c *Chooser) chooses() bool {
 	return !c.cfg.Mute && (len(c.candidates) > 1 || c.origin == nil)
 }
 
-// due is when a holder has to be asked next; ok is false if that is not foreseen.
+// due returns when a holder must be queried next. ok is false if no query is planned.
 func (c *Chooser) due(now time.Duration, d *candidate) (at time.Duration, ok bool) {
 	every := AskEvery
 	switch {
@@ -43,29 +43,31 @@ func (c *Chooser) due(now time.Duration, d *candidate) (at time.Duration, ok boo
 		every = OpeningEvery
 	}
 	if d != c.origin {
-		every = min(every*c.rarer(), Memory) // who needs a relay has to know of one
+		every = min(every*c.rarer(), Memory) // a link that needs a relay must know of one
 	}
 	return d.asked + every, true
 }
 
-// fewHolders is among how many holders a relay is asked as often as the constants say; among twice as many, half
-// as often. Else the asks of waiting links grow with the cube of the regions, and keep the origins from opening.
+// baseHolders is the number of holders for which relays are queried at the nominal intervals; with twice as many, they
+// are queried half as often. Otherwise the queries of waiting links grow with the cube of the number of regions and
+// delay the origins' recovery.
 const fewHolders = 3
 
 func (c *Chooser) rarer() time.Duration { return time.Duration(max(1, len(c.candidates)/fewHolders)) }
 
-// shut tells whether the origin has yet to open the log: it is tried again late then, and tells
-// when it has. Hundreds of links may wait so, and nobody else has much more than they do.
+// originRecovering reports whether the origin is still recovering the log. It is then retried after a long delay, and
+// announces when it is ready. Hundreds of links may be waiting like this, and no other holder has much more than they
+// do.
 func (c *Chooser) shut(now time.Duration) bool {
 	return c.present == nil && c.origin != nil && c.origin.retry > now+AskEvery
 }
 
-// suspect tells whether the present session looks as if it were about to be lost.
+// suspect reports whether the current session appears to be failing.
 func (c *Chooser) suspect(now time.Duration) bool {
 	return c.streaming && (c.quiet(now) >= c.cfg.Patience*2/3 || c.stalled != never && now-c.stalled >= StallAfter/2)
 }
 
-// Next is when a Tick is wanted at the latest, unless another event comes first.
+// Next returns the latest time for the next Tick, unless another event comes first.
 func (c *Chooser) Next(now time.Duration) time.Duration {
 	next := now + time.Second
 	for _, d := range c.candidates {
@@ -84,8 +86,8 @@ func (c *Chooser) Next(now time.Duration) time.Duration {
 	case c.streaming && c.present == c.origin:
 		next = min(next, max(c.session.Heard, c.opened)+c.cfg.Patience*2/3)
 	}
-	// A session's news is read at ticks; while it is being opened, or served by
-	// a relay, that has to be soon.
+	// Session progress is read on ticks, which must be frequent while a session is being opened or is served by a
+	// relay.
 	if c.present != nil && (!c.streaming || c.present != c.origin) {
 		next = min(next, now+250*time.Millisecond)
 	}

@@ -6,40 +6,39 @@ import (
 	"geomq/geo"
 )
 
-// never is a time before all others.
+// never is earlier than any other time.
 const never = -time.Hour
 
-// candidate is what is known of one holder.
+// candidate is the known state of one holder.
 type candidate struct {
 	region geo.Region
 
-	asking  bool          // an ask is under way
-	asked   time.Duration // when it, or the last one, went out
-	applied geo.Offset    // the replica's end at that time
-	at      time.Duration // when the last ask was answered, or given up
-	told    bool          // it was answered
+	asking  bool          // a query is in flight
+	asked   time.Duration // when the latest query was sent
+	applied geo.Offset    // the replica's last offset at that time
+	at      time.Duration // when the last query was answered or timed out
+	told    bool          // the last query was answered
 	says    Told
-	good    int // answers in a row that speak for a return; of an origin
-	short   int // answers in a row that end before the replica; of an origin
+	good    int // origin only: consecutive replies in favour of failing back
+	short   int // origin only: consecutive replies that end before the replica
 
-	failed       int           // sessions in a row that brought nothing
-	retry        time.Duration // no session before
+	failed       int           // consecutive sessions without progress
+	retry        time.Duration // earliest time for the next session
 	avoidedUntil time.Duration
-	avoided      string // why, for people
-	blame        Class  // of what it is avoided for
+	avoided      string // human-readable reason
+	blame        Class  // class of the failure for which it is avoided
 
 	ahead ahead
 }
 
-// ahead remembers since when a candidate is known to be ahead of the present
-// holder.
+// ahead tracks how long a candidate has been ahead of the current holder.
 type ahead struct {
-	mark  geo.Offset // what the candidate had at since; 0: the present holder has it too
+	mark  geo.Offset // the candidate's last offset at since; 0 once the current holder has caught up
 	since time.Duration
-	far   int // answers in a row that were BehindEntries ahead
+	far   int // consecutive replies that were MaxLagEntries ahead
 }
 
-// answer compares what a candidate tells with the present holder's position.
+// answer compares a candidate's last offset with the current holder's position.
 func (a *ahead) answer(now time.Duration, last, position geo.Offset) {
 	if last > position && a.mark == 0 {
 		a.mark, a.since = last, now
@@ -49,14 +48,14 @@ func (a *ahead) answer(now time.Duration, last, position geo.Offset) {
 	}
 }
 
-// pass takes in how far the present holder has come.
+// advance records the current holder's position.
 func (a *ahead) pass(position geo.Offset) {
 	if a.mark <= position {
 		a.mark = 0
 	}
 }
 
-// leads tells whether the present holder should be left for the candidate.
+// leads reports whether the link should switch to the candidate.
 func (a *ahead) leads(now time.Duration) bool {
 	return a.far >= farAnswers || a.mark > 0 && now-a.since >= BehindFor
 }
@@ -67,27 +66,27 @@ func (d *candidate) avoid(until time.Duration, why string, blame Class) {
 
 func (d *candidate) isAvoided(now time.Duration) bool { return now < d.avoidedUntil }
 
-// fresh tells whether what the holder told still counts.
+// fresh reports whether the holder's last reply is still valid.
 func (d *candidate) fresh(now time.Duration) bool { return d.told && now-d.at <= Memory }
 
-// ready tells whether the holder lately said that it serves the log.
+// ready reports whether the holder recently said that it serves the log.
 func (d *candidate) ready(now time.Duration) bool { return d.fresh(now) && d.says.Ready }
 
-// forget drops what the holder told before a loss.
+// forget discards the replies from before a failure.
 func (d *candidate) forget() { d.told, d.good, d.short = false, 0, 0 }
 
-// answer takes in what the holder told.
+// answer records the holder's reply.
 func (d *candidate) answer(now time.Duration, says Told) {
 	d.asking, d.at, d.told, d.says = false, now, true, says
 	switch {
 	case !says.Ready:
-		d.good, d.short, d.failed = 0, 0, 0 // that it refused sessions is explained
+		d.good, d.short, d.failed = 0, 0, 0 // explains why it refused sessions
 		return
 	case says.Last >= d.applied:
 		d.short = 0
 	default:
-		// An end may be told late; one that stays behind the replica has to be
-		// heard in a session, which halts the link.
+		// A reply may be stale. If the origin keeps ending before the replica, a session must be opened to detect the
+		// divergence and halt the link.
 		if d.short++; d.short < shortAnswers {
 			return
 		}

@@ -6,7 +6,7 @@ import (
 	"geomq/geo"
 )
 
-// decide says what follows from all that is known now.
+// decide returns the decision for the current state.
 func (c *Chooser) decide(now time.Duration) Decision {
 	var d Decision
 	switch {
@@ -30,7 +30,7 @@ func (c *Chooser) open(now time.Duration, next *candidate) {
 	c.opened = now
 }
 
-// pick chooses whom to open a session with, if anybody.
+// pick returns the holder to open a session with, or nil.
 func (c *Chooser) pick(now time.Duration) *candidate {
 	o := c.origin
 	if d := c.next; d != nil {
@@ -59,7 +59,7 @@ func (c *Chooser) pick(now time.Duration) *candidate {
 	return o
 }
 
-// again is whom to try once its pause is over.
+// retryTarget returns the holder to retry, or nil during its backoff.
 func (c *Chooser) again(now time.Duration) *candidate {
 	if c.origin == nil {
 		return c.relay(now)
@@ -70,15 +70,14 @@ func (c *Chooser) again(now time.Duration) *candidate {
 	return c.origin
 }
 
-// inviting tells whether the origin answers and may be pulled from.
+// originUsable reports whether the origin responds and may be pulled from.
 func (c *Chooser) inviting(now time.Duration) bool {
 	o := c.origin
 	return o.ready(now) && !o.isAvoided(now) && o.failed < failures && (c.calm == FirstCalm || o.good >= c.wanted())
 }
 
-// idle tells whether a relay has nothing to give, or stood still, while the origin
-// has more. However often such an origin was lost, it is tried again: two relays of
-// its log have nothing but what the other has, too.
+// idle reports whether a relay has no new entries or has stalled while the origin has more. Such an origin is retried
+// however often it has failed, because two relays of its log can only exchange what they already have.
 func (c *Chooser) idle(now time.Duration, relay *candidate) bool {
 	o := c.origin
 	if o == nil || o.isAvoided(now) || c.known(now, o) <= c.applied {
@@ -87,33 +86,31 @@ func (c *Chooser) idle(now time.Duration, relay *candidate) bool {
 	return relay.isAvoided(now) || relay.says.Last <= c.applied
 }
 
-// returns tells whether the origin has been well for long enough to leave a relay
-// for it.
+// shouldFailBack reports whether the origin has been healthy for long enough to switch back from a relay.
 func (c *Chooser) returns(now time.Duration) bool {
 	o := c.origin
 	return o != nil && o.ready(now) && !o.isAvoided(now) && c.reaches(o) && (o.good >= c.wanted() || c.starves(now))
 }
 
-// starves tells whether the present relay gives nothing while the origin has more, or has
-// begun an epoch. Then there is no stream that a return would interrupt, and what the origin
-// takes in reaches nobody before somebody returns.
+// starves reports whether the current relay delivers nothing while the origin has more entries or has started an epoch.
+// Failing back then interrupts no transfer, and the origin's new entries are not replicated until some link fails back.
 func (c *Chooser) starves(now time.Duration) bool {
 	o := c.origin
 	more := o.ahead.mark > 0 && now-max(o.ahead.since, c.fed, c.opened) >= StarveAfter
 	return o.failed < failures && (more || len(o.says.Epochs) > len(c.epochs))
 }
 
-// wanted is how many asks in a row the origin has to answer before a return.
+// requiredReplies returns how many consecutive queries the origin must answer before a failback.
 func (c *Chooser) wanted() int { return 1 + int(c.calm/AskEvery) }
 
-// lacking tells whether the origin does not have what the replica needs next, so
-// that only a relay that has more is of use.
+// originMissing reports whether the origin is missing the offset that the replica needs next, so that only a relay that
+// is ahead can help.
 func (c *Chooser) lacking(now time.Duration) bool {
 	return c.origin != nil && c.origin.isAvoided(now) && c.origin.blame == Lacks
 }
 
-// settled tells whether enough was heard since the last holder was lost to choose
-// a relay: everybody's answer, or what came within Grace.
+// settled reports whether enough replies have arrived since the last holder was lost to choose a relay: all of them, or
+// those within Grace.
 func (c *Chooser) settled(now time.Duration) bool {
 	if now >= c.searching+Grace {
 		return true
@@ -126,8 +123,8 @@ func (c *Chooser) settled(now time.Duration) bool {
 	return true
 }
 
-// relay chooses among those who can serve, nil if nobody can. One that was left
-// for another is better than none.
+// relay returns the best relay that can serve the replica, or nil. As a last resort it returns one that the link
+// switched away from.
 func (c *Chooser) relay(now time.Duration) *candidate {
 	if best := c.best(now, false); best != nil {
 		return best
@@ -158,7 +155,7 @@ func (c *Chooser) best(now time.Duration, lenient bool) *candidate {
 	return best
 }
 
-// serves tells whether a relay can serve the replica from where it stands.
+// serves reports whether a relay can serve the replica from its current position.
 func (c *Chooser) serves(now time.Duration, d *candidate) bool {
 	if !d.ready(now) || now < d.retry || !c.fits(d) {
 		return false
@@ -169,21 +166,21 @@ func (c *Chooser) serves(now time.Duration, d *candidate) bool {
 	return d.says.Last >= c.applied
 }
 
-// fits tells whether the holder's table of epochs goes on where the replica's
-// ends, and whether it still has the offset behind the replica's end.
+// fits reports whether the holder's epoch table extends the replica's, and whether the holder still has the replica's
+// next offset.
 func (c *Chooser) fits(d *candidate) bool { return d.says.Epochs.Extends(c.epochs) && c.reaches(d) }
 
-// reaches tells whether the holder has what the replica needs next. What epochs
-// skip, nobody has and nobody needs.
+// reaches reports whether the holder has the offset that the replica needs next, ignoring offsets skipped between
+// epochs.
 func (c *Chooser) reaches(d *candidate) bool {
 	if !c.exists || d.says.First <= c.applied+1 {
 		return true
 	}
-	lacking := geo.Range{First: c.applied + 1, Last: d.says.First - 1}
-	return d.says.Epochs.Skipped().Covers(lacking)
+	needed := geo.Range{First: c.applied + 1, Last: d.says.First - 1}
+	return d.says.Epochs.Skipped().Covers(needed)
 }
 
-// leave says why the present session should be left, if it should.
+// leave returns the reason to end the current session, or "".
 func (c *Chooser) leave(now time.Duration) Reason {
 	switch {
 	case !c.streaming && c.present == c.origin:
@@ -202,10 +199,10 @@ func (c *Chooser) leave(now time.Duration) Reason {
 	return ""
 }
 
-// leaveUnheard gives up a try at an origin that answers neither it nor an ask.
+// leaveUnresponsive abandons a connection attempt to an origin that answers neither the attempt nor a query.
 func (c *Chooser) leaveUnheard(now time.Duration) Reason {
 	o := c.origin
-	trusted := o.failed < failures || now < c.opened+Grace // a session that is opened in vain again takes its time
+	trusted := o.failed < failures || now < c.opened+Grace // after repeated failures, a new attempt still gets Grace
 	answered := c.session.Heard > c.opened || o.ready(now) && trusted && !o.isAvoided(now)
 	down := o.at >= c.searching || now >= c.searching+Grace
 	if answered || !down || !c.settled(now) || c.halted || c.relay(now) == nil {
@@ -214,14 +211,13 @@ func (c *Chooser) leaveUnheard(now time.Duration) Reason {
 	return Unanswered
 }
 
-// quiet is for how long nothing has been heard in the present session.
+// quiet returns how long nothing has been received in the current session.
 func (c *Chooser) quiet(now time.Duration) time.Duration { return now - max(c.session.Heard, c.opened) }
 
-// deaf tells whether the present holder left an ask unanswered since it was last
-// heard.
+// unresponsive reports whether a query to the current holder has timed out since its last message.
 func (c *Chooser) deaf() bool { return !c.present.told && c.present.at >= c.session.Heard }
 
-// other is the furthest end known of anybody but the present holder.
+// other returns the highest last offset known of any holder but the current one.
 func (c *Chooser) other(now time.Duration) geo.Offset {
 	var end geo.Offset
 	for _, d := range c.candidates {

@@ -7,20 +7,20 @@ import (
 	"geomq/geo"
 )
 
-// Limits of the rules in the package's description.
+// Parameters of the rules in the package comment.
 const (
-	AskEvery   = time.Second            // the origin while elsewhere, all while searching
-	RelayEvery = 3 * time.Second        // other relays while one serves
-	Grace      = 400 * time.Millisecond // how long answers are awaited before a relay is taken
-	Memory     = 5 * time.Second        // how long an answer counts
+	AskEvery   = time.Second            // for the origin while using a relay, and for all holders while searching
+	RelayEvery = 3 * time.Second        // for other relays while using a relay
+	Grace      = 400 * time.Millisecond // how long to wait for replies before choosing a relay
+	Memory     = 5 * time.Second        // how long a reply stays valid
 
 	StallAfter    = 3 * time.Second
 	BehindEntries = 10_000
 	BehindFor     = 10 * time.Second
-	Slack         = 1_000                  // entries within which the nearer relay is better than the further
-	StarveAfter   = 400 * time.Millisecond // a relay that gives nothing is left for an origin that has more
+	Slack         = 1_000                  // entries within which lower latency outweighs a higher offset
+	StarveAfter   = 400 * time.Millisecond // before an idle relay is abandoned for an origin that has more
 
-	OpeningEvery = 250 * time.Millisecond // an origin that is about to serve the log is asked
+	OpeningEvery = 250 * time.Millisecond // for an origin that is about to serve the log
 
 	AvoidFor = 10 * time.Second
 	HaltFor  = 5 * time.Second
@@ -31,25 +31,25 @@ const (
 )
 
 const (
-	firstTry     = 800 * time.Millisecond // for an origin to answer when the link starts
-	shortAnswers = 3                      // in a row, until an origin's end behind the replica is believed
-	farAnswers   = 2                      // in a row, until a relay is left for another that is far ahead
-	failures     = 3                      // in a row, until a holder that refuses everything is let alone
+	firstTry     = 800 * time.Millisecond // for the origin to respond when the link starts
+	shortAnswers = 3                      // consecutive replies before believing that the origin ends before the replica
+	farAnswers   = 2                      // consecutive replies before switching to a relay that is far ahead
+	failures     = 3                      // consecutive failed sessions before a holder is avoided
 )
 
 // Config describes a link to its Chooser.
 type Config struct {
 	// Holders lists the candidates, the origin first.
 	Holders []geo.Region
-	// NoOrigin says that there is no origin among them: all are relays.
+	// NoOrigin indicates that all Holders are relays.
 	NoOrigin bool
-	// Mute says that nobody can be asked: only the first holder is used.
+	// Mute indicates that holders cannot be queried, so only the first is used.
 	Mute bool
-	// Patience is after how long without a word a session counts as lost.
+	// Timeout is how long a session may receive nothing before it is considered lost.
 	Patience time.Duration
 }
 
-// Chooser decides from whom a link pulls. It is used by one goroutine.
+// Chooser selects the holder from which a link pulls. It is not safe for concurrent use.
 type Chooser struct {
 	cfg        Config
 	candidates []*candidate
@@ -59,22 +59,22 @@ type Chooser struct {
 	applied geo.Offset
 	epochs  geo.Epochs
 
-	present   *candidate // whose session is open, or being opened
+	present   *candidate // holder of the session that is open or being opened
 	opened    time.Duration
-	leaving   Reason     // the present session is being left
-	next      *candidate // with whom to go on, whoever else there is; nil leaves it open
+	leaving   Reason     // set while the current session is being closed
+	next      *candidate // if not nil, the holder that must be used next
 	session   Progress
 	streaming bool
-	searching time.Duration // since when, while nothing streams
-	stalled   time.Duration // since when the present holder gives nothing; never if it does
-	fed       time.Duration // when it last gave something
+	searching time.Duration // start of the search, while not streaming
+	stalled   time.Duration // when the current holder stalled, or never
+	fed       time.Duration // when it last delivered data
 	halted    bool
 
-	returned   bool // the present pull of the origin, or the last, was a return
+	returned   bool // the current or last session with the origin was a failback
 	returnedAt time.Duration
-	calm       time.Duration // for how long the origin must answer before a return
+	calm       time.Duration // how long the origin must respond before a failback
 	switches   uint64
-	last       *candidate // who streamed last
+	last       *candidate // the holder that streamed last
 }
 
 // New returns a Chooser for a link that starts at time 0.
@@ -88,7 +88,7 @@ func New(cfg Config) *Chooser {
 	}
 	if len(c.candidates) > 0 && (!cfg.NoOrigin || cfg.Mute) {
 		c.origin = c.candidates[0]
-		c.searching = firstTry // most origins are well, so that nobody needs to be asked
+		c.searching = firstTry // the origin is usually healthy, so no queries are needed
 		for _, d := range c.candidates {
 			d.asked = firstTry - AskEvery
 		}
@@ -96,8 +96,7 @@ func New(cfg Config) *Chooser {
 	return c
 }
 
-// Step takes one event at time now, counted from the link's start, and returns
-// what to do.
+// Step processes one event at time now, relative to the link's start, and returns the resulting decision.
 func (c *Chooser) Step(now time.Duration, ev Event) Decision {
 	switch ev := ev.(type) {
 	case Stood:
@@ -123,8 +122,7 @@ func (c *Chooser) Step(now time.Duration, ev Event) Decision {
 	return c.decide(now)
 }
 
-// Halted tells whether the link waits for something to change: its origin, or
-// every holder, contradicts it.
+// Halted reports whether the link is waiting for a change because its origin, or every holder, contradicts the replica.
 func (c *Chooser) Halted() bool { return c.halted }
 
 func (c *Chooser) find(region geo.Region) *candidate {
@@ -135,7 +133,7 @@ func (c *Chooser) find(region geo.Region) *candidate {
 	return c.candidates[at]
 }
 
-// progress takes in what the present session shows.
+// progress records the progress of the current session.
 func (c *Chooser) progress(now time.Duration, p Progress) {
 	if c.present == nil {
 		return
@@ -169,7 +167,7 @@ func (c *Chooser) progress(now time.Duration, p Progress) {
 	}
 }
 
-// began takes note that the present session streams.
+// startStreaming records that the current session has started streaming.
 func (c *Chooser) began(now time.Duration, p Progress) {
 	c.streaming, c.halted, c.stalled = true, false, never
 	c.session.Arrived = p.Arrived
@@ -188,17 +186,17 @@ func (c *Chooser) began(now time.Duration, p Progress) {
 	}
 }
 
-// compare sees whether a holder that has answered is ahead of the present relay.
+// compare checks whether a holder that has replied is ahead of the current relay.
 func (c *Chooser) compare(now time.Duration, d *candidate) {
 	if c.streaming && c.present != c.origin && d != c.present {
 		d.ahead.answer(now, c.known(now, d), c.position())
 	}
 }
 
-// position is how far the present holder is known to be.
+// position returns the current holder's last known offset.
 func (c *Chooser) position() geo.Offset { return max(c.session.Head, c.session.Applied, c.applied) }
 
-// furthest is the furthest end that is known of any holder.
+// furthest returns the highest last offset known of any holder.
 func (c *Chooser) furthest(now time.Duration) geo.Offset {
 	end := c.session.Head
 	for _, d := range c.candidates {
@@ -209,7 +207,7 @@ func (c *Chooser) furthest(now time.Duration) geo.Offset {
 	return end
 }
 
-// known is the end of another holder that could be pulled from, 0 if it can't.
+// known returns the last offset of another holder, or 0 if it cannot be pulled from.
 func (c *Chooser) known(now time.Duration, d *candidate) geo.Offset {
 	if !d.ready(now) || d.isAvoided(now) || !c.fits(d) {
 		return 0

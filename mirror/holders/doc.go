@@ -1,48 +1,38 @@
-// Package holders decides from which region a link pulls a log.
+// Package holders selects the region from which a link pulls a log.
 //
-// A log's origin is the first choice; every other region with a replica, called
-// a relay here, can serve the same offsets while the origin can't. A Chooser
-// weighs what the regions answer when they are asked where they stand, and what
-// the present session shows, and says what to do: ask, open a session, leave the
-// present one.
+// The origin is preferred. Any other region with a replica, called a relay here, can serve the same offsets while the
+// origin is unavailable. A Chooser takes the holders' replies to status queries and the progress of the current
+// session, and decides when to query, open a session, or end the current one.
 //
 // # Rules
 //
-//   - The origin is pulled from while it is well. It is tried at once when a
-//     link starts and after each loss, beside the asks.
-//   - If it does not answer within Grace, the link goes on with a relay: one that
-//     is ready, not behind the replica, whose epoch table goes on where the
-//     replica's ends, and that still has the next offset. The furthest is taken,
-//     among those within Slack of it the nearest.
-//   - The present holder is left when it says nothing for Config.Patience, when
-//     nothing has come from it for StallAfter although some holder has more, and
-//     a relay also when another is BehindEntries ahead of it or it needs more
-//     than BehindFor to reach what another had. It is left only for another that
-//     is known to do better.
-//   - From a relay the link returns when the origin has answered two asks in a
-//     row, AskEvery apart. An origin that is lost again within Steady of a return
-//     has to answer for twice as long the next time: 1 s, 2 s, 4 s up to LongCalm.
-//     So a path that flaps is left alone instead of interrupting the link at each
-//     flap. An origin that alone has more, or has begun an epoch, is returned to
-//     at once: there is no stream to interrupt.
-//   - Among six holders or more, relays are asked again less often, in proportion but
-//     within Memory, and not after each further try of the origin.
-//   - Who takes over a holder's new epochs goes on with that holder.
-//   - A relay that contradicts the replica or lacks what it needs is avoided for
-//     AvoidFor. The origin's contradiction halts the link. What only the origin
-//     lacks is asked for at the relays first. A link also halts if every holder
-//     contradicts it; it looks again every HaltFor.
+//   - The link pulls from the origin while it is healthy. The origin is tried immediately at startup and after each
+//     failure, in parallel with the queries.
+//   - If it does not respond within Grace, the link fails over to a relay that is ready, does not lag the replica, has
+//     an epoch table that extends the replica's, and still has the next offset. The relay with the highest offset wins;
+//     among those within Slack of it, the one with the lowest latency.
+//   - The link leaves the current holder if it receives nothing for Config.Patience, or no entries for StallTimeout
+//     although some holder has more. It also leaves a relay if another is MaxLagEntries ahead, or if it takes longer
+//     than MaxLagDuration to reach another's offset. It only switches to a holder that is known to be better.
+//   - The link fails back from a relay once the origin has answered two consecutive queries, QueryInterval apart. If
+//     the origin fails again within StablePeriod, the hold-down time doubles: 1 s, 2 s, 4 s, up to MaxHoldDown. A
+//     flapping path therefore does not interrupt the link at every flap. If only the origin has more entries, or it has
+//     started an epoch, the link fails back immediately, since there is no transfer to interrupt.
+//   - With six or more holders, relays are queried proportionally less often, though within ReplyTTL, and not after
+//     every further attempt on the origin.
+//   - A link that adopts a holder's new epochs continues with that holder.
+//   - A relay that contradicts the replica or is missing the next offset is avoided for AvoidPeriod. A contradiction by
+//     the origin halts the link. Offsets that only the origin is missing are first requested from the relays. A link
+//     also halts if every holder contradicts it, and then rechecks every HaltInterval.
 //
 // # Concurrency and failure
 //
-// A Chooser is a pure state machine, used by one goroutine: it knows no clock and
-// does no I/O. Each Ask is answered by one Told or Silent per holder, each Pull
-// and each Leave by one Ended; the order and time of answers do not matter. What
-// a holder has told counts for Memory.
+// A Chooser is a pure state machine without clock or I/O, used by one goroutine. The caller answers each Ask with one
+// Reply or Unreachable per holder, and each Pull and Leave with one Ended, in any order and at any time. A reply is
+// valid for ReplyTTL.
 //
-// # Testing against it
+// # Testing
 //
-// The stories in stories_test.go read as they happened. model_test.go plays
-// random worlds of regions that die, stall and flap, and checks the rules above
-// against the world's own truth.
+// stories_test.go has scenario tests. model_test.go simulates regions that crash, stall and flap at random, and checks
+// the rules above against the simulation's state.
 package holders

@@ -2,7 +2,7 @@ package holders
 
 import "time"
 
-// ended takes in how the present session ended.
+// ended handles the end of the current session.
 func (c *Chooser) ended(now time.Duration, ev Ended) {
 	d, why := c.present, c.leaving
 	if d == nil {
@@ -12,7 +12,7 @@ func (c *Chooser) ended(now time.Duration, ev Ended) {
 		c.searching = now
 	}
 	if c.streaming && ev.Class == Left {
-		c.searching = now - Grace // who is better is known already
+		c.searching = now - Grace // the better holder is already known
 	}
 	streamed, halted := c.streaming, c.halted
 	c.present, c.leaving, c.streaming, c.halted, c.stalled = nil, "", false, false, never
@@ -32,7 +32,7 @@ func (c *Chooser) ended(now time.Duration, ev Ended) {
 	case Failed:
 		d.forget()
 		if streamed {
-			d.at = never // what was heard before the loss says nothing now
+			d.at = never // replies from before the failure are stale
 		}
 		c.failed(now, d, streamed, ev.Cause)
 	case Own:
@@ -53,8 +53,7 @@ func (c *Chooser) ended(now time.Duration, ev Ended) {
 	c.haltIfAllContradict(now)
 }
 
-// failed counts what brought nothing. A holder that refuses each session though
-// it answers asks is let alone for a while.
+// failed counts a failed session. A holder that answers queries but refuses every session is avoided for a while.
 func (c *Chooser) failed(now time.Duration, d *candidate, streamed bool, cause string) {
 	if streamed {
 		d.failed = 0
@@ -67,16 +66,16 @@ func (c *Chooser) failed(now time.Duration, d *candidate, streamed bool, cause s
 	}
 }
 
-// left takes in that the present session ended because the Chooser said so.
+// left handles a session that ended at the Chooser's request.
 func (c *Chooser) left(now time.Duration, d *candidate, why Reason) {
 	switch why {
 	case Stalled, Behind:
 		d.avoid(now+AvoidFor, string(why), Left)
 	case Unanswered:
 		d.forget()
-	case OriginWell: // the relay stays at hand, as the session showed it
+	case OriginWell: // keep the relay as a fallback, at its last known position
 		c.next, c.returned, c.returnedAt = c.origin, true, now
-		c.origin.failed = min(c.origin.failed, failures-1) // one more, and it is passed over again
+		c.origin.failed = min(c.origin.failed, failures-1) // one more failure excludes it again
 		d.at, d.says.Last = now, c.position()
 	}
 	if d == c.origin {
@@ -84,8 +83,7 @@ func (c *Chooser) left(now time.Duration, d *candidate, why Reason) {
 	}
 }
 
-// flapped lets an origin that was lost soon after a return answer for longer
-// before the next.
+// flapped doubles the hold-down time if the origin failed soon after a failback.
 func (c *Chooser) flapped(now time.Duration) {
 	if c.returned && now-c.returnedAt < Steady {
 		c.calm = min(2*c.calm, LongCalm)
@@ -93,8 +91,7 @@ func (c *Chooser) flapped(now time.Duration) {
 	c.returned = false
 }
 
-// halt makes the link wait; the origin, or whoever is there, is tried again after
-// HaltFor.
+// halt pauses the link. The origin, or any available holder, is retried after HaltInterval.
 func (c *Chooser) halt(now time.Duration) {
 	c.halted = true
 	if c.origin != nil {
@@ -102,7 +99,7 @@ func (c *Chooser) halt(now time.Duration) {
 	}
 }
 
-// haltIfAllContradict also covers a link with one holder, which lacks something.
+// haltIfAllContradict also covers a link whose only holder is missing offsets.
 func (c *Chooser) haltIfAllContradict(now time.Duration) {
 	for _, d := range c.candidates {
 		if !d.isAvoided(now) || d.blame != Lacks && d.blame != Contradicts {
@@ -117,7 +114,7 @@ func (c *Chooser) haltIfAllContradict(now time.Duration) {
 	}
 }
 
-// askAll makes all asks due.
+// askAll makes a query to every holder due.
 func (c *Chooser) askAll() {
 	for _, d := range c.candidates {
 		d.asked = never

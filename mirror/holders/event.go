@@ -6,84 +6,83 @@ import (
 	"geomq/geo"
 )
 
-// Event is something that a Chooser has to know.
+// Event is an input to a Chooser.
 type Event interface{ event() }
 
 // Events.
 type (
-	// Stood says where the replica stands. It comes at the beginning of each
-	// session.
+	// ReplicaState reports the replica's position at the start of each session.
 	Stood struct {
 		Exists bool
 		Last   geo.Offset
 		Epochs geo.Epochs
 	}
-	// Told is a holder's answer to an ask.
+	// Reply is a holder's reply to a query.
 	Told struct {
 		Holder geo.Region
-		// Ready says that the holder has the log and serves it.
+		// Ready reports whether the holder has the log and serves it.
 		Ready       bool
 		First, Last geo.Offset
 		Time        time.Time // origin time of the entry at Last, if known
 		Epochs      geo.Epochs
 		RoundTrip   time.Duration
 	}
-	// Silent says that a holder did not answer an ask.
+	// Unreachable reports that a holder did not answer a query.
 	Silent struct{ Holder geo.Region }
-	// Progress shows the present session.
+	// Progress reports the state of the current session.
 	Progress struct {
-		Streaming bool       // frames may come
+		Streaming bool       // the handshake is complete
 		Applied   geo.Offset // the replica's end
-		Head      geo.Offset // the holder's end as it told last
-		Arrived   uint64     // grows with each frame that comes, and with each part of a long one
-		Busy      bool       // the replica is still applying what has come
+		Head      geo.Offset // the holder's last reported offset
+		Arrived   uint64     // incremented for each frame, and for each part of a large one
+		Busy      bool       // the replica is still applying received entries
 		Heard     time.Duration
 	}
-	// Ended says that the present session is over.
+	// Ended reports that the current session has ended.
 	Ended struct {
 		Class Class
-		Cause string        // in words for people
-		Pause time.Duration // how long the same holder is let alone
+		Cause string        // human-readable
+		Pause time.Duration // delay before retrying the same holder
 	}
-	// Opened says that the origin serves the log from now on.
+	// OriginReady reports that the origin has started serving the log.
 	Opened struct{}
-	// Tick only tells the time.
+	// Tick only advances the time.
 	Tick struct{}
 )
 
-// Class says what the end of a session means for the choice of a holder.
+// Class categorises the end of a session for holder selection.
 type Class int
 
 // Classes of causes.
 const (
-	Left        Class = iota // as the Chooser wanted
-	Renewed                  // the replica has caught on with the holder's new epochs, and goes on with it
-	Failed                   // the holder or the path to it
-	Own                      // this region's broker: nobody else can help
-	Lacks                    // the holder does not have what the replica needs next
-	Contradicts              // holder and replica are not the same log
-	Unfit                    // the replica can't go on, whoever the holder is
+	Left        Class = iota // at the Chooser's request
+	Renewed                  // the replica adopted the holder's new epochs and continues with it
+	Failed                   // the holder or the network failed
+	Own                      // the local broker failed; switching holders does not help
+	Lacks                    // the holder is missing the replica's next offset
+	Contradicts              // holder and replica have diverged
+	Unfit                    // the replica cannot continue with any holder
 )
 
-// Decision is what a link has to do now.
+// Decision lists the actions that a link must take now.
 type Decision struct {
-	// Ask lists holders to ask where they stand.
+	// Ask lists the holders to query.
 	Ask []geo.Region
 	// Pull is the holder to open a session with, "" for none.
 	Pull geo.Region
-	// Leave says why the present session is to be ended, "" if it is not.
+	// Leave is the reason to end the current session, or "" to keep it.
 	Leave Reason
 }
 
-// Reason says why a session is left.
+// Reason is the reason for leaving a holder.
 type Reason string
 
 // Reasons.
 const (
-	Unanswered Reason = "it does not answer"
-	Stalled    Reason = "nothing comes from it although there is more"
+	Unanswered Reason = "it does not respond"
+	Stalled    Reason = "it sends nothing although more entries exist"
 	Behind     Reason = "another holder is far ahead of it"
-	OriginWell Reason = "the origin is well again"
+	OriginWell Reason = "the origin is healthy again"
 )
 
 func (Stood) event()    {}

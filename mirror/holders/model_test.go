@@ -9,20 +9,19 @@ import (
 	"pgregory.net/rapid"
 )
 
-// What a link may take to act on what it could know, whatever happened before.
+// Upper bounds on a link's reaction times, regardless of history.
 const (
-	// toFlow is how long data may stand still while somebody could serve it: a
-	// silence, the avoidance of who was left wrongly, and the asks in between.
+	// toFlow is how long replication may stall while some holder could serve: a timeout, the avoidance of a holder that
+	// was wrongly left, and the queries in between.
 	toFlow = 4*time.Second + AvoidFor + RelayEvery
-	// toLeave is how long a relay may be far behind another that is well.
+	// toLeave is how long the link may stay with a relay that lags far behind a healthy one.
 	toLeave = BehindFor + RelayEvery + 2*AskEvery
-	// toReturn is how long an origin must be well until the link is back.
+	// toReturn is how long an origin must be healthy until the link has failed back.
 	toReturn = LongCalm + AvoidFor + HaltFor + 3*AskEvery
 )
 
-// TestWhateverHappensTheRulesHold lets random misfortunes befall random worlds.
-// The rules are checked against what is true, not against what the Chooser
-// believes.
+// TestRulesHoldUnderRandomFaults injects random faults into random topologies. It checks the rules against the
+// simulation's state, not against the Chooser's view.
 func TestWhateverHappensTheRulesHold(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t, []geo.Region{"us", "eu", "ap", "sa"}[:rapid.IntRange(2, 4).Draw(t, "regions")]...)
@@ -40,7 +39,7 @@ func TestWhateverHappensTheRulesHold(t *testing.T) {
 		for _, p := range w.places {
 			p.up, p.ready, p.still, p.refuses = true, true, false, Left
 		}
-		w.note("all is well")
+		w.note("all regions are healthy")
 		w.run(toReturn).stays(2*Steady, "us")
 	})
 }
@@ -56,7 +55,7 @@ func befall(t *rapid.T, w *world) {
 		w.heal(p.name)
 	case 4:
 		p.still = !p.still
-		w.note("%s is still: %t", p.name, p.still)
+		w.note("%s is stalled: %t", p.name, p.still)
 	case 5:
 		p.ready = !p.ready
 		w.note("%s is ready: %t", p.name, p.ready)
@@ -77,11 +76,11 @@ func befall(t *rapid.T, w *world) {
 	}
 }
 
-// truth watches a world for rules that are broken for too long.
+// oracle detects rules that are violated for too long.
 type truth struct {
 	w       *world
 	applied geo.Offset
-	dry     time.Duration // since when nothing flows that could
+	dry     time.Duration // since when replication has stalled although it could proceed
 	behind  map[geo.Region]time.Duration
 	with    geo.Region
 }
@@ -96,22 +95,21 @@ func (tr *truth) check() {
 	}
 }
 
-// able tells whether p could serve the replica now.
+// able reports whether p could serve the replica now.
 func (tr *truth) able(p *place) bool {
 	w := tr.w
 	return p.up && p.ready && !p.still && p.refuses == Left && p.last > w.applied && p.epochs.Extends(w.epochs) && p.first <= w.applied+1
 }
 
-// flow: while somebody can serve for good, entries flow, unless the origin halts
-// the link.
+// flow checks that entries are replicated while some holder can serve, unless the origin halts the link.
 func (tr *truth) flow() string {
 	w := tr.w
 	able := false
 	for _, p := range w.places {
 		able = able || tr.able(p)
 	}
-	// An origin that refuses sessions, or has less than the replica, has the
-	// last word, and each change of what it says begins the count anew.
+	// An origin that refuses sessions or has less than the replica is authoritative, and each change of its state
+	// restarts the clock.
 	if o := w.places[0]; o.refuses != Left || o.last < w.applied {
 		able = false
 	}
@@ -119,12 +117,12 @@ func (tr *truth) flow() string {
 		tr.applied, tr.dry = w.applied, w.now
 	}
 	if w.now-tr.dry > toFlow {
-		return fmt.Sprintf("for %s nothing flows that could", w.now-tr.dry)
+		return fmt.Sprintf("replication has stalled for %s although a holder could serve", w.now-tr.dry)
 	}
 	return ""
 }
 
-// lead: the link is not with a relay while another is known to be far ahead.
+// lead checks that the link does not stay with a relay while another is known to be far ahead.
 func (tr *truth) lead() string {
 	w := tr.w
 	moved := w.from() != tr.with

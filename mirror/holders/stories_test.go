@@ -28,7 +28,7 @@ func TestABlackHoleIsBridgedWithinFiveSeconds(t *testing.T) {
 		for _, p := range w.places {
 			p.last += 10
 		}
-		w.at("us").still = true // what was on its way is lost
+		w.at("us").still = true // messages in flight are lost
 		w.cut("us").within(patience+800*time.Millisecond, "eu").run(step)
 		if w.applied != 1010 {
 			w.fail("nothing comes from the relay")
@@ -39,7 +39,7 @@ func TestABlackHoleIsBridgedWithinFiveSeconds(t *testing.T) {
 	}
 }
 
-// TestALinkSleepsWhileNobodyCanBeAsked: hundreds may wait for a region at once.
+// Hundreds of links may wait for a region at once, so none may spin.
 func TestALinkSleepsWhileNobodyCanBeAsked(t *testing.T) {
 	w := newWorld(t, "us")
 	looks := 0
@@ -50,11 +50,11 @@ func TestALinkSleepsWhileNobodyCanBeAsked(t *testing.T) {
 	}
 	w.start().kill("us").run(time.Minute)
 	if looks > 5 {
-		t.Errorf("it looks again at once %d times", looks)
+		t.Errorf("it woke up immediately %d times", looks)
 	}
 }
 
-// TestAmongManyRegionsRelaysAreAskedLessOften: each of them has a link that waits, and asks all others.
+// Each region has a waiting link that queries all the others.
 func TestAmongManyRegionsRelaysAreAskedLessOften(t *testing.T) {
 	regions := []geo.Region{"us", "eu", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l", "m", "n", "o"}
 	w := newWorld(t, regions...)
@@ -69,8 +69,8 @@ func TestAmongManyRegionsRelaysAreAskedLessOften(t *testing.T) {
 	w.start().run(time.Minute)
 	w.kill("us").within(time.Second, "eu")
 	before := w.asks
-	if w.run(time.Minute); w.asks-before < 13*int(time.Minute/Memory-1) { // else it would know of no better relay
-		t.Errorf("%d asks in a minute on a relay: answers are forgotten before the next ones come", w.asks-before)
+	if w.run(time.Minute); w.asks-before < 13*int(time.Minute/Memory-1) { // otherwise it would not know of a better relay
+		t.Errorf("%d queries in a minute on a relay: replies expire before the next ones arrive", w.asks-before)
 	}
 }
 
@@ -86,7 +86,7 @@ func TestAConnectionThatOnlyBreaksIsOpenedAgain(t *testing.T) {
 	w.over(Failed, "lost")
 	w.within(200*time.Millisecond, "us").stays(time.Minute, "us")
 	if w.c.View(w.now).Switches != 0 {
-		t.Error("the link went elsewhere")
+		t.Error("the link switched holders")
 	}
 }
 
@@ -113,8 +113,7 @@ func TestAnOriginThatIsBackButNotOpenIsLeftAlone(t *testing.T) {
 	w.within(3*time.Second, "us")
 }
 
-// An origin whose path comes and goes every few seconds would interrupt the link
-// each time.
+// An origin that flaps every few seconds must not interrupt the link each time.
 func TestAFlappingOriginIsLeftAloneMoreAndMore(t *testing.T) {
 	for _, period := range []time.Duration{3 * time.Second, 5 * time.Second, 8 * time.Second, 20 * time.Second} {
 		w := three(t)
@@ -128,14 +127,13 @@ func TestAFlappingOriginIsLeftAloneMoreAndMore(t *testing.T) {
 			t.Errorf("period %s: %d switches in 20 minutes", period, s)
 		}
 		w.run(LongCalm+3*time.Second).stays(2*Steady, "us")
-		w.kill("us").run(10*time.Second).heal("us").within(3*time.Second, "us") // all is forgotten
+		w.kill("us").run(10*time.Second).heal("us").within(3*time.Second, "us") // the hold-down time was reset
 	}
 }
 
-// While an origin that flapped is let alone for long, its replicas have only each
-// other, and nobody gets what it has taken since.
+// During a long hold-down, the replicas can only pull from each other, and none receives the origin's new entries.
 func TestAnOriginThatFlappedIsTriedWhereNobodyElseHasMore(t *testing.T) {
-	for _, still := range []bool{false, true} { // relays that have more, and don't give it
+	for _, still := range []bool{false, true} { // relays that have more entries but stall
 		w := three(t)
 		w.start().run(10 * time.Second)
 		for range 10 {
@@ -146,7 +144,7 @@ func TestAnOriginThatFlappedIsTriedWhereNobodyElseHasMore(t *testing.T) {
 		w.at("us").last += 1000
 		patience := StallAfter + 2*time.Second
 		if still {
-			patience += StallAfter // for the second
+			patience += StallAfter // for the second relay
 			for _, relay := range []geo.Region{"eu", "ap"} {
 				w.at(relay).last += 1000
 				w.at(relay).still = true
@@ -199,7 +197,7 @@ func TestTheFurthestIsTakenThenTheNearest(t *testing.T) {
 	w := three(t)
 	w.start().run(time.Minute)
 	w.at("eu").last, w.at("ap").last = 1500, 1600
-	w.kill("us").within(time.Second, "eu") // as good as ap, and nearer
+	w.kill("us").within(time.Second, "eu") // as far as ap, with lower latency
 
 	w = three(t)
 	w.start().run(time.Minute)
@@ -208,12 +206,12 @@ func TestTheFurthestIsTakenThenTheNearest(t *testing.T) {
 
 	w = three(t)
 	w.start().run(time.Minute)
-	w.at("eu").last, w.at("ap").last = 1000, 1001 // the nearer has nothing for us
+	w.at("eu").last, w.at("ap").last = 1000, 1001 // the nearer relay has no new entries
 	w.kill("us").within(time.Second, "ap")
 
 	w = three(t)
 	w.start().run(time.Minute)
-	w.at("eu").last, w.at("ap").last = 900, 1000 // the nearer needs us
+	w.at("eu").last, w.at("ap").last = 900, 1000 // the nearer relay lags the replica
 	w.kill("us").within(time.Second, "ap")
 }
 
@@ -230,7 +228,7 @@ func TestAStallWithoutAnybodyBetterIsWaitedOut(t *testing.T) {
 	w := newWorld(t, "us", "eu")
 	w.start().run(time.Minute)
 	w.at("us").still, w.at("us").last = true, 1100
-	w.stays(time.Minute, "us") // the relay has no more than we have
+	w.stays(time.Minute, "us") // the relay has no more than the replica
 	w.at("eu").last = 1100
 	w.within(2*time.Second, "eu")
 	w.at("us").still = false
@@ -334,7 +332,7 @@ func TestRelaysThatAllContradictLeaveTheLinkWithItsSilentOrigin(t *testing.T) {
 	w.start().run(time.Minute)
 	w.kill("us").run(time.Minute)
 	if w.c.Halted() {
-		t.Error("the origin has not spoken")
+		t.Error("halted although the origin has not replied")
 	}
 	w.heal("us").within(1500*time.Millisecond, "us")
 }
@@ -474,8 +472,8 @@ func TestAnOriginThatAnswersAsksButNoSessionsIsPassedOver(t *testing.T) {
 	w.within(LongCalm+3*time.Second, "us")
 }
 
-// An origin that refused sessions while its queues were changed has gone on meanwhile,
-// and its replicas, which all lost it, have only each other.
+// An origin that refused sessions while its queues were changed has grown meanwhile, and its replicas, which all lost
+// it, can only pull from each other.
 func TestAnOriginThatRefusedSessionsIsGivenTimeForTheNext(t *testing.T) {
 	for _, rounds := range []int{1, 4, 10} {
 		w := three(t)
@@ -491,7 +489,7 @@ func TestAnOriginThatRefusedSessionsIsGivenTimeForTheNext(t *testing.T) {
 		w.over(Failed, "lost")
 		w.run(2 * time.Second)
 		w.at("us").refuses = Left
-		for _, relay := range []geo.Region{"eu", "ap"} { // each thinks that the other one has more
+		for _, relay := range []geo.Region{"eu", "ap"} { // each believes that the other has more
 			w.at(relay).last += 10
 			w.at(relay).still = true
 		}
@@ -526,7 +524,7 @@ func TestADeadOriginCausesNoStorm(t *testing.T) {
 	}
 }
 
-// The replica has entries of its origin that the origin has lost.
+// The replica has entries that its origin has lost.
 func TestAnOriginThatLostItsTailIsHeard(t *testing.T) {
 	w := three(t)
 	w.start().run(time.Minute)
@@ -556,8 +554,8 @@ func TestAnEndThatIsToldLateIsNoLostTail(t *testing.T) {
 	}
 }
 
-// An origin that came back in a new epoch, without entries of the old one, holds
-// nothing before the epoch's first offset; but there is nothing to miss.
+// An origin that returns in a new epoch without the old epoch's entries has nothing before the epoch's first offset,
+// but the replica needs none of those offsets.
 func TestAnOriginBeginsBehindTheOffsetsThatItsEpochSkips(t *testing.T) {
 	w := three(t)
 	w.start().run(time.Minute)
@@ -568,9 +566,8 @@ func TestAnOriginBeginsBehindTheOffsetsThatItsEpochSkips(t *testing.T) {
 	w.heal("us").within(3*time.Second, "us").stays(time.Minute, "us")
 }
 
-// An origin that was closed for a while, or is back in a new epoch, takes entries that
-// nobody else has. However often it was lost lately, its replicas don't wait with each
-// other until it has been well for long.
+// An origin that was closed for a while, or returns in a new epoch, accepts entries that no other holder has. However
+// often it has failed recently, its replicas must not wait for the hold-down time.
 func TestAnOriginThatAloneHasMoreIsReturnedToAtOnce(t *testing.T) {
 	for losses := range 5 {
 		w := three(t)
@@ -591,8 +588,7 @@ func TestAnOriginThatAloneHasMoreIsReturnedToAtOnce(t *testing.T) {
 	}
 }
 
-// The replica takes over the epochs of its holder, and goes on with it, though that was
-// lost again and again before.
+// The replica adopts its holder's epochs and stays with that holder, even after repeated failures.
 func TestNewEpochsAreNoLoss(t *testing.T) {
 	w := three(t)
 	w.start().run(time.Minute)

@@ -7,36 +7,34 @@ import (
 	"geomq/geo"
 )
 
-// View is what a Chooser knows, for people.
+// View is a snapshot of a Chooser's state for status output.
 type View struct {
-	// Present is the holder whose session is open or being opened, "" between
-	// two sessions.
+	// Current is the holder whose session is open or being opened, or "" between sessions.
 	Present geo.Region
-	// Why says why the link does not pull from the origin, "" if it does.
+	// Why is the reason why the link does not pull from the origin, or "" if it does.
 	Why      string
 	Holders  []Known
-	Switches uint64 // sessions that streamed from another holder than the one before
+	Switches uint64 // number of times that streaming moved to a different holder
 }
 
-// Known is what is known of one holder.
+// Known is the known state of one holder.
 type Known struct {
 	Holder geo.Region
 	Origin bool
-	// Told is false where it has not answered the last ask, or was never asked.
+	// Replied is false if the holder did not answer the last query or was never queried.
 	Told  bool
 	Ready bool
-	// At is when it was last asked and answered, or gave no answer; negative if
-	// that was never.
+	// At is when the last query was answered or timed out; negative if there was none.
 	At        time.Duration
 	Last      geo.Offset
 	Time      time.Time
 	RoundTrip time.Duration
-	// AvoidedUntil is 0 if the holder is not avoided; Avoided says why it is.
+	// AvoidedUntil is 0 if the holder is not avoided. Otherwise Avoided gives the reason.
 	AvoidedUntil time.Duration
 	Avoided      string
 }
 
-// View describes the choice as it is at now.
+// View returns the state at time now.
 func (c *Chooser) View(now time.Duration) View {
 	v := View{Why: c.why(now), Switches: c.switches, Holders: make([]Known, 0, len(c.candidates))}
 	if c.present != nil {
@@ -53,7 +51,7 @@ func (c *Chooser) View(now time.Duration) View {
 	return v
 }
 
-// why says why the link does not pull from the origin.
+// why returns the reason why the link does not pull from the origin.
 func (c *Chooser) why(now time.Duration) string {
 	o := c.origin
 	switch {
@@ -66,9 +64,9 @@ func (c *Chooser) why(now time.Duration) string {
 	case !o.says.Ready:
 		return fmt.Sprintf("%s does not serve the log yet", o.region)
 	case !c.reaches(o):
-		return fmt.Sprintf("%s has the log from offset %d on only", o.region, o.says.First)
+		return fmt.Sprintf("%s has the log only from offset %d", o.region, o.says.First)
 	case o.good == 0:
 		return fmt.Sprintf("%s ends at offset %d, before the replica", o.region, o.says.Last)
 	}
-	return fmt.Sprintf("%s answers again; the link returns after %d answers in a row, %d have come", o.region, c.wanted(), o.good)
+	return fmt.Sprintf("%s responds again; the link fails back after %d consecutive replies, %d so far", o.region, c.wanted(), o.good)
 }

@@ -15,27 +15,26 @@ type fataler interface {
 	Fatalf(format string, args ...any)
 }
 
-// step is the world's clock: everything happens on multiples of it.
+// step is the resolution of the simulated clock.
 const step = 10 * time.Millisecond
 
 const patience = 3 * time.Second
 
-// place is a region as it truly is.
+// simRegion is the actual state of a region.
 type place struct {
 	name        geo.Region
-	up          bool // there is a way to it; if not, everything sent to it vanishes
+	up          bool // reachable; otherwise everything sent to it is dropped
 	ready       bool
-	still       bool // its sessions live, but nothing comes
+	still       bool // its sessions stay open but deliver nothing
 	first, last geo.Offset
 	epochs      geo.Epochs
 	trip        time.Duration
 	refuses     Class         // the class of a refusal; Left for none
-	rate        int           // entries per step that it gains
-	handshake   time.Duration // how long a session takes to open; 0: two trips
+	rate        int           // new entries per step
+	handshake   time.Duration // time to open a session; 0 means two round trips
 }
 
-// world is a link's surroundings in made-up time: it does what the Chooser says
-// and tells it what happens.
+// world simulates a link's environment in fake time. It executes the Chooser's decisions and feeds it events.
 type world struct {
 	t       fataler
 	c       *Chooser
@@ -102,7 +101,7 @@ func (w *world) fail(format string, args ...any) {
 	w.t.Fatalf("at %s: %s", w.now, fmt.Sprintf(format, args...))
 }
 
-// step passes an event on, behind the session's news, as a link does.
+// step passes the session's progress and then ev to the Chooser, as a link does.
 func (w *world) step(ev Event) {
 	if w.session != nil {
 		s := w.session
@@ -156,7 +155,7 @@ func (w *world) answer(p *place) {
 	w.later(p.trip, Told{Holder: p.name, Ready: p.ready, First: p.first, Last: p.last, Epochs: p.epochs, RoundTrip: p.trip})
 }
 
-// run lets the world go on for d.
+// run advances the simulation by d.
 func (w *world) run(d time.Duration) *world {
 	for end := w.now + d; w.now < end; {
 		w.now += step
@@ -202,7 +201,7 @@ func (w *world) deliver() {
 	}
 }
 
-// work is what the present session does in one step of time.
+// work advances the current session by one step.
 func (w *world) work() {
 	s, p := w.session, w.session.with
 	if s.leaving {
@@ -213,7 +212,7 @@ func (w *world) work() {
 		w.open()
 	case !s.streaming && w.now-s.began >= 800*time.Millisecond:
 		w.over(Failed, "silent")
-	case quiet >= patience+time.Second: // it looks once per heartbeat
+	case quiet >= patience+time.Second: // it checks once per heartbeat
 		w.over(Failed, "silent")
 	case p.up && s.streaming:
 		w.stream()
@@ -222,7 +221,7 @@ func (w *world) work() {
 
 func (p *place) opening() time.Duration { return max(p.handshake, 2*p.trip) }
 
-// open is the source's answer to a Hello.
+// open simulates the source's reply to a Hello.
 func (w *world) open() {
 	s, p := w.session, w.session.with
 	s.heard = w.now
@@ -257,7 +256,7 @@ func (w *world) stream() {
 	}
 }
 
-// cut breaks the way to a place, so that nobody is told.
+// cut partitions regions without closing their connections.
 func (w *world) cut(names ...geo.Region) *world {
 	for _, name := range names {
 		w.note("%s is cut off", name)
@@ -266,7 +265,7 @@ func (w *world) cut(names ...geo.Region) *world {
 	return w
 }
 
-// kill is a cut that its connections show at once.
+// kill is like cut, but connections fail immediately.
 func (w *world) kill(name geo.Region) *world {
 	w.cut(name)
 	if w.session != nil && w.session.with.name == name && !w.session.leaving {
@@ -277,13 +276,13 @@ func (w *world) kill(name geo.Region) *world {
 
 func (w *world) heal(names ...geo.Region) *world {
 	for _, name := range names {
-		w.note("%s is well", name)
+		w.note("%s is healthy", name)
 		w.at(name).up = true
 	}
 	return w
 }
 
-// from is who streams now, "" if nobody does.
+// from returns the holder that is streaming, or "".
 func (w *world) from() geo.Region {
 	if w.session == nil || !w.session.streaming || w.session.leaving {
 		return ""
@@ -302,7 +301,7 @@ func (w *world) within(limit time.Duration, name geo.Region) *world {
 	return w
 }
 
-// stays checks that the link streams from name all the time.
+// stays checks that the link keeps streaming from name.
 func (w *world) stays(d time.Duration, name geo.Region) *world {
 	w.t.Helper()
 	for end := w.now + d; w.now < end; w.run(step) {

@@ -1,44 +1,34 @@
-// Package scrub reads sealed blocks of a log again in the background, in the
-// origin's region as well as in replicas, and serves on what another holder has
-// in place of what went bad.
+// Package scrub re-reads the sealed blocks of a log in the background, at the origin and in replicas, and serves
+// another holder's entries in place of corrupt ones.
 //
-// A Scrubber reads one block after the other from the oldest to the newest, and
-// compares each with its seal. At a start it begins with the newest, since a
-// power cut damages what was written last. A block that fails is fetched from
-// another holder; if it is equal to the seal, the entries that differ are kept as
-// a Patch. A Shelf holds a log's patches and shows the log to sources with the
-// patched entries in place.
+// A Scrubber reads the blocks from oldest to newest and compares each with its seal. At startup it reads the newest
+// blocks first, because a power cut corrupts the most recent writes. A block that fails is fetched from another holder;
+// if that copy matches the seal, the entries that differ are stored as a Patch. An Overlay holds a log's patches and
+// presents the log to sources with the patches applied.
 //
 // # Guarantees
 //
-//   - A patch is made only of a block that was found equal to the origin's seal.
-//   - The stream itself is not touched: Status goes on naming the block until
-//     the local copy is well again, and says what to run.
-//   - Scrubbers that share a Pace read no more than its rate together, averaged
-//     over a few blocks, and one log at a time.
-//   - What a Shelf serves is not proved by it: mirror.Prove stands behind it, and
-//     lets no block out that is damaged all the same.
+//   - A patch is only made from a block that matches the origin's seal.
+//   - The stream itself is not modified. Status keeps reporting the block, with the command to run, until the local
+//     copy is repaired.
+//   - Scrubbers that share a RateLimiter read one log at a time and stay within its rate, averaged over a few blocks.
+//   - An Overlay does not verify what it serves. mirror.Prove wraps it and withholds any block that is still corrupt.
 //
-// Not promised: entries of blocks that have no seal yet, of control logs, and
-// what retention removes before it was read are not checked. A broker that needs
-// seconds for a read may be taken for one that lacks entries, until the block is
-// read once more.
+// Blocks without a seal, control logs, and entries that retention removes before they are read are not checked. On a
+// broker that takes seconds for a read, a block may be reported as incomplete until it is read again.
 //
 // # Concurrency
 //
-// Run is called once, by one goroutine, and starts none that outlives it. Status
-// and a Shelf are safe for concurrent use; a Reader that a Shelf's log opens
-// belongs to one goroutine as any other.
+// Run is called once and starts no goroutine that outlives it. Status and Overlay are safe for concurrent use. A Reader
+// opened through an Overlay is not.
 //
 // # Failure
 //
-// No failure ends Run: what could not be read, fetched or kept is told by Status
-// as Problem or beside the block, logged once per text, and tried again within a
-// minute.
+// No failure ends Run. An error in reading, fetching or storing is reported by Status, as Problem or with the block,
+// logged once per distinct message, and retried within a minute.
 //
-// # Testing against it
+// # Testing
 //
-// All of it runs inside of testing/synctest. Rounds and paces are pure; logs,
-// holders and patches are a few methods each, which this package's tests have in
-// memory.
+// Everything runs under testing/synctest. Scheduling and rate limiting are pure, and the tests implement logs, holders
+// and patch storage in memory.
 package scrub

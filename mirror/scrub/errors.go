@@ -2,15 +2,14 @@ package scrub
 
 import "errors"
 
-// Errors of patches.
+// Patch errors.
 var (
-	// ErrNoPatch says that a block has no patch. Patches returns it; the Shelf then
-	// forgets the block.
-	ErrNoPatch = errors.New("no patch of that block")
-	// ErrPatch says that a stored patch is damaged. Whoever reads the block gets it;
-	// the Scrubber fetches the block again.
-	ErrPatch = errors.New("damaged patch")
-	// ErrLarge says that more of a block differs than a patch can hold. It stands
-	// in Status; the replica has to be repaired as a whole.
+	// ErrNoPatch indicates that a block has no patch. When Patches returns it, the Overlay forgets the block.
+	ErrNoPatch = errors.New("no patch for that block")
+	// ErrPatch indicates that a stored patch is corrupt. Readers of the block receive it, and the Scrubber fetches the
+	// block again.
+	ErrPatch = errors.New("corrupt patch")
+	// ErrLarge indicates that more of a block differs than a patch can hold. It appears in Status; the whole replica
+	// must be repaired.
 	ErrLarge = errors.New("too much of the block differs to be patched")
 )

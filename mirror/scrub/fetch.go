@@ -11,20 +11,19 @@ import (
 	"geomq/mirror"
 )
 
-// fetchPatience bounds one try to fetch a block from one holder.
+// fetchTimeout limits one attempt to fetch a block from one holder.
 const fetchPatience = 2 * time.Minute
 
 // Fetcher fetches entries from other holders.
 type Fetcher interface {
-	// Fetch gives each what holder has of r, in ascending order; the entries are
-	// valid during the call only.
+	// Fetch passes the holder's entries in r to each, in offset order. They are valid only during the call.
 	Fetch(ctx context.Context, holder geo.Region, r geo.Range, each func([]entry.Entry) error) error
 }
 
-// Links is a Fetcher over sessions of the link protocol.
+// Links is a Fetcher that uses the link protocol.
 type Links struct {
 	Log       geo.CommitLog
-	To        geo.Region // our own
+	To        geo.Region // the local region
 	Held      mirror.HeldLog
 	Dialer    mirror.Dialer
 	Codec     mirror.Codec
@@ -38,8 +37,8 @@ func (l Links) Fetch(ctx context.Context, holder geo.Region, r geo.Range, each f
 	}, each)
 }
 
-// fetch asks one holder after the other for the block, until one has it as it was
-// sealed. digests are those of the local copy.
+// fetch tries the holders in turn until one has a copy of the block that matches the seal. s.digests must be those of
+// the local copy.
 func (s *Scrubber) fetch(ctx context.Context, seal geo.Seal, broken *mirror.BlockError) (*Patch, error) {
 	problems := []error{}
 	for _, holder := range s.cfg.Others() {
@@ -71,18 +70,18 @@ func (s *Scrubber) fetchFrom(ctx context.Context, holder geo.Region, seal geo.Se
 	var broken *mirror.BlockError
 	switch {
 	case errors.As(err, &broken) && broken.Kind == mirror.Lacking:
-		return nil, fmt.Errorf("it lacks %d entries of the block, too", broken.Missing.Len())
+		return nil, fmt.Errorf("it is also missing %d entries of the block", broken.Missing.Len())
 	case errors.As(err, &broken) && len(c.patch.Entries) == 0:
-		return nil, errors.New("it has the same entries as the copy here: the seal itself may be damaged")
+		return nil, errors.New("it has the same entries as the local copy: the seal itself may be corrupt")
 	case errors.As(err, &broken):
-		return nil, errors.New("its copy is not what was sealed, either")
+		return nil, errors.New("its copy does not match the seal either")
 	case err != nil:
 		return nil, err
 	}
 	return c.finish(seal.Block), nil
 }
 
-// comparison collects what a holder has otherwise than the local copy.
+// comparison collects the entries of a holder that differ from the local copy.
 type comparison struct {
 	local  *mirror.BlockDigests
 	theirs mirror.BlockDigests
@@ -107,7 +106,7 @@ func (c *comparison) take(entries []entry.Entry) error {
 	return nil
 }
 
-// finish adds the offsets that hold an entry only here.
+// finish adds the offsets that have an entry only in the local copy.
 func (c *comparison) finish(block geo.Block) *Patch {
 	r := block.Range()
 	for o := r.First; o <= r.Last; o++ {

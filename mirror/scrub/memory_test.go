@@ -19,7 +19,7 @@ import (
 
 var orders = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
 
-// memory is a log in memory: a map of entries.
+// memory is an in-memory log.
 type memory struct {
 	mu        sync.Mutex
 	first     geo.Offset
@@ -30,11 +30,11 @@ type memory struct {
 	lostSeals map[geo.Block]bool // can't be read
 	deletions []geo.Deletion
 	batch     func() int
-	read      []geo.Offset // where reading began
+	read      []geo.Offset // start offsets of readers
 	down      error        // of the broker
 }
 
-// list is n entries, one a second.
+// list returns n entries, one second apart.
 func list(n int, size int) []entry.Entry {
 	r := rand.New(rand.NewPCG(7, 7))
 	entries := make([]entry.Entry, n)
@@ -48,7 +48,7 @@ func list(n int, size int) []entry.Entry {
 	return entries
 }
 
-// logOf is a log with these entries, its whole blocks sealed.
+// logOf returns a log of entries with its complete blocks sealed.
 func logOf(entries []entry.Entry) *memory {
 	m := &memory{first: 1, last: geo.Offset(len(entries)), entries: make(map[geo.Offset]entry.Entry, len(entries)), broken: map[geo.Offset]bool{},
 		seals: map[geo.Block]geo.Seal{}, lostSeals: map[geo.Block]bool{}}
@@ -154,7 +154,7 @@ type memoryReader struct {
 }
 
 func (r *memoryReader) Next(ctx context.Context) ([]entry.Entry, error) {
-	for i := range r.lent { // what was lent is invalid now
+	for i := range r.lent { // invalidate the previous batch
 		r.lent[i].Body, r.lent[i].Subject = nil, []byte("invalid")
 	}
 	r.log.mu.Lock()
@@ -185,7 +185,7 @@ func (r *memoryReader) Next(ctx context.Context) ([]entry.Entry, error) {
 
 func (r *memoryReader) Close() error { return nil }
 
-// memoryPatches keeps patches as a store does: in parts, as bytes.
+// memoryPatches stores patches in their encoded parts, like a real store.
 type memoryPatches struct {
 	mu    sync.Mutex
 	parts map[geo.Block][][]byte
@@ -224,7 +224,7 @@ func (p *memoryPatches) Drop(_ context.Context, block geo.Block) error {
 	return nil
 }
 
-// others fetch from logs in memory, by region.
+// others is a Fetcher over in-memory logs, by region.
 type others map[geo.Region]*memory
 
 var errCut = errors.New("the connection was cut")
@@ -255,7 +255,7 @@ func (o others) Fetch(ctx context.Context, holder geo.Region, r geo.Range, each 
 	return nil
 }
 
-// setting is a log in eu-west, what others hold, and its Scrubber.
+// fixture is a log in eu-west, the other regions' copies, and its Scrubber.
 type setting struct {
 	t       *testing.T
 	entries []entry.Entry
@@ -278,7 +278,7 @@ func newSetting(t *testing.T, n int) *setting {
 	return s
 }
 
-// restart is what a restart of the node is to a Scrubber.
+// restart simulates a restart of the node.
 func (s *setting) restart() {
 	s.t.Helper()
 	shelf, err := OpenShelf(s.t.Context(), s.patches)
@@ -301,8 +301,7 @@ func (s *setting) run(d time.Duration) Status {
 	return s.Status()
 }
 
-// served reads the log as a source does, with proof, and compares it with what
-// was once written.
+// served reads the log like a source, with verification, and compares it with the original entries.
 func (s *setting) served(from geo.Offset) error {
 	s.t.Helper()
 	reader, err := mirror.Prove(s.t.Context(), mirror.ProveConfig{Log: orders, At: "eu-west", Held: s.shelf.Serve(s.log)}, from)

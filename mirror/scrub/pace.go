@@ -6,19 +6,18 @@ import (
 	"time"
 )
 
-// DefaultRate is how many bytes a second a Pace allows if it is not told.
+// DefaultRate is the default rate of a RateLimiter in bytes per second.
 const DefaultRate = 8 << 20
 
-// Pace caps how fast the Scrubbers that share it read, all together. It is safe
-// for concurrent use.
+// RateLimiter limits the combined read rate of the Scrubbers that share it. It is safe for concurrent use.
 type Pace struct {
-	turn chan struct{} // capacity 1: full while some Scrubber has its turn
+	turn chan struct{} // capacity 1: held by the Scrubber that is reading
 
-	mu sync.Mutex // guards what follows
+	mu sync.Mutex // guards budget
 	budget
 }
 
-// NewPace returns a Pace of rate bytes a second, or of DefaultRate for 0.
+// NewRateLimiter returns a limiter of rate bytes per second, or of DefaultRate if rate is 0.
 func NewPace(rate int64) *Pace {
 	if rate <= 0 {
 		rate = DefaultRate
@@ -26,14 +25,14 @@ func NewPace(rate int64) *Pace {
 	return &Pace{turn: make(chan struct{}, 1), budget: budget{rate: rate}}
 }
 
-// Limit sets another rate, of at least 1, which counts from the next reading on.
+// Limit changes the rate, which must be at least 1. It takes effect with the next read.
 func (p *Pace) Limit(rate int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.rate = rate
 }
 
-// begin waits for a turn, which end ends.
+// acquire blocks until no other Scrubber is reading. The caller must call release.
 func (p *Pace) begin(ctx context.Context) error {
 	select {
 	case p.turn <- struct{}{}:
@@ -45,8 +44,7 @@ func (p *Pace) begin(ctx context.Context) error {
 
 func (p *Pace) end() { <-p.turn }
 
-// spend waits as long as reading that many bytes should have taken. The caller
-// has the turn.
+// spend sleeps for as long as reading that many bytes should have taken. The caller has acquired the limiter.
 func (p *Pace) spend(ctx context.Context, bytes int) error {
 	p.mu.Lock()
 	wait := p.take(time.Now(), bytes)
@@ -62,14 +60,13 @@ func (p *Pace) spend(ctx context.Context, bytes int) error {
 	}
 }
 
-// budget is the arithmetic of a Pace.
+// budget is the pure core of a RateLimiter.
 type budget struct {
-	rate int64     // bytes a second
-	free time.Time // when all that was taken will have been paid for
+	rate int64     // bytes per second
+	free time.Time // when the bytes taken so far are within the rate
 }
 
-// take takes bytes at now and returns how long to wait behind it. What was not
-// taken earlier is not saved up.
+// take charges bytes at time now and returns how long to wait. Unused budget does not accumulate.
 func (b *budget) take(now time.Time, bytes int) time.Duration {
 	if b.free.Before(now) {
 		b.free = now

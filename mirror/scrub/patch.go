@@ -12,25 +12,24 @@ import (
 	"geomq/mirror"
 )
 
-// maxPatch is how many bytes of entries a Patch holds at most.
+// maxPatch limits the size of the entries in a Patch, in bytes.
 const maxPatch = 64 << 20
 
-// Patch is what another holder has in a block, as far as the local copy has it
-// otherwise.
+// Patch holds the differences between another holder's copy of a block and the local copy.
 type Patch struct {
 	Block geo.Block
-	// Kind says what the local copy is.
+	// Kind is the damage of the local copy.
 	Kind mirror.Damage
 	// From is the holder, Found when the damage was found.
 	From  geo.Region
 	Found time.Time
-	// Entries take the place of those here, ascending; Drop are offsets that hold
-	// an entry here and none in the log, ascending.
+	// Entries replace the local entries. Drop lists offsets that have an entry locally but not in the log. Both are
+	// sorted.
 	Entries []entry.Entry
 	Drop    []geo.Offset
 }
 
-// partHeader stands in front of each part of a stored patch, as JSON.
+// partHeader precedes each part of a stored patch, as JSON.
 type partHeader struct {
 	Version int           `json:"version"`
 	Block   geo.Block     `json:"block"`
@@ -39,15 +38,14 @@ type partHeader struct {
 	Found   time.Time     `json:"found"`
 	Part    int           `json:"part"` // from 0
 	Of      int           `json:"of"`
-	Drop    []geo.Offset  `json:"drop,omitempty"` // of part 0
+	Drop    []geo.Offset  `json:"drop,omitempty"` // only in part 0
 }
 
 const partVersion = 1
 
-// Parts writes p for storing: as parts of about size bytes, each the length of
-// its header, the header, then frames of the link protocol, each behind its
-// length. A part is longer than size only by what a single frame needs: one of
-// at most 64 KiB, or a single entry, and 256 bytes, or 16 KiB in the first.
+// Parts encodes p for storage as parts of about size bytes. Each part is a length-prefixed header followed by
+// length-prefixed frames of the link protocol. A part exceeds size by at most one frame (up to 64 KiB, or a single
+// entry) plus 256 bytes, or 16 KiB in the first part.
 func (p *Patch) Parts(size int) [][]byte {
 	bodies := [][]byte{nil}
 	for _, frame := range frames(p.Entries) {
@@ -65,14 +63,14 @@ func (p *Patch) Parts(size int) [][]byte {
 		}
 		text, err := json.Marshal(h)
 		if err != nil {
-			panic(fmt.Sprintf("scrub: a header that can't be written as JSON: %v", err)) // plain fields: can't be
+			panic(fmt.Sprintf("scrub: cannot encode a header as JSON: %v", err)) // unreachable: plain fields only
 		}
 		parts[i] = append(append(binary.AppendUvarint(nil, uint64(len(text))), text...), body...)
 	}
 	return parts
 }
 
-// frames packs entries; those of a frame follow each other.
+// frames packs entries into frames of consecutive offsets.
 func frames(entries []entry.Entry) (packed [][]byte) {
 	const full = 64 << 10
 	var packer mirror.Packer
@@ -89,8 +87,7 @@ func frames(entries []entry.Entry) (packed [][]byte) {
 	return packed
 }
 
-// ParsePatch puts the parts of a patch, in order, together again. The error wraps
-// ErrPatch.
+// ParsePatch decodes the parts of a patch, given in order. The error wraps ErrPatch.
 func ParsePatch(parts [][]byte) (Patch, error) {
 	var p Patch
 	size := 0
@@ -106,7 +103,7 @@ func ParsePatch(parts [][]byte) (Patch, error) {
 		case i == 0:
 			p = Patch{Block: h.Block, Kind: h.Kind, From: h.From, Found: h.Found, Drop: h.Drop}
 		case h.Block != p.Block:
-			return Patch{}, fmt.Errorf("%w: part %d is of block %d, not %d", ErrPatch, i, h.Block, p.Block)
+			return Patch{}, fmt.Errorf("%w: part %d belongs to block %d, not %d", ErrPatch, i, h.Block, p.Block)
 		}
 		if p.Entries, err = unpack(p.Entries, rest, &size); err != nil {
 			return Patch{}, err
@@ -121,7 +118,7 @@ func ParsePatch(parts [][]byte) (Patch, error) {
 func cutHeader(part []byte) (h partHeader, rest []byte, err error) {
 	text, rest, ok := cut(part)
 	if !ok {
-		return h, nil, fmt.Errorf("%w: it is cut off", ErrPatch)
+		return h, nil, fmt.Errorf("%w: it is truncated", ErrPatch)
 	}
 	if err := json.Unmarshal(text, &h); err != nil {
 		return h, nil, fmt.Errorf("%w: %w", ErrPatch, err)
@@ -134,7 +131,7 @@ func unpack(entries []entry.Entry, b []byte, size *int) ([]entry.Entry, error) {
 	for len(b) > 0 {
 		text, rest, ok := cut(b)
 		if !ok {
-			return nil, fmt.Errorf("%w: a frame is cut off", ErrPatch)
+			return nil, fmt.Errorf("%w: a frame is truncated", ErrPatch)
 		}
 		m, err := mirror.Decode(text)
 		if err != nil {
@@ -142,12 +139,12 @@ func unpack(entries []entry.Entry, b []byte, size *int) ([]entry.Entry, error) {
 		}
 		frame, ok := m.(*mirror.Frame)
 		if !ok || frame.Raw > mirror.MaxRaw {
-			return nil, fmt.Errorf("%w: a %s of no use in it", ErrPatch, m.Kind())
+			return nil, fmt.Errorf("%w: it contains an unexpected %s", ErrPatch, m.Kind())
 		}
 		if *size += int(frame.Raw); *size > 2*maxPatch || len(entries)+int(frame.Count) > geo.BlockSize {
 			return nil, fmt.Errorf("%w: it holds more than a block", ErrPatch)
 		}
-		var unpacker mirror.Unpacker // the entries keep what it unpacks
+		var unpacker mirror.Unpacker // not reused: the entries alias its buffers
 		if entries, err = unpacker.Unpack(entries, frame); err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrPatch, err)
 		}
@@ -156,7 +153,7 @@ func unpack(entries []entry.Entry, b []byte, size *int) ([]entry.Entry, error) {
 	return entries, nil
 }
 
-// cut takes a text behind its length from the front of b.
+// cut removes a length-prefixed field from the front of b.
 func cut(b []byte) (text, rest []byte, ok bool) {
 	length, n := binary.Uvarint(b)
 	if n <= 0 || length > uint64(len(b)-n) {
@@ -165,7 +162,7 @@ func cut(b []byte) (text, rest []byte, ok bool) {
 	return b[n : n+int(length)], b[n+int(length):], true
 }
 
-// check says what contradicts itself in p.
+// check validates p.
 func (p *Patch) check() error {
 	if p.Block >= 1<<54-1 {
 		return fmt.Errorf("%w: there is no block %d", ErrPatch, p.Block)
@@ -176,11 +173,11 @@ func (p *Patch) check() error {
 		offsets = append(offsets, p.Entries[i].Offset)
 	}
 	if !ascending(offsets, r) || !ascending(p.Drop, r) {
-		return fmt.Errorf("%w: its offsets are out of order or not of block %d", ErrPatch, p.Block)
+		return fmt.Errorf("%w: its offsets are out of order or outside block %d", ErrPatch, p.Block)
 	}
 	for _, o := range p.Drop {
 		if _, both := slices.BinarySearch(offsets, o); both {
-			return fmt.Errorf("%w: offset %d is replaced and dropped", ErrPatch, o)
+			return fmt.Errorf("%w: offset %d is both replaced and dropped", ErrPatch, o)
 		}
 	}
 	return nil

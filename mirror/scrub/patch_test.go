@@ -41,7 +41,7 @@ func TestPatchesComeBackFromTheirParts(t *testing.T) {
 		}
 		for i := range got.Entries {
 			if h.Entry(&got.Entries[i]) != h.Entry(&p.Entries[i]) {
-				t.Fatalf("entry %d is another one", i)
+				t.Fatalf("entry %d differs", i)
 			}
 		}
 	}
@@ -79,8 +79,7 @@ func TestAPatchThatIsNotWholeIsRefused(t *testing.T) {
 	}
 }
 
-// FuzzParsePatch reads what a store might give back. What passes has to be
-// written the same way again.
+// FuzzParsePatch checks that any patch that parses also round-trips.
 func FuzzParsePatch(f *testing.F) {
 	for n, size := range map[int]int{0: 0, 1: 10, 30: 500} {
 		p := samplePatch(n, size)
@@ -91,7 +90,7 @@ func FuzzParsePatch(f *testing.F) {
 		p, err := ParsePatch([][]byte{part})
 		if err != nil {
 			if !errors.Is(err, ErrPatch) {
-				t.Fatalf("an error of its own: %v", err)
+				t.Fatalf("error does not wrap ErrPatch: %v", err)
 			}
 			return
 		}
@@ -101,7 +100,7 @@ func FuzzParsePatch(f *testing.F) {
 		}
 		for i := range p.Entries {
 			if again.Entries[i].Offset != p.Entries[i].Offset || !bytes.Equal(again.Entries[i].Body, p.Entries[i].Body) {
-				t.Fatalf("entry %d is another one", i)
+				t.Fatalf("entry %d differs", i)
 			}
 		}
 	})

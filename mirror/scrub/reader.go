@@ -12,20 +12,20 @@ import (
 	"geomq/mirror"
 )
 
-// stallPatience is how long a reader waits for an entry in front of a patched
-// one: the patched one may be all that is left of its block.
+// stallTimeout is how long a reader waits for an entry that precedes a patched one, which may be all that is left of
+// its block.
 const stallPatience = 2 * time.Second
 
-// patchedReader merges what a log's reader gives with the patches of its blocks.
+// patchedReader merges a log's entries with the patches of its blocks.
 type patchedReader struct {
 	held   mirror.HeldLog
 	shelf  *Shelf
 	reader mirror.Reader
-	came   geo.Offset // nothing before it will come from reader
-	next   geo.Offset // all before it has been given
-	patch  *Patch     // of the block that next lies in or of one behind it; nil if not looked up
+	came   geo.Offset // reader will return no earlier offset
+	next   geo.Offset // all earlier offsets have been returned
+	patch  *Patch     // of the block of next or a later one; nil if not looked up
 	out    []entry.Entry
-	batch  []entry.Entry // came from reader and not given yet
+	batch  []entry.Entry // read but not yet returned
 }
 
 // Next implements mirror.Reader.
@@ -35,7 +35,7 @@ func (r *patchedReader) Next(ctx context.Context) ([]entry.Entry, error) {
 		if err := r.lookUp(ctx, geo.BlockOf(r.next)); err != nil {
 			return nil, err
 		}
-		if r.patched() { // it may be that nothing else comes
+		if r.patched() { // the reader may have no further entries
 			return r.out, nil
 		}
 		if len(r.batch) == 0 {
@@ -52,8 +52,7 @@ func (r *patchedReader) Next(ctx context.Context) ([]entry.Entry, error) {
 // Close implements mirror.Reader.
 func (r *patchedReader) Close() error { return r.reader.Close() }
 
-// lookUp makes patch that of the first patched block from block on, nil if there
-// is none.
+// lookUp sets r.patch to the patch of the first patched block at or after block, or nil.
 func (r *patchedReader) lookUp(ctx context.Context, block geo.Block) error {
 	if r.patch != nil && r.patch.Block < block {
 		r.patch = nil
@@ -74,7 +73,7 @@ func (r *patchedReader) lookUp(ctx context.Context, block geo.Block) error {
 	}
 }
 
-// patched gives out the patched entries from next on, without a gap.
+// patched appends the consecutive patched entries that start at next to r.out.
 func (r *patchedReader) patched() (some bool) {
 	if r.patch == nil {
 		return false
@@ -88,7 +87,7 @@ func (r *patchedReader) patched() (some bool) {
 	return some
 }
 
-// position is that of the first patched entry at offset or behind it.
+// position returns the index of the first patched entry at or after offset.
 func (r *patchedReader) position(offset geo.Offset) int {
 	at, _ := slices.BinarySearchFunc(r.patch.Entries, offset, func(e entry.Entry, o geo.Offset) int {
 		switch {
@@ -102,8 +101,7 @@ func (r *patchedReader) position(offset geo.Offset) int {
 	return at
 }
 
-// read fetches the next batch; it may fetch none where patched entries are to be
-// given first.
+// read fetches the next batch. It may fetch none if patched entries must be returned first.
 func (r *patchedReader) read(ctx context.Context) (err error) {
 	due, ahead := r.ahead()
 	if !ahead {
@@ -122,7 +120,7 @@ func (r *patchedReader) read(ctx context.Context) (err error) {
 	return err
 }
 
-// fetch is reader.Next. What can't be read and has been passed by is left out.
+// fetch calls reader.Next, skipping unreadable entries before next.
 func (r *patchedReader) fetch(ctx context.Context) (err error) {
 	r.batch, err = r.reader.Next(ctx)
 	if n := len(r.batch); n > 0 {
@@ -144,7 +142,7 @@ func (r *patchedReader) reopen(ctx context.Context, offset geo.Offset) error {
 	return nil
 }
 
-// ahead is the first patched entry behind next in next's block.
+// ahead returns the first patched offset after next in the same block.
 func (r *patchedReader) ahead() (due geo.Offset, ok bool) {
 	if r.patch == nil || r.patch.Block != geo.BlockOf(r.next) {
 		return 0, false
@@ -156,10 +154,9 @@ func (r *patchedReader) ahead() (due geo.Offset, ok bool) {
 	return r.patch.Entries[at].Offset, true
 }
 
-// merge gives out the batch up to where a patch has something to say, or as it
-// is where none has.
+// merge returns the batch up to the first offset that a patch affects.
 func (r *patchedReader) merge(ctx context.Context) ([]entry.Entry, error) {
-	for len(r.batch) > 0 && r.batch[0].Offset < r.next { // patched ones were given in their place
+	for len(r.batch) > 0 && r.batch[0].Offset < r.next { // already replaced by patched entries
 		r.batch = r.batch[1:]
 	}
 	if len(r.batch) == 0 {
@@ -195,9 +192,8 @@ func (r *patchedReader) give(n int) []entry.Entry {
 	return out
 }
 
-// stop tells whether a patch has something to say before the entry at offset is
-// given: due is the patched entry in front of it or in its place, or the offset
-// behind it if it is to be dropped.
+// stop reports whether a patch applies at or before offset. due is the offset of the patched entry that precedes or
+// replaces it, or offset+1 if the entry is dropped.
 func (r *patchedReader) stop(ctx context.Context, offset geo.Offset) (due geo.Offset, stop bool, err error) {
 	for block := geo.BlockOf(r.next); ; block++ {
 		if err := r.lookUp(ctx, block); err != nil {
@@ -216,8 +212,8 @@ func (r *patchedReader) stop(ctx context.Context, offset geo.Offset) (due geo.Of
 	}
 }
 
-// pass goes on behind the patched entries from due on, since what stands in front
-// of them or in their place can't be read here.
+// skipUnreadable reopens the reader after the patched entries that start at due, because the local entries before or
+// under them cannot be read.
 func (r *patchedReader) pass(ctx context.Context, due geo.Offset) error {
 	end := due
 	for at := r.position(due); at < len(r.patch.Entries) && r.patch.Entries[at].Offset == end; at++ {

@@ -14,8 +14,7 @@ import (
 	"geomq/mirror"
 )
 
-// TestPatchedLogsAreTheOnesOnceWritten damages a log at random, patches it, and
-// reads it from anywhere in batches of any size.
+// The test corrupts a log at random, patches it, and reads it from a random offset in random batches.
 func TestPatchedLogsAreTheOnesOnceWritten(t *testing.T) {
 	original := list(3*geo.BlockSize+100, 10)
 	for seed := range uint64(40) {
@@ -55,7 +54,7 @@ func TestPatchedLogsAreTheOnesOnceWritten(t *testing.T) {
 	}
 }
 
-// hurried is Next, now and then with the patience of a source that lingers.
+// hurried calls Next, sometimes with the short timeout of a lingering source.
 func hurried(t *testing.T, r *rand.Rand, reader mirror.Reader) ([]entry.Entry, error) {
 	patience := time.Minute
 	if r.IntN(5) == 0 {
@@ -70,7 +69,7 @@ func hurried(t *testing.T, r *rand.Rand, reader mirror.Reader) ([]entry.Entry, e
 	return entries, err
 }
 
-// damage spoils offsets of block and returns the patch that makes up for it.
+// damage corrupts offsets of block and returns the patch that repairs them.
 func damage(r *rand.Rand, log *memory, block geo.Block, original []entry.Entry) *Patch {
 	within := block.Range()
 	spoilt := map[geo.Offset]bool{}
@@ -158,7 +157,7 @@ func TestADamagedPatchIsNotServedAndIsMadeAgain(t *testing.T) {
 	})
 }
 
-// TestAPatchThatVanishedIsForgotten is about a store that lost a record.
+// The store loses a record.
 func TestAPatchThatVanishedIsForgotten(t *testing.T) {
 	inTime(t, 3000, func(s *setting) {
 		s.log.flip(1500)
@@ -173,8 +172,7 @@ func TestAPatchThatVanishedIsForgotten(t *testing.T) {
 	})
 }
 
-// TestAPatchBehindAHoleIsNotOverlooked has a block that ends in holes behind its
-// last patched entry, and a next block whose first entry is flipped.
+// A block ends in holes after its last patched entry, and the first entry of the next block is corrupt.
 func TestAPatchBehindAHoleIsNotOverlooked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		original := list(3000, 10)

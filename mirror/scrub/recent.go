@@ -9,19 +9,19 @@ import (
 )
 
 const (
-	// leastRecent is how many blocks count as recent at least: a replica that
-	// caught up wrote in seconds what its origin had written in hours.
+	// minRecent is the minimum number of blocks that count as recent. A replica that was catching up wrote in seconds
+	// what its origin wrote in hours.
 	leastRecent = 256
-	// lookPatience bounds looking for one entry.
+	// lookupTimeout limits the search for one entry.
 	lookPatience = 2 * time.Second
 )
 
-// recent is where the newest blocks begin, which a start reads first.
+// recent returns the first of the recent blocks, which are read first at startup.
 func (s *Scrubber) recent(ctx context.Context, oldest, sealed geo.Block) (geo.Block, error) {
 	first := max(oldest, sealed-min(leastRecent, sealed))
 	newest, err := s.timeOf(ctx, sealed-1)
 	if err != nil {
-		return oldest, ctx.Err() // whatever it is: reading all will tell
+		return oldest, ctx.Err() // a full pass will find the cause
 	}
 	since := newest.Add(-s.cfg.Recent)
 	for low := oldest; low < first; { // blocks before low are older, first is recent
@@ -39,7 +39,7 @@ func (s *Scrubber) recent(ctx context.Context, oldest, sealed geo.Block) (geo.Bl
 	return first, nil
 }
 
-// timeOf is the origin time of the first entry from block on.
+// timeOf returns the origin time of the first entry in or after block.
 func (s *Scrubber) timeOf(ctx context.Context, block geo.Block) (time.Time, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookPatience)
 	defer cancel()

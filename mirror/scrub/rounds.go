@@ -7,34 +7,33 @@ import (
 )
 
 const (
-	// turnBlocks is how many blocks are read in one turn.
+	// blocksPerStep is how many blocks are read before the RateLimiter is released.
 	turnBlocks = 64
-	// mostTries is how often a block that can't be read is tried in one round.
+	// maxAttempts is how often an unreadable block is tried in one round.
 	mostTries = 3
-	// idlePause is how long a log without sealed blocks is left alone.
+	// idleInterval is the polling interval for a log without sealed blocks.
 	idlePause = 10 * time.Second
 )
 
-// rounds decides which blocks are read next: first the newest, then all of them
-// from the oldest on, again and again. It is a pure state machine.
+// rounds schedules the blocks to read: first the newest, then repeated rounds over all blocks from the oldest. It is a
+// pure state machine.
 type rounds struct {
-	every time.Duration // from the beginning of a round to that of the next, at least
+	every time.Duration // minimum interval between the starts of two rounds
 
-	warm    bool // the newest blocks of the start have been chosen
+	warm    bool // the startup pass over the newest blocks has been planned
 	running bool
-	full    bool // the present round, or the last one, is of all blocks
+	full    bool // the current or last round covers all blocks
 	next    geo.Block
-	tries   int       // how often next could not be read
-	end     geo.Block // of the present round
+	tries   int       // failed attempts to read next
+	end     geo.Block // of the current round
 	began   time.Time
 
-	ended time.Time     // when the last full round was done; zero before
+	ended time.Time     // when the last full round ended; zero before the first
 	took  time.Duration // how long it took
 }
 
-// plan returns the blocks to be read now, from first to before end, or how long
-// to wait. oldest is the first block kept whole, sealed the first without a seal,
-// and recent tells where the newest blocks begin that a start reads first.
+// plan returns the blocks [first, end) to read now, or how long to wait. oldest is the first completely retained block,
+// sealed is the first block without a seal, and recent returns the first block to read at startup.
 func (r *rounds) plan(now time.Time, oldest, sealed geo.Block, recent func() (geo.Block, error)) (first, end geo.Block, wait time.Duration, err error) {
 	if r.running {
 		if r.next = max(r.next, oldest); r.next < r.end {
@@ -62,14 +61,14 @@ func (r *rounds) plan(now time.Time, oldest, sealed geo.Block, recent func() (ge
 	return r.plan(now, oldest, sealed, recent)
 }
 
-// read says that all blocks before next have been read.
+// read records that all blocks before next have been read.
 func (r *rounds) read(next geo.Block) {
 	if next > r.next {
 		r.next, r.tries = next, 0
 	}
 }
 
-// failed says that block could not be read. After a few tries it is passed over.
+// failed records that block could not be read. It is skipped after maxAttempts.
 func (r *rounds) failed(block geo.Block) {
 	r.read(block)
 	if r.tries++; r.tries == mostTries {

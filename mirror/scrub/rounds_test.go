@@ -9,8 +9,7 @@ import (
 	"geomq/geo"
 )
 
-// play asks for what to read until there is nothing, reads it, and writes down
-// which blocks came.
+// play executes plans until it must wait, and returns the planned block ranges.
 func play(t *testing.T, r *rounds, now time.Time, oldest, sealed, recent geo.Block) (got []string) {
 	t.Helper()
 	for range 100 {

@@ -13,57 +13,55 @@ import (
 )
 
 const (
-	// retryPause is how long what failed is left alone.
+	// retryInterval is the delay before a failure is retried.
 	retryPause = time.Minute
-	// unreadableSeals is how many seals in a row can't be read before it is taken
-	// for the broker's fault.
+	// maxUnreadableSeals is how many consecutive seals may be unreadable before the broker is assumed to be at fault.
 	unreadableSeals = 3
-	// leastCharge is what a block costs at least, in bytes.
+	// minCharge is the minimum that a block is charged to the rate limiter, in bytes.
 	leastCharge = 16 << 10
 
 	defaultEvery  = 10 * time.Minute
 	defaultRecent = 4 * time.Minute
 )
 
-// Config says what a Scrubber reads.
+// Config configures a Scrubber.
 type Config struct {
 	Log    geo.CommitLog
-	Region geo.Region // our own
-	// Held is the log as it is stored here, without patches.
+	Region geo.Region // the local region
+	// Held is the local copy of the log, without patches.
 	Held  mirror.SealedLog
 	Shelf *Shelf // of this log
-	// Others are the regions to fetch from now, the best first.
+	// Others returns the regions to fetch from, best first.
 	Others  func() []geo.Region
 	Fetcher Fetcher
 	Pace    *Pace
-	// Every is how far apart rounds begin at least; 0: 10 minutes.
+	// Every is the minimum interval between the starts of two rounds. The default is 10 minutes.
 	Every time.Duration
-	// Recent is how much of the log a start reads first, counted in the origin's
-	// time back from the newest seal: twice the broker's sync interval, in which a
-	// power cut does its damage. 0: 4 minutes.
+	// Recent is how much of the log is read first at startup, in origin time before the newest seal. It should be twice
+	// the broker's sync interval, the period that a power cut can corrupt. The default is 4 minutes.
 	Recent time.Duration
 	Logger *slog.Logger
 }
 
-// Scrubber reads one log's sealed blocks again and again.
+// Scrubber repeatedly verifies the sealed blocks of one log.
 type Scrubber struct {
 	cfg    Config
-	reader *mirror.BlockReader // of what is stored
+	reader *mirror.BlockReader // without patches
 	served *mirror.BlockReader // with patches
 
-	// Used by Run's goroutine alone.
+	// Only Run's goroutine uses these fields.
 	rounds   rounds
-	digests  *mirror.BlockDigests // of the block read last; nil before the first, since many logs have none
-	recalled bool                 // the Shelf's patches are in failures
+	digests  *mirror.BlockDigests // of the last block read; allocated lazily, since many logs have no sealed block
+	recalled bool                 // the Overlay's patches have been loaded into failures
 	retried  time.Time
 
 	failures failures
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards status
 	status Status
 }
 
-// New returns a Scrubber for Run.
+// New returns a Scrubber that is ready to Run.
 func New(cfg Config) *Scrubber {
 	if cfg.Every <= 0 {
 		cfg.Every = defaultEvery
@@ -80,7 +78,7 @@ func New(cfg Config) *Scrubber {
 	}
 }
 
-// Run scrubs until ctx ends and returns nil then. One goroutine calls it, once.
+// Run scrubs until ctx is cancelled and then returns nil. It must be called only once.
 func (s *Scrubber) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		wait, err := s.step(ctx)
@@ -98,17 +96,17 @@ func (s *Scrubber) Run(ctx context.Context) error {
 	return nil
 }
 
-// step reads a few blocks and says how long to wait before the next ones.
+// step reads a few blocks and returns the delay before the next step.
 func (s *Scrubber) step(ctx context.Context) (wait time.Duration, err error) {
 	if err := s.cfg.Pace.begin(ctx); err != nil {
 		return 0, err
 	}
 	defer s.cfg.Pace.end()
-	defer s.reader.Close() // a log that waits for its turn costs nothing
+	defer s.reader.Close() // hold no reader while waiting for the rate limiter
 	defer s.served.Close()
 	extent, err := s.cfg.Held.Extent(ctx)
 	if err != nil {
-		return 0, fmt.Errorf("ask where %s ends: %w", s.cfg.Log, err)
+		return 0, fmt.Errorf("query the last offset of %s: %w", s.cfg.Log, err)
 	}
 	if err := s.recall(ctx, extent.First); err != nil {
 		return 0, err
@@ -130,8 +128,7 @@ func (s *Scrubber) step(ctx context.Context) (wait time.Duration, err error) {
 	return min(wait, retryPause), err
 }
 
-// stretch reads the blocks from first to before end. A block that can't be read
-// is tried again with the next turn, but not for ever.
+// scrubRange reads the blocks [first, end). An unreadable block is retried in the next steps, up to maxAttempts.
 func (s *Scrubber) stretch(ctx context.Context, first, end geo.Block) error {
 	seals, err := s.seals(ctx, first, end)
 	for _, seal := range seals {
@@ -145,8 +142,8 @@ func (s *Scrubber) stretch(ctx context.Context, first, end geo.Block) error {
 	return err
 }
 
-// seals looks the seals up together, or one by one where one of them can't be
-// read; then it returns the others and the error.
+// seals looks up the seals in one request. If that fails, it looks them up one by one and returns the readable ones
+// together with the error.
 func (s *Scrubber) seals(ctx context.Context, first, end geo.Block) ([]geo.Seal, error) {
 	seals, err := s.cfg.Held.Seals(ctx, first, end-1)
 	if err == nil {
@@ -164,7 +161,7 @@ func (s *Scrubber) seals(ctx context.Context, first, end geo.Block) ([]geo.Seal,
 	return seals, err
 }
 
-// block reads one block, and does what is to be done about it.
+// block verifies one block and handles the result.
 func (s *Scrubber) block(ctx context.Context, seal geo.Seal) error {
 	if s.digests == nil {
 		s.digests = new(mirror.BlockDigests)
@@ -186,7 +183,7 @@ func (s *Scrubber) block(ctx context.Context, seal geo.Seal) error {
 	return s.cfg.Pace.spend(ctx, max(bytes, leastCharge))
 }
 
-// well forgets what was wrong with a block.
+// markIntact clears a block's failure and patch.
 func (s *Scrubber) well(ctx context.Context, block geo.Block) error {
 	if !s.failures.has(block) {
 		return nil
@@ -195,15 +192,15 @@ func (s *Scrubber) well(ctx context.Context, block geo.Block) error {
 		return err
 	}
 	s.failures.forget(block)
-	s.cfg.Logger.Info("a damaged block is well again", "log", s.cfg.Log.Stream(), "block", block)
+	s.cfg.Logger.Info("a corrupt block is intact again", "log", s.cfg.Log.Stream(), "block", block)
 	return nil
 }
 
-// broken sees to it that a block that is not well is served from a patch.
+// broken ensures that a corrupt block is served from a patch.
 func (s *Scrubber) broken(ctx context.Context, seal geo.Seal, broken *mirror.BlockError) error {
 	if s.failures.fail(broken, time.Now()) {
 		s.count(func(status *Status) { status.Failures++ })
-		s.cfg.Logger.Error("a block is not what its origin sealed", "log", s.cfg.Log.Stream(), "block", seal.Block, "error", broken)
+		s.cfg.Logger.Error("a block does not match the origin's seal", "log", s.cfg.Log.Stream(), "block", seal.Block, "error", broken)
 	}
 	var served mirror.BlockDigests
 	switch _, _, err := s.served.Check(ctx, seal, &served); {
@@ -211,7 +208,7 @@ func (s *Scrubber) broken(ctx context.Context, seal geo.Seal, broken *mirror.Blo
 		return ctx.Err()
 	case err == nil && s.failures.patched(seal.Block):
 		return nil
-	case err == nil: // it can be read now
+	case err == nil: // readable again
 		return s.well(ctx, seal.Block)
 	}
 	patch, problem := s.fetch(ctx, seal, broken)
@@ -220,7 +217,7 @@ func (s *Scrubber) broken(ctx context.Context, seal geo.Seal, broken *mirror.Blo
 	}
 	if problem != nil {
 		s.failures.explain(seal.Block, "", problem.Error())
-		return nil // the retry is in a minute
+		return nil // retried after retryInterval
 	}
 	patch.Found = s.failures.since(seal.Block)
 	if err := s.cfg.Shelf.put(ctx, *patch); err != nil {
@@ -229,11 +226,11 @@ func (s *Scrubber) broken(ctx context.Context, seal geo.Seal, broken *mirror.Blo
 	}
 	s.failures.explain(seal.Block, patch.From, "")
 	s.count(func(status *Status) { status.Repaired++ })
-	s.cfg.Logger.Warn("a damaged block is served with another holder's entries", "log", s.cfg.Log.Stream(), "block", seal.Block, "from", patch.From)
+	s.cfg.Logger.Warn("a corrupt block is served with another holder's entries", "log", s.cfg.Log.Stream(), "block", seal.Block, "from", patch.From)
 	return nil
 }
 
-// retry reads the blocks again that failed, once a minute.
+// retry verifies the failed blocks again, once per retryInterval.
 func (s *Scrubber) retry(ctx context.Context) error {
 	if time.Since(s.retried) < retryPause {
 		return nil
@@ -253,8 +250,7 @@ func (s *Scrubber) retry(ctx context.Context) error {
 	return nil
 }
 
-// recall fills failures from the Shelf once, and forgets blocks that retention
-// has cut into since.
+// loadPatches loads failures from the Overlay on its first call, and forgets blocks that retention has partly removed.
 func (s *Scrubber) recall(ctx context.Context, first geo.Offset) error {
 	for _, block := range s.cfg.Shelf.Blocks() {
 		if block.Range().First < first {
@@ -269,7 +265,7 @@ func (s *Scrubber) recall(ctx context.Context, first geo.Offset) error {
 		patch, err := s.cfg.Shelf.patch(ctx, block)
 		switch {
 		case errors.Is(err, ErrPatch):
-			s.cfg.Logger.Warn("a patch is damaged and will be made again", "log", s.cfg.Log.Stream(), "block", block, "error", err)
+			s.cfg.Logger.Warn("a patch is corrupt and will be rebuilt", "log", s.cfg.Log.Stream(), "block", block, "error", err)
 			if err := s.cfg.Shelf.drop(ctx, block); err != nil {
 				return err
 			}

@@ -38,7 +38,7 @@ func TestAFlippedBitIsServedRightAndToldUntilMended(t *testing.T) {
 	inTime(t, 5000, func(s *setting) {
 		s.log.flip(1500)
 		if err := s.served(1); err == nil {
-			t.Fatal("a damaged block was given out")
+			t.Fatal("a corrupt block was served")
 		}
 		status := s.run(time.Minute)
 		if status.Failures != 1 || status.Repaired != 1 || len(status.Broken) != 1 {
@@ -60,13 +60,13 @@ func TestAFlippedBitIsServedRightAndToldUntilMended(t *testing.T) {
 			}
 		}
 		since := f.Since
-		s.restart() // what was found before is told at once
+		s.restart() // earlier failures are reported immediately
 		if status = s.run(time.Millisecond); len(status.Broken) != 1 || !status.Broken[0].Since.Equal(since) || status.Broken[0].From != "us-east" {
 			t.Errorf("after a restart: %+v", status)
 		}
 		s.log.mend(s.entries)
 		if status = s.run(2 * time.Minute); len(status.Broken) > 0 || len(s.shelf.Blocks()) > 0 || len(s.patches.parts) > 0 {
-			t.Errorf("mended: %+v", status)
+			t.Errorf("after the repair: %+v", status)
 		}
 	})
 }
@@ -113,7 +113,7 @@ func TestADamageThatGrowsIsPatchedAgain(t *testing.T) {
 		s.run(time.Minute)
 		s.log.flip(1600)
 		if err := s.served(1); err == nil {
-			t.Fatal("a damaged entry was given out")
+			t.Fatal("a corrupt entry was served")
 		}
 		s.run(2 * time.Minute)
 		if err := s.served(1); err != nil {
@@ -161,7 +161,7 @@ func TestAWrongSealIsNoReasonToPatch(t *testing.T) {
 		seal.Digest[0] ^= 1
 		s.log.seals[1] = seal
 		status := s.run(time.Minute)
-		if len(status.Broken) != 1 || len(s.shelf.Blocks()) > 0 || !strings.Contains(status.Broken[0].Problem, "the seal itself may be damaged") {
+		if len(status.Broken) != 1 || len(s.shelf.Blocks()) > 0 || !strings.Contains(status.Broken[0].Problem, "the seal itself may be corrupt") {
 			t.Errorf("%+v", status)
 		}
 	})
@@ -201,7 +201,7 @@ func TestADeletedEntryIsNotMissed(t *testing.T) {
 	})
 }
 
-// TestAnEntryTooManyIsDropped has an entry where the origin sealed a hole.
+// The replica has an entry where the origin sealed a hole.
 func TestAnEntryTooManyIsDropped(t *testing.T) {
 	inTime(t, 3000, func(s *setting) {
 		var h entry.Hasher
@@ -268,8 +268,7 @@ func TestABrokerThatIsDownIsAProblemAndNoDamage(t *testing.T) {
 	})
 }
 
-// TestScrubbersShareAPace has three logs of 20 blocks each: together they have to
-// take as long as their bytes do.
+// Three logs of 20 blocks each must together take as long as the rate requires.
 func TestScrubbersShareAPace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		pace := NewPace(1 << 20)

@@ -11,47 +11,46 @@ import (
 	"geomq/mirror"
 )
 
-// Patches keeps the patches of one log for good.
+// Patches stores the patches of one log durably.
 type Patches interface {
-	// Put keeps a patch in place of the one that its block may have.
+	// Put stores a patch, replacing any earlier patch of the block.
 	Put(ctx context.Context, p Patch) error
-	// Get returns ErrNoPatch of a block that has none.
+	// Get returns ErrNoPatch if the block has no patch.
 	Get(ctx context.Context, block geo.Block) (Patch, error)
-	// Blocks are those that have a patch, in any order.
+	// Blocks returns the blocks that have a patch, in any order.
 	Blocks(ctx context.Context) ([]geo.Block, error)
-	// Drop forgets a block's patch, if it has one.
+	// Drop removes a block's patch, if any.
 	Drop(ctx context.Context, block geo.Block) error
 }
 
-// Shelf knows which blocks of a log have patches, and serves the log with them.
-// It is safe for concurrent use.
+// Overlay tracks which blocks of a log have patches, and serves the log with the patches applied. It is safe for
+// concurrent use.
 type Shelf struct {
 	patches Patches
 
 	mu     sync.Mutex
-	blocks []geo.Block // ascending; not changed in place
+	blocks []geo.Block // sorted; copy on write
 }
 
-// OpenShelf looks up which patches there are.
+// OpenOverlay lists the stored patches and returns an Overlay for them.
 func OpenShelf(ctx context.Context, patches Patches) (*Shelf, error) {
 	blocks, err := patches.Blocks(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("look for patches: %w", err)
+		return nil, fmt.Errorf("list patches: %w", err)
 	}
 	blocks = slices.Clone(blocks)
 	slices.Sort(blocks)
 	return &Shelf{patches: patches, blocks: slices.Compact(blocks)}, nil
 }
 
-// Blocks are those that have a patch, ascending. The slice is the caller's to
-// read, not to change.
+// Blocks returns the blocks that have a patch, in ascending order. The caller must not modify the slice.
 func (s *Shelf) Blocks() []geo.Block {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.blocks
 }
 
-// from is the first block from block on that has a patch.
+// from returns the first patched block at or after block.
 func (s *Shelf) from(block geo.Block) (geo.Block, bool) {
 	blocks := s.Blocks()
 	at, _ := slices.BinarySearch(blocks, block)
@@ -61,7 +60,7 @@ func (s *Shelf) from(block geo.Block) (geo.Block, bool) {
 	return blocks[at], true
 }
 
-// patch is the block's patch, nil if it has none any more.
+// patch returns the block's patch, or nil if it no longer has one.
 func (s *Shelf) patch(ctx context.Context, block geo.Block) (*Patch, error) {
 	p, err := s.patches.Get(ctx, block)
 	switch {
@@ -71,7 +70,7 @@ func (s *Shelf) patch(ctx context.Context, block geo.Block) (*Patch, error) {
 	case err != nil:
 		return nil, fmt.Errorf("read the patch of block %d: %w", block, err)
 	case p.Block != block:
-		return nil, fmt.Errorf("%w: that of block %d is of block %d", ErrPatch, block, p.Block)
+		return nil, fmt.Errorf("%w: the patch of block %d belongs to block %d", ErrPatch, block, p.Block)
 	}
 	if err := p.check(); err != nil {
 		return nil, err
@@ -81,7 +80,7 @@ func (s *Shelf) patch(ctx context.Context, block geo.Block) (*Patch, error) {
 
 func (s *Shelf) put(ctx context.Context, p Patch) error {
 	if err := s.patches.Put(ctx, p); err != nil {
-		return fmt.Errorf("keep the patch of block %d: %w", p.Block, err)
+		return fmt.Errorf("store the patch of block %d: %w", p.Block, err)
 	}
 	s.note(p.Block, true)
 	return nil
@@ -107,8 +106,7 @@ func (s *Shelf) note(block geo.Block, there bool) {
 	}
 }
 
-// Serve shows held with the patched entries in place of its own. Sources read
-// that, behind mirror.Prove.
+// Serve returns held with the patches applied. Sources read it through mirror.Prove.
 func (s *Shelf) Serve(held mirror.HeldLog) mirror.HeldLog { return servedLog{held, s} }
 
 type servedLog struct {
@@ -116,7 +114,7 @@ type servedLog struct {
 	shelf *Shelf
 }
 
-// Unwrap is the log without the patches.
+// Unwrap returns the log without the patches.
 func (l servedLog) Unwrap() mirror.HeldLog { return l.HeldLog }
 
 // Read implements mirror.HeldLog.

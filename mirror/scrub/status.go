@@ -11,22 +11,21 @@ import (
 	"geomq/mirror"
 )
 
-// Status is how far a Scrubber is. Counters count from New on.
+// Status is the progress of a Scrubber. The counters start at New.
 type Status struct {
-	// Blocks have been read and compared, Failures of them were found not to be
-	// what their seal says, Repaired of those got a patch.
+	// Blocks counts the verified blocks, Failures those that did not match their seal, and Repaired those that were
+	// patched.
 	Blocks, Failures, Repaired uint64
-	// Round is when the last whole round ended, Took how long it took; zero
-	// before the first.
+	// Round is when the last full round ended, and Took its duration. Both are zero before the first.
 	Round time.Time
 	Took  time.Duration
-	// Broken are the blocks that are not well now, patched or not, ascending.
+	// Broken lists the blocks that are currently corrupt, patched or not, in ascending order.
 	Broken []Failure
-	// Problem is why nothing can be read at the moment; empty if something can.
+	// Problem is the error that currently prevents scrubbing, if any.
 	Problem string
 }
 
-// Offsets are those of the blocks that are not well.
+// Offsets returns the offsets of the corrupt blocks.
 func (s *Status) Offsets() (broken geo.Ranges) {
 	for _, f := range s.Broken {
 		broken = broken.Add(f.Block.Range())
@@ -34,22 +33,22 @@ func (s *Status) Offsets() (broken geo.Ranges) {
 	return broken
 }
 
-// Failure is a block whose local copy is not what its seal says.
+// Failure describes a block whose local copy does not match its seal.
 type Failure struct {
 	Log    geo.CommitLog
 	Region geo.Region
 	Block  geo.Block
 	Kind   mirror.Damage
-	// Missing is what a lacking block lacks.
+	// Missing lists the missing offsets if Kind is mirror.Lacking.
 	Missing geo.Ranges
 	Since   time.Time
-	// From is the holder whose entries are served in place of the damaged ones;
-	// empty where there are none yet, and Problem says why.
+	// From is the holder whose entries are served in place of the corrupt ones. If it is empty, Problem gives the
+	// reason.
 	From    geo.Region
 	Problem string
 }
 
-// String says what happened and what to do.
+// String describes the failure and how to repair it.
 func (f Failure) String() string {
 	served := fmt.Sprintf("the entries of %s are served in its place", f.From)
 	if f.From == "" {
@@ -58,15 +57,15 @@ func (f Failure) String() string {
 			served += " (" + f.Problem + ")"
 		}
 	}
-	mend := fmt.Sprintf("to mend it run `geomq log repair %s --region %s`", f.Log, f.Region)
+	mend := fmt.Sprintf("to repair it, run `geomq log repair %s --region %s`", f.Log, f.Region)
 	if f.Region == f.Log.Origin {
-		mend = "an origin's own copy is mended by having the node fetch all of it back: see docs/operating.md, repairing an origin"
+		mend = "to repair an origin's copy, have the node fetch the whole log from a replica: see docs/operating.md, repairing an origin"
 	}
 	return fmt.Sprintf("block %d (offsets %s) of %s is %s in %s since %s: %s; %s",
 		f.Block, f.Block.Range(), f.Log, f.Kind, f.Region, f.Since.UTC().Format(time.RFC3339), served, mend)
 }
 
-// Status tells how far the Scrubber is.
+// Status returns the Scrubber's progress.
 func (s *Scrubber) Status() Status {
 	s.mu.Lock()
 	status := s.status
@@ -81,12 +80,12 @@ func (s *Scrubber) count(f func(*Status)) {
 	f(&s.status)
 }
 
-// tell shows what the rounds have come to.
+// publishRound copies the result of the last round to the status.
 func (s *Scrubber) tell() {
 	s.count(func(status *Status) { status.Round, status.Took = s.rounds.ended, s.rounds.took })
 }
 
-// note tells a problem once.
+// setProblem records err in the status and logs it if it is new.
 func (s *Scrubber) note(err error) {
 	text := ""
 	if err != nil {
@@ -101,14 +100,13 @@ func (s *Scrubber) note(err error) {
 	}
 }
 
-// failures is what is known of blocks that are not well. It is safe for concurrent
-// use.
+// failures is the set of corrupt blocks. It is safe for concurrent use.
 type failures struct {
 	mu       sync.Mutex
 	failures map[geo.Block]Failure
 }
 
-// fail enters a block; first tells whether it was well before.
+// fail records a corrupt block. first reports whether the failure is new.
 func (b *failures) fail(broken *mirror.BlockError, now time.Time) (first bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -121,14 +119,14 @@ func (b *failures) fail(broken *mirror.BlockError, now time.Time) (first bool) {
 	return !known
 }
 
-// recall enters a block that has a patch from before.
+// recall records a block that was patched in an earlier run.
 func (b *failures) recall(log geo.CommitLog, region geo.Region, p *Patch) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.set(Failure{Log: log, Region: region, Block: p.Block, Kind: p.Kind, Since: p.Found, From: p.From})
 }
 
-// explain says from where the block is served, or why it is not.
+// explain records the holder from which the block is served, or why it is not served.
 func (b *failures) explain(block geo.Block, from geo.Region, problem string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -137,7 +135,7 @@ func (b *failures) explain(block geo.Block, from geo.Region, problem string) {
 	b.set(f)
 }
 
-// set needs the lock.
+// set requires b.mu.
 func (b *failures) set(f Failure) {
 	if b.failures == nil {
 		b.failures = make(map[geo.Block]Failure)

@@ -6,10 +6,10 @@ import (
 	"errors"
 )
 
-// ErrDamaged says that no Splitter has written this for texts of that length.
-var ErrDamaged = errors.New("its shapes do not fit its texts")
+// ErrDamaged indicates that the input is not a Splitter's output for the given length.
+var ErrDamaged = errors.New("its shapes do not match its texts")
 
-// Join undoes a Splitter into dst[:0]. length is that of the result.
+// Join reverses a Splitter and writes the result, of the given length, to dst[:0].
 func Join(dst, split []byte, length int) ([]byte, error) {
 	if cap(dst) < length {
 		dst = make([]byte, length)
@@ -36,9 +36,9 @@ func Join(dst, split []byte, length int) ([]byte, error) {
 	return dst[:length], nil
 }
 
-// joining is a result that is being put together. What does not fit sets damaged for good.
+// joiner is the state of a Join. Any inconsistency sets corrupt permanently.
 type joining struct {
-	room, texts []byte // what is left of both
+	room, texts []byte // unwritten output and unread input
 	damaged     bool
 }
 

@@ -1,8 +1,8 @@
-// Package shapes takes out of texts what JSON repeats, before they are compressed.
+// Package shapes removes the repetitive structure from JSON texts before they are compressed.
 //
-// Most bodies are JSON, and most of that is the same in each: names, quotes, true, false and null. That
-// is a text's shape. A Splitter writes each shape once, and of each text only the values. So a
-// compressor has a third of the bytes to look at, and leaves fewer.
+// Most message bodies are JSON, and most of their bytes are the same in each: field names, quotes, true, false and
+// null. These bytes are the shape of a text. A Splitter writes each shape once, and only the values of each text. The
+// compressor then has a third of the input and produces less output.
 //
 //	s.Begin(numbers)
 //	s.Add(text, len(subject)) // for each entry
@@ -11,22 +11,20 @@
 //
 // # Guarantees
 //
-// Nothing is parsed or checked: whatever the texts are, Join gives the same bytes again. Texts that are
-// no JSON stay as they are.
+// Nothing is parsed or validated: Join restores any input exactly. Texts that are not JSON are copied unchanged.
 //
 // # Format
 //
-// The length of a plan, the plan, and texts. The plan is steps, which take from the front of the texts.
-// Numbers are uvarints, a mark is the byte 0.
+// The output is the length of a plan, the plan, and the texts. The plan is a sequence of steps that consume the texts
+// in order. Numbers are uvarints, and the separator is the byte 0.
 //
-//	0, n           n bytes of the texts as they are
-//	1, n, n bytes  a new shape: its bytes, but for each mark the texts up to their next mark
+//	0, n           n bytes of the texts, unchanged
+//	1, n, n bytes  a new shape: its bytes, with each separator replaced by the texts up to their next separator
 //	2 + i          the same with shape i, counted from 0
 //
 // # Concurrency and failure
 //
-// A Splitter is used by one goroutine at a time. Join refuses what is damaged, and never writes more than
-// it was told to expect.
+// A Splitter is not safe for concurrent use. Join rejects corrupt input and never writes more than the expected length.
 package shapes
 
 import (
@@ -40,21 +38,21 @@ const (
 	stepShape
 )
 
-// mark stands in a shape for a value, and in the texts behind one. JSON has no such byte.
+// separator is the placeholder for a value in a shape, and terminates a value in the texts. JSON never contains it.
 const mark = 0
 
-// maxShapes is how many shapes a plan has at most.
+// maxShapes limits the shapes in a plan.
 const maxShapes = 4096
 
 // Splitter splits texts into shapes and values. The zero Splitter is ready for Begin.
 type Splitter struct {
 	first, plan, texts []byte
-	plain              int // bytes that no step takes yet
+	plain              int // bytes that no step covers yet
 	known              map[string]int
 	shape, front       []byte // scratch
 }
 
-// Begin forgets all texts and shapes. first stands in front of the texts as it is; it is kept until End.
+// Begin resets the Splitter. first is placed unchanged before the texts, and is retained until End.
 func (s *Splitter) Begin(first []byte) {
 	if s.known == nil {
 		s.known = map[string]int{}
@@ -63,7 +61,7 @@ func (s *Splitter) Begin(first []byte) {
 	s.first, s.plan, s.texts, s.plain = first, s.plan[:0], s.texts[:0], len(first)
 }
 
-// Add takes the next text, whose first lead bytes count as a value.
+// Add appends a text, whose first lead bytes are treated as a value.
 func (s *Splitter) Add(text []byte, lead int) {
 	start, end := nextValue(text, lead)
 	if start < 0 || len(s.known) == maxShapes || bytes.IndexByte(text, mark) >= 0 {
@@ -85,8 +83,8 @@ func (s *Splitter) Add(text []byte, lead int) {
 	s.plan = append(binary.AppendUvarint(append(s.plan, stepNewShape), uint64(len(s.shape))), s.shape...)
 }
 
-// End returns the result in two parts that follow each other, and that compress better apart: the plan
-// with what Begin got, and the texts. They are valid until the next Begin.
+// End returns the result in two consecutive parts that compress better separately: the plan with the argument of Begin,
+// and the texts. They are valid until the next Begin.
 func (s *Splitter) End() (front, back []byte) {
 	s.takePlain()
 	s.front = binary.AppendUvarint(s.front[:0], uint64(len(s.plan)))
@@ -94,7 +92,7 @@ func (s *Splitter) End() (front, back []byte) {
 	return s.front, s.texts
 }
 
-// Longest is how long the result for so many bytes gets at most.
+// MaxLen returns the maximum size of the result for an input of the given length.
 func Longest(length int) int { return 3*length + 16 }
 
 func (s *Splitter) takePlain() {
@@ -103,7 +101,7 @@ func (s *Splitter) takePlain() {
 	}
 }
 
-// nextValue finds what looks like the next string or number behind a name; start is -1 without one.
+// nextValue heuristically finds the next string or number after a field name. start is -1 if there is none.
 func nextValue(text []byte, from int) (start, end int) {
 	for start = from; ; {
 		colon := bytes.IndexByte(text[start:], ':')

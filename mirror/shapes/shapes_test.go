@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// split has a text of each line, which is led by its first word.
+// split treats each line as a text, with its first word as the lead.
 func split(first, lines string) []byte {
 	var s Splitter
 	s.Begin([]byte(first))
@@ -25,7 +25,7 @@ b {"id":-2.5,"to":"y\"z","paid":true}
 c no JSON: 3
 d {"id": 4}`
 
-// TestTheFormat is that of the links' protocol: other releases read it.
+// The format is part of the link protocol, which other releases read.
 func TestTheFormat(t *testing.T) {
 	const want = "\x32" + "\x00\x02" + "\x01\x1f\x00{\"id\":\x00,\"to\":\"\x00\",\"paid\":true}\n" + "\x02" + "\x00\x0d" + "\x01\x0a\x00{\"id\": \x00}" +
 		"12" + "a \x001\x00x\x00" + "b \x00-2.5\x00y\\\"z\x00" + "c no JSON: 3\n" + "d \x004\x00"

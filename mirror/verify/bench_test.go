@@ -7,8 +7,7 @@ import (
 	"geomq/geo/entry"
 )
 
-// BenchmarkDigester tells how fast a holder can recompute digests of entries of
-// 436 bytes, reading them not counted.
+// BenchmarkDigester measures digesting 436-byte entries, excluding reads.
 func BenchmarkDigester(b *testing.B) {
 	e := entry.Entry{Subject: []byte("orders.created.1"), Body: make([]byte, 420)}
 	d, err := NewDigester(DigesterConfig{

@@ -8,21 +8,21 @@ import (
 	"geomq/geo/sleep"
 )
 
-// examine looks at a piece that differs, offset by offset, as far as all holders
-// still have it. It reports false where what differed was trimmed meanwhile.
+// examine compares a differing piece offset by offset, as far as all holders still have it. It returns false if the
+// difference was trimmed meanwhile.
 func (v *verification) examine(ctx context.Context, piece geo.Range, broken []geo.Region) (Difference, bool) {
 	d := v.closeUp(ctx, piece)
 	whole := d.Range == piece
 	if ctx.Err() != nil || d.First == 0 && !whole {
 		return d, false
 	}
-	if whole { // a seal says nothing about a part of its block
+	if whole { // a seal only covers a whole block
 		d.BreakSeal = broken
 	}
 	return d, true
 }
 
-// closeUp compares what is still held of piece with step 1.
+// drillDown compares the retained part of piece with step 1.
 func (v *verification) closeUp(ctx context.Context, piece geo.Range) Difference {
 	for patient := true; ; patient = false {
 		held, alive := v.stillHeld(ctx, piece), v.alive()
@@ -30,8 +30,8 @@ func (v *verification) closeUp(ctx context.Context, piece geo.Range) Difference 
 		if held.Len() > 0 && v.walk(ctx, held, 1, c.visit) != nil {
 			return c.difference
 		}
-		// A holder may have begun to trim here without its extent saying so yet:
-		// entries that are missing at the front deserve a second look.
+		// A holder may have started trimming before its extent shows it, so entries that are missing at the front are
+		// checked again.
 		if !c.frontMissing || !patient || !sleep.For(ctx, settle) {
 			c.difference.Unread = v.alive() < alive
 			return c.difference
@@ -39,13 +39,13 @@ func (v *verification) closeUp(ctx context.Context, piece geo.Range) Difference 
 	}
 }
 
-// closeUp collects the differences of one block, offset by offset.
+// drillDown collects the differences of one block, offset by offset.
 type closeUp struct {
 	v          *verification
 	difference Difference
-	present    []bool // by holder: it had an entry at some offset so far
-	// frontMissing says that some holder lacks the block's first offset, or all
-	// up to the first differing one.
+	present    []bool // per holder: whether it had any entry so far
+	// frontMissing indicates that some holder is missing the block's first offset, or all offsets up to the first
+	// difference.
 	frontMissing bool
 }
 

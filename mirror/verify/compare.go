@@ -6,7 +6,7 @@ import (
 	"geomq/geo"
 )
 
-// compare judges one piece of at most a block.
+// compare checks one piece of at most a block.
 func (v *verification) compare(ctx context.Context, piece geo.Range, answers row) {
 	v.report.Entries += answers.mostEntries()
 	v.report.Seals += answers.seals()
@@ -27,8 +27,8 @@ func (v *verification) compare(ctx context.Context, piece geo.Range, answers row
 	}
 }
 
-// stillHeld asks for the extents again and returns the part of piece that no
-// holder has trimmed by now; what they have is listed as not comparable.
+// stillHeld refreshes the extents and returns the part of piece that no holder has trimmed. Trimmed offsets are listed
+// as not comparable.
 func (v *verification) stillHeld(ctx context.Context, piece geo.Range) geo.Range {
 	before := append([]geo.Extent(nil), v.extents...)
 	v.measure(ctx)
@@ -46,7 +46,7 @@ func (v *verification) stillHeld(ctx context.Context, piece geo.Range) geo.Range
 	return held
 }
 
-// noteTrimming lists r as trimmed by region, joined to what it trimmed before.
+// recordTrimming lists r as trimmed by region, merged with its earlier trimmed range.
 func (v *verification) noteTrimming(region geo.Region, r geo.Range) {
 	r = r.Intersect(v.report.Compared)
 	if r.Len() == 0 {
@@ -61,7 +61,7 @@ func (v *verification) noteTrimming(region geo.Region, r geo.Range) {
 	v.report.NotComparable = append(v.report.NotComparable, Lacking{Region: region, Range: r, Reason: ReasonTrimming})
 }
 
-// breakSeal names the holders whose entries are not what their seal says.
+// sealMismatches returns the holders whose entries do not match their seal.
 func (v *verification) breakSeal(answers row) []geo.Region {
 	var broken []geo.Region
 	for i, s := range answers {
@@ -72,7 +72,7 @@ func (v *verification) breakSeal(answers row) []geo.Region {
 	return broken
 }
 
-// agree tells whether all answers have the same digest.
+// agree reports whether all answers have the same digest.
 func (r row) agree() bool {
 	var first *Stretch
 	for _, s := range r {
@@ -87,7 +87,7 @@ func (r row) agree() bool {
 	return true
 }
 
-// full tells whether no holder lacks an entry of piece.
+// full reports whether every holder has all entries of piece.
 func (r row) full(piece geo.Range) bool {
 	for _, s := range r {
 		if s != nil && s.Entries < piece.Len() {

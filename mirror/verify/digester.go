@@ -9,38 +9,34 @@ import (
 	"geomq/geo/entry"
 )
 
-// DigesterConfig says what a Digester is to compute.
+// DigesterConfig configures a Digester.
 type DigesterConfig struct {
-	// Range is what to cover; its First is at least 1.
+	// Range is the range to cover. Its First must be at least 1.
 	Range geo.Range
-	// Step is how many offsets a stretch covers at most, in parts aligned to the
-	// blocks. It divides geo.BlockSize; with 1 each stretch is one offset and
-	// carries the entry's own digest.
+	// Step is the maximum number of offsets in a Stretch, aligned to the blocks. It must divide geo.BlockSize. With 1,
+	// each Stretch is one offset and carries the entry's own digest.
 	Step uint64
-	// Seal is what the holder recorded for a block. It is asked for whole blocks
-	// only, and nil where the holder keeps no seals.
+	// Seal returns the holder's seal of a block. It is only called for whole blocks, and is nil if the holder stores no
+	// seals.
 	Seal func(geo.Block) (entry.Digest, bool)
-	// Deleted is what the origin recorded of an entry that it removed on purpose:
-	// the entry counts as if it were there, so that holders are equal before and
-	// after they have removed it, and with their seals. nil knows of none.
+	// Deleted returns the recorded digest of an entry that the origin deleted. The entry counts as present, so that
+	// holders match each other and their seals both before and after they apply the deletion. It may be nil.
 	Deleted func(geo.Offset) (entry.Digest, bool)
-	// Yield takes the stretches in order. Its error ends the work.
+	// Yield receives the stretches in order. An error from it stops the Digester.
 	Yield func(Stretch) error
 }
 
-// Digester turns entries, given in the order of their offsets, into stretches
-// that cover a range without a gap. Offsets without an entry count as zero
-// digests. One goroutine uses it at a time.
+// Digester turns entries, given in offset order, into stretches that cover a range completely. Offsets without an entry
+// have the zero digest. It is not safe for concurrent use.
 type Digester struct {
 	cfg     DigesterConfig
 	hasher  entry.Hasher
 	piece   geo.Range      // the stretch that is being filled
-	digests []entry.Digest // of piece.First and the offsets behind it so far
-	entries uint64         // of digests, those that are not missing
+	digests []entry.Digest // of the offsets from piece.First so far
+	entries uint64         // number of digests that belong to an entry
 }
 
-// NewDigester returns a Digester that has seen nothing. The error wraps ErrStep
-// or ErrOrder where Config asks for the impossible.
+// NewDigester returns an empty Digester. The error wraps ErrStep or ErrOrder if cfg is invalid.
 func NewDigester(cfg DigesterConfig) (*Digester, error) {
 	if cfg.Step == 0 || geo.BlockSize%cfg.Step != 0 {
 		return nil, fmt.Errorf("%w: %d does not divide %d", ErrStep, cfg.Step, geo.BlockSize)
@@ -53,19 +49,17 @@ func NewDigester(cfg DigesterConfig) (*Digester, error) {
 	return d, nil
 }
 
-// pieceAt is the part of r that begins at first and ends at the next multiple
-// of step.
+// pieceAt returns the part of r from first to the next multiple of step.
 func pieceAt(r geo.Range, step uint64, first geo.Offset) geo.Range {
 	last := (uint64(first-1)/step + 1) * step
-	if last < uint64(first) { // beyond the largest number
+	if last < uint64(first) { // overflow
 		last = uint64(r.Last)
 	}
 	return geo.Range{First: first, Last: min(geo.Offset(last), r.Last)}
 }
 
-// Add takes the next entry; e's memory is free again when it returns. The error
-// is Yield's, or wraps ErrOrder where e lies outside of the range or not behind
-// the entry before it.
+// Add adds the next entry and does not retain e. The error is that of Yield, or wraps ErrOrder if e is outside the
+// range or not after the previous entry.
 func (d *Digester) Add(e *entry.Entry) error {
 	if !d.cfg.Range.Contains(e.Offset) || e.Offset < d.next() {
 		return fmt.Errorf("%w: offset %d where %d or a later one of %s was expected", ErrOrder, e.Offset, d.next(), d.cfg.Range)
@@ -78,7 +72,7 @@ func (d *Digester) Add(e *entry.Entry) error {
 	return d.flushIfFull()
 }
 
-// Close counts the rest of the range as missing and yields what is left.
+// Close treats the rest of the range as missing and yields the remaining stretches.
 func (d *Digester) Close() error {
 	if d.next() > d.cfg.Range.Last {
 		return nil
@@ -90,7 +84,7 @@ func (d *Digester) Close() error {
 	return d.flushIfFull()
 }
 
-// next is the offset that comes next.
+// next returns the next expected offset.
 func (d *Digester) next() geo.Offset { return d.piece.First + geo.Offset(len(d.digests)) }
 
 // skipTo counts every offset before o as missing.
@@ -106,7 +100,7 @@ func (d *Digester) skipTo(o geo.Offset) error {
 	return nil
 }
 
-// absent is the digest of an offset without an entry.
+// absent returns the digest of an offset without an entry.
 func (d *Digester) absent(o geo.Offset) entry.Digest {
 	if d.cfg.Deleted != nil {
 		digest, _ := d.cfg.Deleted(o)
@@ -135,7 +129,7 @@ func (d *Digester) digest() entry.Digest {
 	return entry.Combine(d.digests)
 }
 
-// seal is the recorded seal of the piece, if it is a whole block.
+// seal returns the recorded seal of the piece, if it is a whole block.
 func (d *Digester) seal() *entry.Digest {
 	block, whole := wholeBlock(d.piece)
 	if !whole || d.cfg.Seal == nil {
@@ -152,8 +146,8 @@ func wholeBlock(r geo.Range) (geo.Block, bool) {
 	return block, r == block.Range()
 }
 
-// Digest feeds entries to a Digester with cfg and closes it. It ends with the
-// first error of the sequence, of Yield or of Add.
+// Digest feeds entries to a Digester with cfg and closes it. It returns the first error of the sequence, of Yield or of
+// Add.
 func Digest(cfg DigesterConfig, entries iter.Seq2[*entry.Entry, error]) error {
 	d, err := NewDigester(cfg)
 	if err != nil {

@@ -23,8 +23,7 @@ func stretches(t testing.TB, m *memory, r geo.Range, step uint64) []Stretch {
 	return out
 }
 
-// TestStretchesCoverTheRange checks every stretch against digests that are put
-// together without a Digester.
+// TestStretchesCoverTheRange checks every stretch against digests combined without a Digester.
 func TestStretchesCoverTheRange(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		m := holder("us-east", withHoles(rt, listed(rapid.IntRange(1, 2500).Draw(rt, "entries"))))
@@ -33,7 +32,7 @@ func TestStretchesCoverTheRange(t *testing.T) {
 		next := r.First
 		for _, s := range stretches(t, m, r, geo.BlockSize) {
 			if s.Range.First != next || s.Range.Last > r.Last || geo.BlockOf(s.Range.First) != geo.BlockOf(s.Range.Last) {
-				rt.Fatalf("%s behind %d in %s", s.Range, next-1, r)
+				rt.Fatalf("%s after %d in %s", s.Range, next-1, r)
 			}
 			var ones []entry.Digest
 			present := uint64(0)
@@ -42,7 +41,7 @@ func TestStretchesCoverTheRange(t *testing.T) {
 				present += one.Entries
 			}
 			if uint64(len(ones)) != s.Range.Len() || entry.Combine(ones) != s.Digest || present != s.Entries {
-				rt.Fatalf("%s has %d offsets, %d entries; told %d", s.Range, len(ones), present, s.Entries)
+				rt.Fatalf("%s has %d offsets, %d entries; reported %d", s.Range, len(ones), present, s.Entries)
 			}
 			next = s.Range.Last + 1
 		}
@@ -94,7 +93,7 @@ func TestYieldsErrorEndsTheWork(t *testing.T) {
 	calls := 0
 	err := m.Digests(t.Context(), orders, geo.Range{First: 1, Last: 5000}, 1024, func(Stretch) error { calls++; return errCut })
 	if !errors.Is(err, errCut) || calls != 1 {
-		t.Errorf("%v behind %d calls", err, calls)
+		t.Errorf("%v after %d calls", err, calls)
 	}
 }
 
@@ -121,8 +120,7 @@ func FuzzStretch(f *testing.F) {
 	})
 }
 
-// TestAHolderThatHasDeletedAnEntryEqualsOneThatHasNotYet: what the origin removes
-// on purpose reaches holders at different times, and no seal is broken by it.
+// Deletions reach holders at different times, and must not cause a difference or a seal mismatch.
 func TestAHolderThatHasDeletedAnEntryEqualsOneThatHasNotYet(t *testing.T) {
 	var all []entry.Entry
 	for o := geo.Offset(1); o <= 1500; o++ {

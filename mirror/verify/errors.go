@@ -3,19 +3,16 @@ package verify
 import "errors"
 
 var (
-	// ErrDigest says that a text is no digest. Whoever decoded it treats its
-	// sender as broken.
+	// ErrDigest indicates that a string is not a valid digest. The caller should treat the sender as faulty.
 	ErrDigest = errors.New("not a digest")
-	// ErrStep says that a step does not divide a block into equal parts. The
-	// caller asks for 1024 or 1.
-	ErrStep = errors.New("not a step")
-	// ErrOrder says that entries were not given in the order of their offsets,
-	// or lie outside of the range. The holder that reads them has a fault.
+	// ErrStep indicates that a step does not divide a block evenly. Callers use 1024 or 1.
+	ErrStep = errors.New("invalid step")
+	// ErrOrder indicates that entries were out of order or outside the range, which is a fault in the holder that read
+	// them.
 	ErrOrder = errors.New("entry out of order")
-	// ErrAnswer says that a holder's answer does not cover what was asked for,
-	// piece by piece and in order. Verify puts it into the report and goes on
-	// without that holder.
-	ErrAnswer = errors.New("answer does not fit the question")
-	// ErrHolders says that Verify was given no holder, or two of one region.
+	// ErrAnswer indicates that a holder's reply does not cover the requested pieces in order. Verify records it in the
+	// report and continues without that holder.
+	ErrAnswer = errors.New("reply does not match the request")
+	// ErrHolders indicates that Verify was given no holder, or two for one region.
 	ErrHolders = errors.New("holders can't be compared")
 )

@@ -17,8 +17,7 @@ var orders = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east
 
 var errCut = errors.New("connection cut")
 
-// memory is a Holder over entries in memory. Its function fields, where set,
-// stand in for what goes wrong.
+// memory is an in-memory Holder. Its function fields inject faults.
 type memory struct {
 	region  geo.Region
 	first   geo.Offset
@@ -27,9 +26,9 @@ type memory struct {
 	seals   map[geo.Block]entry.Digest
 
 	extent func() (geo.Extent, error)
-	// forge may change a stretch, or end the answer by an error.
+	// forge may modify a stretch, or end the reply with an error.
 	forge func(step uint64, s *Stretch) error
-	// before is called at the beginning of every answer.
+	// before is called at the start of every reply.
 	before func(step uint64)
 }
 
@@ -69,7 +68,7 @@ func without(list []entry.Entry, offsets ...geo.Offset) []entry.Entry {
 	return out
 }
 
-// changed gives the entry at offset another body.
+// changed modifies the body of the entry at offset.
 func changed(list []entry.Entry, offset geo.Offset) []entry.Entry {
 	out := append([]entry.Entry(nil), list...)
 	out[offset-1].Body = []byte("something else")
@@ -133,8 +132,8 @@ func (m *memory) sealAll() *memory {
 	return m
 }
 
-// naive is the oracle: the first offset of r at which two holders differ, 0
-// where there is none. It knows nothing of digests, blocks or streams.
+// naive is the oracle: it returns the first offset at which two holders differ, or 0, without using digests, blocks or
+// streams.
 func naive(a, b *memory) geo.Offset {
 	for o := max(a.first, b.first); o <= min(a.last, b.last); o++ {
 		x, hasX := a.entries[o]

@@ -10,7 +10,7 @@ import (
 	"geomq/geo/entry"
 )
 
-// TestTheFirstDifferingOffsetIsFound lets the naive comparison judge Verify.
+// TestVerifyFindsFirstDifferingOffset compares Verify with the naive oracle.
 func TestTheFirstDifferingOffsetIsFound(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		list := withHoles(rt, listed(rapid.IntRange(1, 3*geo.BlockSize).Draw(rt, "entries")))
@@ -48,7 +48,7 @@ func withHoles(rt *rapid.T, list []entry.Entry) []entry.Entry {
 	return without(list, offsets...)
 }
 
-// mutate does one of the things that must never happen to a replica.
+// mutate corrupts a replica in a random way.
 func mutate(rt *rapid.T, label string, m *memory) {
 	at := geo.Offset(rapid.IntRange(1, max(1, int(m.last))).Draw(rt, label+" at"))
 	e, there := m.entries[at]

@@ -7,18 +7,17 @@ import (
 	"geomq/geo"
 )
 
-// Outcome is the verdict of a Report.
+// Outcome is the overall result of a Report.
 type Outcome string
 
 const (
-	// Clean: every compared offset is equal in all holders and agrees with the
-	// seals.
+	// Clean means that every compared offset is equal in all holders and matches the seals.
 	Clean Outcome = "clean"
-	// Different: the entries of some offset differ, or break a seal, or a replica
-	// holds offsets that its origin has lost.
+	// Different means that the entries at some offset differ or do not match a seal, or that a replica has offsets that
+	// its origin has lost.
 	Different Outcome = "different"
-	// Incomplete: nothing differs as far as it was compared, but a holder could
-	// not be read to the end, or no offset is held by all of them.
+	// Incomplete means that no difference was found, but a holder could not be read to the end, or the holders have no
+	// offset in common.
 	Incomplete Outcome = "incomplete"
 )
 
@@ -26,35 +25,33 @@ const (
 type Report struct {
 	Stream  string  `json:"stream"`
 	Outcome Outcome `json:"outcome"`
-	// Compared is the range that all readable holders have, Offsets its length
-	// as far as it was read, Entries what the holders have in it (the most that
-	// one of them has).
+	// Compared is the range that all readable holders have, Offsets is how much of it was read, and Entries is the
+	// highest number of entries that any holder has in it.
 	Compared geo.Range `json:"compared"`
 	Offsets  uint64    `json:"offsets"`
 	Entries  uint64    `json:"entries"`
 	// Seals counts the seals that were compared with entries.
 	Seals   uint64         `json:"seals"`
 	Holders []HolderReport `json:"holders"`
-	// NotComparable lists what some holder does not have, any more or yet.
+	// NotComparable lists the ranges that some holder no longer has, or does not have yet.
 	NotComparable []Lacking `json:"not_comparable,omitempty"`
-	// DifferingBlocks counts blocks that differ; Differences tells of the first
-	// Drill of them.
+	// DifferingBlocks counts the blocks that differ. Differences describes the first Drill of them.
 	DifferingBlocks uint64       `json:"differing_blocks"`
 	Differences     []Difference `json:"differences,omitempty"`
 }
 
-// HolderReport is what one holder has.
+// HolderReport describes one holder's copy.
 type HolderReport struct {
 	Region geo.Region `json:"region"`
 	Origin bool       `json:"origin"`
 	Extent geo.Extent `json:"extent"`
-	// BehindBy is how many offsets it ends before the longest holder.
+	// BehindBy is its lag behind the longest holder, in offsets.
 	BehindBy uint64 `json:"behind_by"`
-	// Problem says why it could not be read, or not to the end.
+	// Problem is the reason why it could not be read completely.
 	Problem string `json:"problem,omitempty"`
 }
 
-// Lacking is a range that one holder does not have while another does.
+// Lacking is a range that one holder is missing and another has.
 type Lacking struct {
 	Region geo.Region `json:"region"`
 	Range  geo.Range  `json:"range"`
@@ -62,7 +59,7 @@ type Lacking struct {
 	Reason string `json:"reason"`
 }
 
-// Why a range is lacking.
+// Reasons why a range is missing.
 const (
 	ReasonTrimmed  = "trimmed"
 	ReasonBehind   = "not there yet"
@@ -70,38 +67,37 @@ const (
 	ReasonTrimming = "trimmed while it was verified"
 )
 
-// Difference is one block in which holders differ, or break a seal.
+// Difference describes a block in which holders differ or do not match a seal.
 type Difference struct {
 	Block geo.Block `json:"block"`
 	// Range is the part of the block that was compared.
 	Range geo.Range `json:"range"`
-	// First is the first offset at which holders differ, 0 where they agree
-	// with each other (then BreakSeal names who breaks a seal), or did so when
-	// they were read again. Offsets counts the differing ones.
+	// First is the first offset at which holders differ. It is 0 if they agree with each other (see BreakSeal), or
+	// agreed when they were read again. Offsets counts the differing offsets.
 	First   geo.Offset `json:"first"`
 	Offsets uint64     `json:"offsets"`
-	// Unread says that a holder stopped answering before all offsets were
-	// compared, so First may be 0 or too late.
+	// Unread indicates that a holder stopped responding before all offsets were compared, so First may be 0 or too
+	// high.
 	Unread bool `json:"unread,omitempty"`
-	// Sides groups the holders by what they have at First.
+	// Sides groups the holders by their entry at First.
 	Sides []Side `json:"sides,omitempty"`
-	// BreakSeal names the holders whose block is not what they have a seal for.
+	// BreakSeal lists the holders whose block does not match their seal.
 	BreakSeal []geo.Region `json:"break_seal,omitempty"`
 }
 
 // Side is a group of holders that agree.
 type Side struct {
-	// Digest is that of the entry, in hexadecimal; empty where it is missing.
+	// Digest is the entry's digest in hexadecimal, or empty if the entry is missing.
 	Digest  string       `json:"digest,omitempty"`
 	Regions []geo.Region `json:"regions"`
-	// Origin tells whether the log's origin is among them, Majority whether they
-	// are more than half of the holders that answered.
+	// Origin reports whether the group includes the log's origin, and Majority whether it has more than half of the
+	// holders that replied.
 	Origin   bool `json:"origin"`
 	Majority bool `json:"majority"`
 }
 
-// String is a sentence for people, e.g. "offset 7 differs: us-east (with the
-// origin) has 0f3c…, eu-west without an entry; 3 offsets differ in 1…1024".
+// String describes the difference, for example "offset 7 differs: us-east (with the origin) has 0f3c…, eu-west
+// without an entry; 3 offsets differ in 1…1024".
 func (d Difference) String() string {
 	var b strings.Builder
 	switch {
@@ -115,7 +111,7 @@ func (d Difference) String() string {
 		fmt.Fprintf(&b, "%s is equal in all holders", d.Range)
 	}
 	for _, region := range d.BreakSeal {
-		fmt.Fprintf(&b, "; %s holds other entries than it has a seal for", region)
+		fmt.Fprintf(&b, "; the entries of %s do not match its seal", region)
 	}
 	return b.String()
 }
@@ -128,7 +124,7 @@ func joinSides(sides []Side) string {
 	return strings.Join(parts, ", ")
 }
 
-// String is e.g. "us-east+eu-west (with the origin) has 0f3c…".
+// String describes the group, for example "us-east+eu-west (with the origin) has 0f3c…".
 func (s Side) String() string {
 	names := make([]string, len(s.Regions))
 	for i, r := range s.Regions {
@@ -144,7 +140,7 @@ func (s Side) String() string {
 	return text + " has " + s.Digest
 }
 
-// lost is what the origin had and has not any more at its end, nil if nothing.
+// lost returns the tail that the origin has lost, or nil.
 func (r Report) lost() *Lacking {
 	for i := range r.NotComparable {
 		if r.NotComparable[i].Reason == ReasonLost {
@@ -154,7 +150,7 @@ func (r Report) lost() *Lacking {
 	return nil
 }
 
-// String is one line that sums the report up.
+// String summarises the report in one line.
 func (r Report) String() string {
 	switch {
 	case r.Outcome == Different && len(r.Differences) == 0:
@@ -167,7 +163,7 @@ func (r Report) String() string {
 	return fmt.Sprintf("%s: clean, %s equal in %d holders, %d entries, %d seals", r.Stream, r.Compared, len(r.Holders), r.Entries, r.Seals)
 }
 
-// missing says why the report is not complete.
+// missing returns the reason why the report is incomplete.
 func (r Report) missing() string {
 	for _, h := range r.Holders {
 		if h.Problem != "" {

@@ -9,25 +9,22 @@ import (
 	"geomq/geo/entry"
 )
 
-// Stretch is what one holder says about a run of consecutive offsets, computed
-// from the entries it really stores.
+// Stretch is one holder's summary of a range of consecutive offsets, computed from its stored entries.
 //
-// In JSON it is {"first":1,"last":1024,"entries":1024,"digest":"<hex>"}, and
-// "sealed":"<hex>" where the holder has a seal.
+// In JSON it is {"first":1,"last":1024,"entries":1024,"digest":"<hex>"}, plus "sealed":"<hex>" if the holder has a
+// seal.
 type Stretch struct {
 	Range geo.Range
-	// Digest is entry.Combine over the digests of the range's offsets. Where
-	// offsets were asked for one by one (step 1) it is the entry's own digest,
+	// Digest is entry.Combine over the digests of the range's offsets. With step 1 it is the entry's own digest, or
 	// zero for a missing entry.
 	Digest entry.Digest
-	// Entries counts the entries that are there.
+	// Entries counts the entries that are present.
 	Entries uint64
-	// Sealed is what the holder's recorded seal says, nil where it has none or
-	// where Range is not a whole aligned block.
+	// Sealed is the digest in the holder's seal, or nil if there is none or Range is not a whole block.
 	Sealed *entry.Digest
 }
 
-// stretchJSON is the written form of a Stretch.
+// stretchJSON is the JSON form of a Stretch.
 type stretchJSON struct {
 	First   geo.Offset `json:"first"`
 	Last    geo.Offset `json:"last"`
@@ -45,8 +42,7 @@ func (s Stretch) MarshalJSON() ([]byte, error) {
 	return json.Marshal(out)
 }
 
-// UnmarshalJSON reads what MarshalJSON wrote. The error wraps ErrDigest where a
-// digest is none.
+// UnmarshalJSON reverses MarshalJSON. The error wraps ErrDigest if a digest is invalid.
 func (s *Stretch) UnmarshalJSON(text []byte) error {
 	var in stretchJSON
 	if err := json.Unmarshal(text, &in); err != nil {

@@ -9,11 +9,10 @@ import (
 	"geomq/geo"
 )
 
-// Drill is how many differing blocks are looked at offset by offset.
+// Drill is how many differing blocks are compared offset by offset.
 const Drill = 5
 
-// settle is how long a holder's extent may lag behind what it has already
-// trimmed.
+// trimDelay is how long a holder's extent may lag behind its trimming.
 const settle = 2 * time.Second
 
 // Holder is a region that has a CommitLog or a replica of it. Verify calls a
@@ -21,12 +20,10 @@ const settle = 2 * time.Second
 type Holder interface {
 	// Region is the holder's name.
 	Region() geo.Region
-	// Extent says what the holder has at the moment.
+	// Extent returns the holder's current extent of log.
 	Extent(ctx context.Context, log geo.CommitLog) (geo.Extent, error)
-	// Digests gives the stretches of r to yield, in order and without a gap, in
-	// parts of step offsets aligned to the blocks; a Digester makes them. It ends
-	// with an error where it can't cover all of r, and with yield's where that
-	// has one.
+	// Digests passes the stretches of r to yield, in order and without gaps, in block-aligned pieces of step offsets
+	// (see Digester). It returns an error if it cannot cover all of r, or the error of yield.
 	Digests(ctx context.Context, log geo.CommitLog, r geo.Range, step uint64, yield func(Stretch) error) error
 }
 
@@ -36,13 +33,12 @@ type verification struct {
 	log     geo.CommitLog
 	holders []Holder
 	extents []geo.Extent
-	failed  []error // by index of the holder; the first error counts
+	failed  []error // first error per holder
 	report  Report
 }
 
-// Verify compares what holders have of log. progress, which may be nil, is told
-// how many of the offsets to compare are done. The error is ctx's, or wraps
-// ErrHolders; trouble with a holder stands in the Report instead.
+// Verify compares the holders' copies of log. progress, which may be nil, is called with the number of offsets compared
+// so far. The error is that of ctx or wraps ErrHolders; problems with a holder are recorded in the Report instead.
 func Verify(ctx context.Context, log geo.CommitLog, holders []Holder, progress func(done, total uint64)) (Report, error) {
 	if err := distinct(holders); err != nil {
 		return Report{}, err
@@ -78,15 +74,15 @@ func distinct(holders []Holder) error {
 	return nil
 }
 
-// measure asks the holders that have not failed for their extents: the origin
-// last, so that no healthy replica can seem to be ahead of it.
+// measure queries the extents of the holders that have not failed. The origin is queried last, so that no healthy
+// replica appears to be ahead of it.
 func (v *verification) measure(ctx context.Context) {
 	isOrigin := func(h Holder) bool { return h.Region() == v.log.Origin }
 	v.ask(ctx, func(h Holder) bool { return !isOrigin(h) })
 	v.ask(ctx, isOrigin)
 }
 
-// ask measures the holders that which picks, all at once.
+// ask concurrently queries the extents of the holders that which selects.
 func (v *verification) ask(ctx context.Context, which func(Holder) bool) {
 	errs := make([]error, len(v.holders))
 	var asking sync.WaitGroup
@@ -97,7 +93,7 @@ func (v *verification) ask(ctx context.Context, which func(Holder) bool) {
 		asking.Go(func() {
 			extent, err := h.Extent(ctx, v.log)
 			if errs[i] = err; err == nil {
-				extent.First = max(extent.First, 1) // an empty stream may say 0
+				extent.First = max(extent.First, 1) // an empty stream may report 0
 				v.extents[i] = extent
 			}
 		})
@@ -110,7 +106,7 @@ func (v *verification) ask(ctx context.Context, which func(Holder) bool) {
 	}
 }
 
-// common is the range that all holders which have not failed hold.
+// common returns the range that all remaining holders have.
 func (v *verification) common() geo.Range {
 	r := geo.Range{First: 1, Last: ^geo.Offset(0)}
 	for i, e := range v.extents {
@@ -124,7 +120,7 @@ func (v *verification) common() geo.Range {
 	return r
 }
 
-// union is the range from the oldest to the newest offset that anyone holds.
+// union returns the range from the oldest to the newest offset of any holder.
 func (v *verification) union() geo.Range {
 	all := geo.Range{First: 1, Last: 0}
 	for i, e := range v.extents {
@@ -139,7 +135,7 @@ func (v *verification) union() geo.Range {
 	return all
 }
 
-// lacking lists for each holder what of the union it does not have.
+// lacking returns the parts of the union that each holder is missing.
 func (v *verification) lacking() []Lacking {
 	var out []Lacking
 	all := v.union()
@@ -184,7 +180,7 @@ func (v *verification) compareAll(ctx context.Context, common geo.Range, progres
 	return nil
 }
 
-// finish fills in what is known once everything was read.
+// finish completes the report after all reading is done.
 func (v *verification) finish() {
 	newest := v.union().Last
 	for i, h := range v.holders {

@@ -84,7 +84,7 @@ func TestManyDifferencesAreCountedAndTheFirstTold(t *testing.T) {
 	}
 	report := verified(t, holder("us-east", list), holder("eu-west", bad))
 	if report.DifferingBlocks != 10 || len(report.Differences) != Drill {
-		t.Fatalf("%d blocks, %d told", report.DifferingBlocks, len(report.Differences))
+		t.Fatalf("%d blocks, %d described", report.DifferingBlocks, len(report.Differences))
 	}
 }
 
@@ -101,7 +101,7 @@ func TestWhatSomeoneLacksIsListedAndNotCompared(t *testing.T) {
 		{"ap-south", geo.Range{First: 2001, Last: 3000}, ReasonBehind},
 	}
 	if fmt.Sprint(report.NotComparable) != fmt.Sprint(want) {
-		t.Errorf("lacking %v, want %v", report.NotComparable, want)
+		t.Errorf("missing %v, want %v", report.NotComparable, want)
 	}
 }
 
@@ -121,14 +121,13 @@ func TestAnEmptyReplicaProvesNothing(t *testing.T) {
 		t.Errorf("%s", report)
 	}
 	created := holder("eu-west", nil)
-	created.extent = func() (geo.Extent, error) { return geo.Extent{First: 0, Last: 0}, nil } // some streams say so
+	created.extent = func() (geo.Extent, error) { return geo.Extent{First: 0, Last: 0}, nil } // some empty streams report this
 	if report := verified(t, holder("us-east", nil), created); report.Outcome != Clean || len(report.NotComparable) > 0 {
 		t.Errorf("empty everywhere: %s", report)
 	}
 }
 
-// TestTrimmingDuringVerificationIsNoDifference has a replica trim its first
-// entries before its digests are read; its extent says so only a second later.
+// A replica trims its first entries before its digests are read, and its extent shows that only later.
 func TestTrimmingDuringVerificationIsNoDifference(t *testing.T) {
 	for _, to := range []geo.Offset{2, 1000, 1025, 1500, 2049} {
 		list := listed(2500)
@@ -162,8 +161,7 @@ func TestADifferenceBehindTheTrimmedPartIsFound(t *testing.T) {
 	}
 }
 
-// TestTrimmingBehindManyDifferencesIsNotCounted has five blocks that really
-// differ, then two that are trimmed before they are read.
+// Five blocks really differ, and the next two are trimmed before they are read.
 func TestTrimmingBehindManyDifferencesIsNotCounted(t *testing.T) {
 	list := listed(9 * geo.BlockSize)
 	bad := list
@@ -189,9 +187,7 @@ func TestTrimmingBehindManyDifferencesIsNotCounted(t *testing.T) {
 	}
 }
 
-// TestAHolderThatFailsLeavesTheReportIncomplete is about every way in which a
-// holder can fail to prove what it has. The damage in it must still be found
-// between the other two.
+// The test covers every way in which a holder can fail. A difference between the other two must still be found.
 func TestAHolderThatFailsLeavesTheReportIncomplete(t *testing.T) {
 	for name, spoil := range map[string]func(*memory){
 		"unreachable": func(m *memory) { m.extent = func() (geo.Extent, error) { return geo.Extent{}, errCut } },
@@ -231,14 +227,14 @@ func cutAtEnd(_ uint64, s *Stretch) error {
 	return nil
 }
 
-// silent answers with nothing at all and without an error.
+// silent returns no stretches and no error.
 type silent struct{ *memory }
 
 func (silent) Digests(context.Context, geo.CommitLog, geo.Range, uint64, func(Stretch) error) error {
 	return nil
 }
 
-// talkative goes on beyond what it was asked for.
+// talkative returns more than was requested.
 type talkative struct{ *memory }
 
 func (h talkative) Digests(ctx context.Context, log geo.CommitLog, r geo.Range, step uint64, yield func(Stretch) error) error {

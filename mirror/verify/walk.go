@@ -8,21 +8,19 @@ import (
 	"geomq/geo"
 )
 
-// row is what the holders say about one piece, by index of the holder; nil
-// stands for a holder that has failed.
+// row holds each holder's stretch for one piece, or nil for a holder that has failed.
 type row []*Stretch
 
 // column reads one holder's stretches, one ahead of the comparison.
 type column struct {
 	pieces chan Stretch
 	cancel context.CancelFunc
-	err    error // how Digests ended; read after pieces is closed
+	err    error // result of Digests; valid after pieces is closed
 }
 
-// walk reads r from all holders that have not failed, all at once, and gives
-// visit the pieces in order. A holder that fails on the way is marked and left
-// out of the rows that follow. It returns early once ctx ends or nobody is left;
-// every goroutine it started has ended by then.
+// walk reads r concurrently from all holders that have not failed, and calls visit for each piece in order. A holder
+// that fails is marked and omitted from later rows. walk returns early if ctx is cancelled or no holder is left, and
+// always waits for its goroutines.
 func (v *verification) walk(ctx context.Context, r geo.Range, step uint64, visit func(geo.Range, row)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var readers sync.WaitGroup
@@ -70,7 +68,7 @@ func (v *verification) nextRow(columns []*column, piece geo.Range) row {
 	for i, c := range columns {
 		if v.failed[i] != nil {
 			if c != nil {
-				c.cancel() // it failed here or in a closer look: stop reading it
+				c.cancel() // it failed here or in a drill-down
 			}
 			continue
 		}
@@ -79,7 +77,7 @@ func (v *verification) nextRow(columns []*column, piece geo.Range) row {
 		case !ok:
 			v.fail(i, c.ended(piece.First))
 		case s.Range != piece:
-			v.fail(i, fmt.Errorf("%w: it told of %s where %s was asked for", ErrAnswer, s.Range, piece))
+			v.fail(i, fmt.Errorf("%w: got %s, requested %s", ErrAnswer, s.Range, piece))
 			c.cancel()
 		default:
 			answers[i] = &s
@@ -88,7 +86,7 @@ func (v *verification) nextRow(columns []*column, piece geo.Range) row {
 	return answers
 }
 
-// ended is the error of a column that ended before the offset first was told of.
+// ended returns the error for a column that ended before offset first.
 func (c *column) ended(first geo.Offset) error {
 	if c.err != nil {
 		return c.err
@@ -96,15 +94,14 @@ func (c *column) ended(first geo.Offset) error {
 	return fmt.Errorf("%w: it ended before offset %d", ErrAnswer, first)
 }
 
-// expectEnds fails the holders that say more than was asked for, or that end
-// with an error after all.
+// expectEnds fails the holders that return more than was requested, or that end with an error.
 func (v *verification) expectEnds(columns []*column) {
 	for i, c := range columns {
 		if v.failed[i] != nil {
 			continue
 		}
 		if s, ok := <-c.pieces; ok {
-			v.fail(i, fmt.Errorf("%w: it goes on to tell of %s", ErrAnswer, s.Range))
+			v.fail(i, fmt.Errorf("%w: it also returned %s", ErrAnswer, s.Range))
 		} else if c.err != nil {
 			v.fail(i, c.err)
 		}

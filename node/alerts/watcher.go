@@ -1,19 +1,18 @@
-// Package alerts tells a webhook what a person should see to, and when that is over.
+// Package alerts notifies a webhook when a problem needs attention and when it is resolved.
 //
 // # Guarantees
 //
-// What is told are the grave troubles of admin.Status, which the page and geomq_troubles show,
-// too, and regions that have not been safe to lose for long. One is told once, by one node: all are in an order, the first that answers looks most often,
-// and who comes later looks so seldom that it tells only what the ones before it could not. What was
-// told stands in control logs, which every node reads, after a restart, too.
+// Alerts cover the critical problems of admin.Status, which the dashboard and geomq_troubles also show, and regions
+// whose data has been at risk for a long time. Each alert is sent once, by one node. Nodes are ranked: the first
+// reachable one checks most often, and the others check so rarely that they only send what higher-ranked nodes could
+// not. Sent alerts are recorded in control logs, which every node reads, also after a restart.
 //
-// A message comes twice where the webhook took it and did not say so, or where the node died
-// between sending and writing that down. Two parts of a deployment that don't hear each other both
-// tell what they see.
+// A notification is duplicated if the webhook accepted it without confirming, or if the node crashed between sending
+// and recording it. In a network partition, both sides send alerts.
 //
 // # Concurrency
 //
-// One goroutine calls Run; Hear may be called from any.
+// One goroutine calls Run. Apply is safe for concurrent use.
 package alerts
 
 import (
@@ -33,63 +32,63 @@ import (
 )
 
 const (
-	// every is how often the first node looks; each next one looks half as often.
+	// checkInterval is the interval of the first node. It doubles with each rank.
 	every = 10 * time.Second
-	// slowest bounds that: every 1<<slowest looks.
+	// maxRank caps the interval at checkInterval<<maxRank.
 	slowest = 6
-	// A trouble that stands for three looks is told, and one that comes and goes, too, if it is
-	// there for more than a third of them.
+	// A problem scores presentScore for each check that finds it, loses 1 otherwise, and fires at fireScore. It
+	// therefore fires after three consecutive checks, or if it flaps and is present in more than a third of them.
 	standing, enough = 2, 6
-	// calm is for how many looks an alert must have been gone to be over.
+	// resolveChecks is the number of checks for which a problem must be absent to be resolved.
 	calm = 12
 )
 
-// patient are the kinds of trouble that mostly end by themselves, with what is enough for them: as long as
-// the alerts for Prometheus wait.
+// fireScores overrides fireScore for problems that usually resolve themselves. The delays match those of the Prometheus
+// alert rules.
 var patient = map[admin.TroubleKind]int{admin.TroubleLog: 24, admin.TroubleRisk: 12}
 
-// Watcher looks at a deployment and tells. All fields are set before Run.
+// Watcher monitors a deployment and sends alerts. All fields must be set before Run.
 type Watcher struct {
-	// Config is whom to tell now.
+	// Config returns the current webhook configuration.
 	Config func() configs.Alerts
-	// Nodes are all of the deployment as gossip knows them, with this one.
+	// Nodes returns all nodes known to gossip, including this one.
 	Nodes func() []admin.Node
-	// Status is what all nodes say that answer.
+	// Status returns the combined status of all reachable nodes.
 	Status func(context.Context) admin.Status
-	// Record writes into this region's control log.
+	// Record appends to this region's control log.
 	Record func(control.Record)
 	Send   func(context.Context, configs.Alerts, Message) error
 	Log    *slog.Logger
 
-	mu    sync.Mutex // guards what follows
+	mu    sync.Mutex // guards the fields below
 	told  map[string]told
-	looks map[string]int // that speak for telling something new of an alert
-	// failed is how the last message went that this node sent, nil once any node's got through.
+	looks map[string]int // by alert: progress towards firing or resolving
+	// failed is this node's last failed delivery. It is reset when any node delivers an alert.
 	failed *failure
 }
 
-// failure is a message that a webhook did not take.
+// failure is a notification that the webhook did not accept.
 type failure struct {
 	to  configs.Alerts
 	at  time.Time
 	err error
 }
 
-// told is the payload of a record of the kind control.AlertTold. With each message about an alert
-// the turn grows by one, so that of two regions' records the newer is known without their clocks.
+// alertRecord is the payload of a control.AlertTold record. Turn increases with each notification about an alert, which
+// orders the records of different regions without clocks.
 type told struct {
 	Turn    int           `json:"turn"`
 	Trouble admin.Trouble `json:"trouble"`
 }
 
-// open tells whether the last that was said is that there is trouble.
+// firing reports whether the last notification announced a problem.
 func (t told) open() bool { return t.Turn%2 == 1 }
 
-// Hear takes in a record of any region's control log.
+// Apply processes a record from any region's control log.
 func (w *Watcher) Hear(r control.Record) {
 	var t told
 	if err := json.Unmarshal([]byte(r.Payload), &t); err != nil {
-		w.Log.Warn("passed over a record of an alert", "key", r.Key, "error", err)
+		w.Log.Warn("skipping an invalid alert record", "key", r.Key, "error", err)
 		return
 	}
 	w.mu.Lock()
@@ -104,19 +103,19 @@ func (w *Watcher) Hear(r control.Record) {
 	}
 }
 
-// Problems says that the webhook did not take this node's last message. A node that has had nothing
-// to tell doesn't know.
+// Problems reports whether the webhook rejected this node's last notification. A node that has sent nothing cannot
+// know.
 func (w *Watcher) Problems(node string) []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.failed == nil || w.failed.to != w.Config() {
 		return nil
 	}
-	return []string{fmt.Sprintf("%s could not tell alerts.webhook that somebody should look here, last at %s UTC: %s; until a message gets through nobody is called: see to the webhook, and try it with geomq config check FILE --alert",
+	return []string{fmt.Sprintf("%s could not deliver an alert to alerts.webhook, last at %s UTC: %s; nobody is notified until delivery works: fix the webhook, and test it with geomq config check FILE --alert",
 		node, w.failed.at.UTC().Format(time.DateTime), strings.Join(strings.Fields(w.failed.err.Error()), " "))}
 }
 
-// Run looks and tells until ctx ends.
+// Run checks for problems and sends alerts until ctx is cancelled.
 func (w *Watcher) Run(ctx context.Context) {
 	ticker := time.NewTicker(every)
 	defer ticker.Stop()
@@ -132,7 +131,7 @@ func (w *Watcher) Run(ctx context.Context) {
 	}
 }
 
-// before is how many nodes that answer come before this one.
+// rank returns the number of reachable nodes that sort before this one.
 func (w *Watcher) before() int {
 	nodes := slices.DeleteFunc(slices.Clone(w.Nodes()), func(n admin.Node) bool { return !n.Answering && !n.Self })
 	slices.SortFunc(nodes, func(a, b admin.Node) int {
@@ -149,7 +148,7 @@ func (w *Watcher) look(ctx context.Context, to configs.Alerts) {
 	}
 	m := Message{At: status.At.UTC(), Region: status.Region, Node: status.Node, Alerts: news}
 	if err := w.Send(ctx, to, m); err != nil {
-		w.Log.Warn("the webhook of alerts could not be told; trying again, and so do other nodes", "alerts", len(news), "error", err)
+		w.Log.Warn("could not deliver alerts to the webhook; this node and others will retry", "alerts", len(news), "error", err)
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		clear(w.looks)
@@ -161,7 +160,7 @@ func (w *Watcher) look(ctx context.Context, to configs.Alerts) {
 	}
 }
 
-// weigh returns what is to be told now.
+// evaluate returns the alerts that are due.
 func (w *Watcher) weigh(s *admin.Status) (news []Alert) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -201,34 +200,34 @@ func (w *Watcher) weigh(s *admin.Status) (news []Alert) {
 	return news
 }
 
-// note writes down that a was told.
+// recordSent records that a was sent.
 func (w *Watcher) note(a Alert) {
 	w.mu.Lock()
 	next := told{Turn: w.told[a.ID].Turn + 1, Trouble: a.Trouble}
 	w.mu.Unlock()
 	payload, err := json.Marshal(next)
 	if err != nil {
-		w.Log.Error("what was told can't be written down", "alert", a.ID, "error", err)
+		w.Log.Error("could not record a sent alert", "alert", a.ID, "error", err)
 		return
 	}
-	text := "told the webhook: " + a.Text
+	text := "alert sent: " + a.Text
 	if a.Over {
-		text = "told the webhook that this is over: " + a.Text
+		text = "alert resolved: " + a.Text
 	}
 	r := control.Record{Kind: control.AlertTold, Key: keyPrefix + a.ID, Text: text, Payload: control.Payload(payload)}
-	w.Hear(r) // at once, and where the control log can't be written
+	w.Hear(r) // takes effect immediately, even if the control log is unwritable
 	w.Record(r)
 }
 
 const keyPrefix = "alert/"
 
-// name is the same for a trouble as long as it stands, whatever its text says of times and numbers.
+// alertID identifies a problem independently of the times and numbers in its text.
 func name(t admin.Trouble) string {
 	return fmt.Sprintf("%s/%s/%s", t.Kind, t.Region, cmp.Or(t.Log, t.Node))
 }
 
-// tells is false while nobody can say whether t is over: its region or node is silent, or those that have
-// copies are.
+// observable reports whether the status can show that t is resolved. It cannot while t's region, its node or its
+// replicas are unreachable.
 func tells(s *admin.Status, t admin.Trouble) bool {
 	if t.Kind == admin.TroubleRisk && slices.ContainsFunc(s.Verdict.Regions, func(v admin.RegionVerdict) bool { return v.Region == t.Region && v.Safe == admin.Uncertain }) {
 		return false

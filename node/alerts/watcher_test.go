@@ -19,19 +19,18 @@ import (
 	"geomq/geo/states"
 )
 
-// deployment is three regions of one node each, in fake time. cut are the regions that the others
-// don't hear; records reach who is heard.
+// deployment simulates three single-node regions in fake time. Regions in cut are partitioned from the others.
 type deployment struct {
-	sync.Mutex // the test has it while no time passes
+	sync.Mutex // held by the test except while time passes
 
 	began  time.Time
 	nodes  map[geo.Region]*Watcher
 	stop   map[geo.Region]func()
 	cut    map[geo.Region]bool
-	lost   map[geo.Region]bool // by the decision of a majority
+	lost   map[geo.Region]bool // declared down by a majority
 	full   map[geo.Region]bool // disks
 	risk   admin.RegionVerdict // of us-east
-	broken map[geo.Region]bool // what keeps a region from its webhook
+	broken map[geo.Region]bool // the region cannot reach the webhook
 	said   []string
 	log    []control.Record
 }
@@ -42,7 +41,7 @@ func deploy(t *testing.T) *deployment {
 	d.Lock()
 	for _, r := range regions {
 		d.start(t, r)
-		d.pass(time.Second) // no two look in the same moment
+		d.pass(time.Second) // stagger the checks
 	}
 	return d
 }
@@ -51,7 +50,7 @@ var regions = []geo.Region{"ap-south", "eu-west", "us-east"}
 
 func (d *deployment) hears(a, b geo.Region) bool { return a == b || !d.cut[a] && !d.cut[b] }
 
-// start has a node begin anew: it knows what the control logs say.
+// start restarts a node, which replays the control logs.
 func (d *deployment) start(t *testing.T, self geo.Region) {
 	w := &Watcher{
 		Config: func() configs.Alerts { return configs.Alerts{Webhook: "http://localhost"} },
@@ -95,7 +94,7 @@ func (d *deployment) start(t *testing.T, self geo.Region) {
 	go w.Run(ctx)
 }
 
-// heal joins a region with the others: all read what was written meanwhile.
+// heal reconnects a region, and all nodes read the records that they missed.
 func (d *deployment) heal(region geo.Region) {
 	d.cut[region], d.lost[region] = false, false
 	for _, w := range d.nodes {
@@ -135,13 +134,13 @@ func (d *deployment) pass(pause time.Duration) {
 	synctest.Wait()
 }
 
-// after lets time pass and wants that nothing else was told in it.
+// after advances time and expects exactly these alerts.
 func (d *deployment) after(t *testing.T, pause time.Duration, want ...string) {
 	t.Helper()
 	d.pass(pause)
 	slices.Sort(d.said)
 	if strings.Join(d.said, "; ") != strings.Join(want, "; ") {
-		t.Errorf("after %v:\n%s\nwas told, not\n%s", time.Since(d.began), strings.Join(d.said, "\n"), strings.Join(want, "\n"))
+		t.Errorf("after %v, sent:\n%s\nwant:\n%s", time.Since(d.began), strings.Join(d.said, "\n"), strings.Join(want, "\n"))
 	}
 	d.said = nil
 }
@@ -155,7 +154,7 @@ func TestATroubleIsToldOnceAndWhenItIsOver(t *testing.T) {
 		d.stop["ap-south"]()
 		d.start(t, "ap-south") // a restart changes nothing
 		d.after(t, time.Hour)
-		d.cut["us-east"] = true // nobody can say whether its disk is full now
+		d.cut["us-east"] = true // its disk state is now unknown
 		d.lost["us-east"] = true
 		d.after(t, 35*time.Second, "ap-south: region/us-east/ over=false", "us-east: region/ap-south/ over=false", "us-east: region/eu-west/ over=false")
 		d.after(t, time.Hour)
@@ -166,8 +165,7 @@ func TestATroubleIsToldOnceAndWhenItIsOver(t *testing.T) {
 	})
 }
 
-// TestARegionAtRiskIsTold when the alert for Prometheus is, too: its newest entries have been nowhere else
-// for long, and that for a minute.
+// The alert fires when the Prometheus rule does: entries have been unreplicated for too long, for a minute.
 func TestARegionAtRiskIsTold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := deploy(t)
@@ -180,7 +178,7 @@ func TestARegionAtRiskIsTold(t *testing.T) {
 		d.after(t, 45*time.Second)
 		d.after(t, 20*time.Second, "ap-south: risk/us-east/ over=false")
 		d.after(t, time.Hour)
-		d.risk = admin.RegionVerdict{Region: "us-east", Safe: admin.Uncertain} // the others are silent
+		d.risk = admin.RegionVerdict{Region: "us-east", Safe: admin.Uncertain} // the other regions are unreachable
 		d.after(t, time.Hour)
 		d.risk = admin.RegionVerdict{Region: "us-east", Safe: admin.Safe}
 		d.after(t, 3*time.Minute, "ap-south: risk/us-east/ over=true")
@@ -207,7 +205,7 @@ func TestTheFirstRegionDoesNotReachTheWebhook(t *testing.T) {
 	})
 }
 
-// TestAWebhookThatFailsIsAFinding of the node that had something to tell, until any node gets through.
+// The node that failed to send reports the problem until any node succeeds.
 func TestAWebhookThatFailsIsAFinding(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := deploy(t)
@@ -219,7 +217,7 @@ func TestAWebhookThatFailsIsAFinding(t *testing.T) {
 		}
 		d.broken["ap-south"] = true
 		d.after(t, 5*time.Minute)
-		wants("ap-south", false) // it had nothing to tell
+		wants("ap-south", false) // it had nothing to send
 		d.full["us-east"] = true
 		d.after(t, 35*time.Second)
 		wants("ap-south", true)
@@ -239,7 +237,7 @@ func TestATroubleThatComesAndGoesIsOneAlert(t *testing.T) {
 		d.after(t, 0, "ap-south: disk/us-east/n over=false")
 		d.after(t, 5*time.Minute, "ap-south: disk/us-east/n over=true")
 		d.full["us-east"] = true
-		d.pass(5 * time.Second) // a moment is no trouble
+		d.pass(5 * time.Second) // too short to fire
 		d.full["us-east"] = false
 		d.after(t, time.Hour)
 	})

@@ -22,44 +22,43 @@ import (
 )
 
 const (
-	// patience is how long a webhook has to answer.
 	patience = 10 * time.Second
-	// WeCom takes 2,048 bytes of text, and people read no more.
+	// WeCom accepts at most 2,048 bytes of text.
 	mostText, mostLine = 1800, 600
 )
 
-// TestID is the ID of an alert that only tries whether alerts arrive.
+// TestID is the ID of an alert that only tests delivery.
 const TestID = "test"
 
-// Alert is a trouble that begins or is over.
+// Alert is a problem that is firing or resolved.
 type Alert struct {
-	// ID is the same when it is over.
+	// ID is the same when the alert fires and when it is resolved.
 	ID   string `json:"id"`
 	Over bool   `json:"over"`
 	admin.Trouble
 }
 
-// Message is what a webhook gets as JSON; others get its text.
+// Message is the body for JSON webhooks. Chat services receive its Text.
 type Message struct {
 	At time.Time `json:"at"`
-	// Region and Node name who tells.
+	// Region and Node identify the sender.
 	Region geo.Region `json:"region"`
 	Node   string     `json:"node"`
 	Alerts []Alert    `json:"alerts"`
 }
 
-// title is what a message says above a.
+// title returns the heading under which a is listed.
 func (a Alert) title() string {
 	switch {
 	case a.ID == TestID:
-		return "This is a test:"
+		return "Test alert:"
 	case a.Over:
-		return "This is over:"
+		return "Resolved:"
 	}
-	return "Somebody should see to this:"
+	return "Needs attention:"
 }
 
-// Text is the message for people.
+// Text returns the message in human-readable form.
 func (m Message) Text() string {
 	var text strings.Builder
 	text.WriteString("geomq")
@@ -90,7 +89,7 @@ func shortened(text string) string {
 	return strings.ToValidUTF8(text[:mostLine], "") + "…"
 }
 
-// Send tells a webhook. What it returns names no part of its URL.
+// Send posts m to the webhook. Errors contain no part of the webhook's URL.
 func Send(ctx context.Context, to configs.Alerts, m Message) error {
 	body, err := json.Marshal(m.as(to, time.Now()))
 	if err != nil {
@@ -100,23 +99,23 @@ func Send(ctx context.Context, to configs.Alerts, m Message) error {
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, signed(to, time.Now()), bytes.NewReader(body))
 	if err != nil {
-		return errors.New("alerts.webhook is no URL")
+		return errors.New("alerts.webhook is not a valid URL")
 	}
 	request.Header.Set("Content-Type", "application/json")
-	client := http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }} // it would lose the message
+	client := http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }} // a redirect would drop the body
 	answer, err := client.Do(request)
 	if outer := (*url.Error)(nil); errors.As(err, &outer) {
-		err = outer.Err // outer names the URL
+		err = outer.Err // outer contains the URL
 	}
 	if err != nil {
-		return fmt.Errorf("it does not answer: %s", to.Webhook.Without(err.Error()))
+		return fmt.Errorf("no response: %s", to.Webhook.Without(err.Error()))
 	}
 	defer answer.Body.Close()
 	said, _ := io.ReadAll(io.LimitReader(answer.Body, 4<<10))
 	return refused(to, answer.StatusCode, said)
 }
 
-// as is the body in a service's format.
+// payload returns the request body in the service's format.
 func (m Message) as(to configs.Alerts, now time.Time) any {
 	type text struct {
 		Content string `json:"content"`
@@ -128,7 +127,7 @@ func (m Message) as(to configs.Alerts, now time.Time) any {
 	switch to.Written() {
 	case configs.AlertDingTalk:
 		return robot{"text", text{m.Text()}}
-	case configs.AlertWeCom: // <@NAME> would call somebody
+	case configs.AlertWeCom: // <@NAME> would mention a user
 		return robot{"text", text{strings.ReplaceAll(m.Text(), "<@", "< @")}}
 	case configs.AlertFeishu: // <at …> would mention a user
 		body := map[string]any{"msg_type": "text", "content": map[string]string{"text": strings.ReplaceAll(m.Text(), "<at", "< at")}}
@@ -143,7 +142,7 @@ func (m Message) as(to configs.Alerts, now time.Time) any {
 	return m
 }
 
-// signed is the URL with DingTalk's signature, where there is a secret.
+// signed returns the URL, with DingTalk's signature if a secret is configured.
 func signed(to configs.Alerts, now time.Time) string {
 	u, err := url.Parse(string(to.Webhook))
 	if err != nil || to.Secret == "" || to.Written() != configs.AlertDingTalk {
@@ -164,7 +163,7 @@ func signed(to configs.Alerts, now time.Time) string {
 // wrong for the service.
 func refused(to configs.Alerts, status int, body []byte) error {
 	if status/100 != 2 {
-		return fmt.Errorf("it answers %d %s: %.200s", status, http.StatusText(status), to.Webhook.Without(string(body)))
+		return fmt.Errorf("HTTP status %d %s: %.200s", status, http.StatusText(status), to.Webhook.Without(string(body)))
 	}
 	var response struct {
 		ErrCode, Code               int // of DingTalk and WeCom, and of Feishu
@@ -174,7 +173,7 @@ func refused(to configs.Alerts, status int, body []byte) error {
 	err := json.Unmarshal(body, &response) // a field of another type stays zero
 	format := to.Written()
 	if err != nil && format != configs.AlertJSON && format != configs.AlertSlack {
-		return errors.New("it does not answer as a robot does: look whether alerts.webhook is complete")
+		return errors.New("the response is not that of a chat bot: check that alerts.webhook is complete")
 	}
 	code := response.ErrCode
 	// Other services report success with codes such as 1 or 200.
@@ -188,5 +187,5 @@ func refused(to configs.Alerts, status int, body []byte) error {
 	if code != 0 {
 		reason = fmt.Sprint(code, " ", reason)
 	}
-	return fmt.Errorf("it refuses the message: %.200s; check alerts.webhook, alerts.secret and alerts.format (now %s)", to.Webhook.Without(reason), format)
+	return fmt.Errorf("message rejected: %.200s; check alerts.webhook, alerts.secret and alerts.format (now %s)", to.Webhook.Without(reason), format)
 }

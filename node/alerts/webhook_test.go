@@ -18,7 +18,7 @@ import (
 	"geomq/geo/ports"
 )
 
-// message has text of users in it, which must stay text.
+// message contains markup that must not be interpreted.
 var message = Message{
 	At: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), Region: "eu-west", Node: "eu-west-1",
 	Alerts: []Alert{
@@ -29,7 +29,7 @@ var message = Message{
 
 const token = "b1946ac92492d2347c6235b4d2611184"
 
-// webhook is a service on loopback that answers in its own way.
+// webhook starts a loopback server with the given handler.
 func webhook(t *testing.T, answer func(w http.ResponseWriter, r *http.Request, body string)) string {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
@@ -43,7 +43,7 @@ func webhook(t *testing.T, answer func(w http.ResponseWriter, r *http.Request, b
 }
 
 func TestEachServiceGetsItsFormat(t *testing.T) {
-	const text = `geomq\nSomebody should see to this:\n- it has stopped: <!channel> & <@all>\nThis is over:\n- its disk is full\n(eu-west-1 of eu-west, 03:04:05 UTC)`
+	const text = `geomq\nNeeds attention:\n- it has stopped: <!channel> & <@all>\nResolved:\n- its disk is full\n(eu-west-1 of eu-west, 03:04:05 UTC)`
 	for format, want := range map[configs.AlertFormat]string{
 		configs.AlertDingTalk: `{"msgtype":"text","text":{"content":"` + text + `"}}`,
 		configs.AlertWeCom:    `{"msgtype":"text","text":{"content":"` + strings.ReplaceAll(text, "<@", "< @") + `"}}`,
@@ -58,7 +58,7 @@ func TestEachServiceGetsItsFormat(t *testing.T) {
 				t.Errorf("%s: no JSON: %s", format, body)
 			}
 			if a, b := encoded(got), encoded(wanted); a != b {
-				t.Errorf("%s gets\n%s\nnot\n%s", format, a, b)
+				t.Errorf("%s: got\n%s\nwant\n%s", format, a, b)
 			}
 			io.WriteString(w, `{"errcode":0,"errmsg":"ok"}`)
 		})
@@ -94,7 +94,7 @@ func TestDingTalkIsSigned(t *testing.T) {
 	}
 }
 
-// TestNoErrorShowsTheToken, though servers repeat paths and Go's client names URLs.
+// Servers echo paths, and Go's client includes URLs in errors.
 func TestNoErrorShowsTheToken(t *testing.T) {
 	var gone string
 	if err := ports.Addresses(&gone); err != nil {
@@ -121,7 +121,7 @@ func TestNoErrorShowsTheToken(t *testing.T) {
 
 func TestATestReadsAsOne(t *testing.T) {
 	m := Message{Alerts: []Alert{{ID: TestID, Over: true, Trouble: admin.Trouble{Text: "nothing is wrong"}}}}
-	if text := m.Text(); !strings.HasPrefix(text, "geomq\nThis is a test:\n- nothing is wrong\n(") {
+	if text := m.Text(); !strings.HasPrefix(text, "geomq\nTest alert:\n- nothing is wrong\n(") {
 		t.Error(text)
 	}
 }
@@ -139,7 +139,7 @@ func TestALongMessageFits(t *testing.T) {
 func TestRefusalWithStatus200IsAnError(t *testing.T) {
 	for _, c := range []struct {
 		format         configs.AlertFormat
-		answer, reason string // no reason: the message was delivered
+		answer, reason string // an empty reason means success
 	}{
 		{configs.AlertJSON, `{"code":19002,"msg":"msg_type is missing"}`, "19002 msg_type is missing"},
 		{configs.AlertJSON, `{"errcode":40008,"errmsg":"wrong type"}`, "alerts.format"},

@@ -1,15 +1,15 @@
-// Package backups gives what a region has to who makes a backup of it.
+// Package backups serves a region's data to backup clients.
 //
 // # Guarantees
 //
-// Everything that is needed to build the region again is in what it gives: streams with their consumers, and
-// the files of the data folder that a node reads before any log. Gossip key, private keys and other secrets are
-// not. What is read while a region works on fits together if logs are read before geomq's own records: those say
-// why an offset is empty, and are written before it is.
+// It serves everything that is needed to rebuild the region: streams with their consumers, and the files in the data
+// directory that a node reads before any log. The gossip key, private keys and other secrets are excluded. A backup of
+// a running region is consistent if logs are read before geomq's own records, because the record that explains a hole
+// is written before the hole appears.
 //
 // # Concurrency and failure
 //
-// All methods may be called from any goroutine, and change nothing.
+// All methods are read-only and safe for concurrent use.
 package backups
 
 import (
@@ -33,20 +33,20 @@ import (
 	"geomq/node/lead"
 )
 
-// Remembered are the files of a data folder that a region's next node needs, beside its streams.
+// StateFiles are the files in a data directory that a restored node needs in addition to its streams.
 var Remembered = []string{"regions", "groups.json", "buckets.json"}
 
 // Saver implements admin.Saver.
 type Saver struct {
-	Config  func() *configs.Config // as it is now
+	Config  func() *configs.Config // current configuration
 	Version string
-	Secret  func() []byte // the same
+	Secret  func() []byte // current deployment secret
 	Broker  *broker.Broker
 	Lead    lead.Lead
 }
 
-// Deployment is how backups tell deployments apart: by the secret that follows from the gossip key, which it
-// doesn't show.
+// Deployment returns an ID by which backups distinguish deployments. It is a hash of the secret derived from the gossip
+// key.
 func Deployment(secret []byte) string {
 	sum := sha256.Sum256(append([]byte("backup of "), secret...))
 	return hex.EncodeToString(sum[:8])
@@ -56,7 +56,7 @@ func Deployment(secret []byte) string {
 func (s Saver) Saved(ctx context.Context) (saved.Region, error) {
 	cfg := s.Config()
 	region := saved.Region{Region: cfg.Region, Node: cfg.Node, Version: s.Version, Deployment: Deployment(s.Secret())}
-	if cfg.Broker.Elects() { // others' logs are copies, and their own records are not the region's
+	if cfg.Broker.Elects() { // a slave's logs are copies, and its records are not the region's
 		if err := s.Lead.Elsewhere(); err != nil {
 			region.Slave = err.Error()
 			return region, nil
@@ -71,7 +71,7 @@ func (s Saver) Saved(ctx context.Context) (saved.Region, error) {
 
 func files(cfg configs.Config) (map[string][]byte, error) {
 	cfg.Gossip.Key, cfg.Gossip.KeyFile, cfg.Gossip.OtherKeys = "", "gossip.key", nil
-	cfg.Alerts = configs.Alerts{} // their address is a secret in many places
+	cfg.Alerts = configs.Alerts{} // webhook URLs are often secrets
 	text, err := cfg.Marshal()
 	if err != nil {
 		return nil, err
@@ -90,7 +90,7 @@ func files(cfg configs.Config) (map[string][]byte, error) {
 			continue
 		}
 		if err != nil {
-			return nil, fmt.Errorf("read what a backup needs: %w", err)
+			return nil, fmt.Errorf("read a file for the backup: %w", err)
 		}
 		files[name] = text
 	}

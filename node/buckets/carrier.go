@@ -18,25 +18,25 @@ import (
 )
 
 const (
-	// carryPatience is how long a put may take: clients wait for five seconds.
+	// forwardTimeout limits a put. Clients wait for five seconds.
 	carryPatience = 4 * time.Second
-	// mostCarried is how many are under way at most; the others wait.
+	// maxInFlight limits concurrently forwarded puts. Further ones wait.
 	mostCarried = 1000
-	// group has one broker of a region carry each put.
+	// group is the queue group that makes one broker per region forward each put.
 	group = "geomq"
 )
 
-// carrier brings what clients put into buckets to their homes.
+// forwarder forwards clients' puts to the home regions of their buckets.
 type carrier struct {
 	keeper *Keeper
 	room   chan struct{}
 
-	mu   sync.Mutex // guards what follows
+	mu   sync.Mutex // guards the fields below
 	subs map[geo.Bucket]*nats.Subscription
-	last map[string]chan struct{} // the newest put of each key, closed when it has ended
+	last map[string]chan struct{} // by key: closed when the newest put has finished
 }
 
-// carry begins or ends to carry what is put into a bucket.
+// setEnabled starts or stops forwarding the puts of a bucket.
 func (c *carrier) carry(b geo.Bucket, does bool) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -46,7 +46,7 @@ func (c *carrier) carry(b geo.Bucket, does bool) error {
 		return nil
 	case does:
 		topics := []geo.Topic{b.Topic()}
-		if err := c.keeper.Broker.Admit(topics); err != nil { // they were shut while the home was here
+		if err := c.keeper.Broker.Admit(topics); err != nil { // the topics were blocked while this region was the home
 			return err
 		}
 		sub, err := c.keeper.Broker.Conn().QueueSubscribe(string(b.Topic()), group, c.take)
@@ -63,12 +63,12 @@ func (c *carrier) stop() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for b, sub := range c.subs {
-		_ = sub.Unsubscribe() // fails only on a connection that is gone
+		_ = sub.Unsubscribe() // fails only on a closed connection
 		delete(c.subs, b)
 	}
 }
 
-// take carries one put, when those before of the same key have ended.
+// handle forwards one put after earlier puts of the same key have finished.
 func (c *carrier) take(m *nats.Msg) {
 	c.room <- struct{}{}
 	ended := make(chan struct{})
@@ -94,14 +94,14 @@ func (c *carrier) take(m *nats.Msg) {
 	}()
 }
 
-// carryHome returns the home's answer, or says why there is none.
+// forward returns the home region's reply, or an error reply.
 func (k *Keeper) carryHome(m *nats.Msg) []byte {
 	d, known := k.Of(bucketOf(m.Subject))
 	if !known || d.Deleted {
-		return broker.PutRefusal(fmt.Sprintf("there is no bucket %s any more", bucketOf(m.Subject)))
+		return broker.PutRefusal(fmt.Sprintf("bucket %s no longer exists", bucketOf(m.Subject)))
 	}
 	if d.Home == k.Config.Region {
-		return nil // since a moment ago: its log answers
+		return nil // the bucket has just moved here, and its log replies
 	}
 	if k.lost(d.Home) {
 		return k.readOnly(d, nil)
@@ -111,27 +111,27 @@ func (k *Keeper) carryHome(m *nats.Msg) []byte {
 	answer, err := k.Put(ctx, d.Home, &nats.Msg{Subject: m.Subject, Header: m.Header, Data: m.Data})
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return broker.PutRefusal(fmt.Sprintf("%s, the home of bucket %s, did not answer in time: whether this was stored is not known; read the key before you try again", d.Home, d.Bucket))
+		return broker.PutRefusal(fmt.Sprintf("%s, the home of bucket %s, timed out: the put may or may not have been stored; read the key before you retry", d.Home, d.Bucket))
 	case err != nil:
 		return k.readOnly(d, err)
 	}
 	return answer
 }
 
-// lost tells whether a region doesn't answer, or is no part of the deployment any more.
+// lost reports whether a region is unreachable or has left the deployment.
 func (k *Keeper) lost(home geo.Region) bool {
 	return !slices.Contains(k.Config.Regions, home) || slices.Contains(k.Silent(), home)
 }
 
-// readOnly says that nothing was stored, and what to do.
+// readOnly returns the reply for a put that was not stored.
 func (k *Keeper) readOnly(d Definition, err error) []byte {
 	if err != nil && !errors.Is(err, mirror.ErrNoSource) {
-		k.Log.Debug("a put could not be carried home", "bucket", d.Bucket, "error", err)
+		k.Log.Debug("could not forward a put to the home region", "bucket", d.Bucket, "error", err)
 	}
-	return broker.PutRefusal(fmt.Sprintf("bucket %s can only be read in %s now: its home %s does not answer. Nothing was stored", d.Bucket, k.Config.Region, d.Home))
+	return broker.PutRefusal(fmt.Sprintf("bucket %s is read-only in %s: its home %s is unreachable. Nothing was stored", d.Bucket, k.Config.Region, d.Home))
 }
 
-// Store puts what another region has carried here into a bucket of this one, and returns JetStream's answer.
+// Store writes a put that another region has forwarded, and returns JetStream's reply.
 func (k *Keeper) Store(ctx context.Context, m *nats.Msg) []byte {
 	if strings.HasPrefix(m.Subject, closing) {
 		return k.close(ctx, m)
@@ -139,27 +139,27 @@ func (k *Keeper) Store(ctx context.Context, m *nats.Msg) []byte {
 	d, known := k.Of(bucketOf(m.Subject))
 	switch {
 	case !known || d.Deleted:
-		return broker.PutRefusal(fmt.Sprintf("%s knows of no bucket %s", k.Config.Region, bucketOf(m.Subject)))
-	case d.Home != k.Config.Region: // it may be carried on from here, and back
-		return broker.PutRefusal(fmt.Sprintf("bucket %s has its home in %s now: try again", d.Bucket, d.Home))
+		return broker.PutRefusal(fmt.Sprintf("%s has no bucket %s", k.Config.Region, bucketOf(m.Subject)))
+	case d.Home != k.Config.Region: // forwarding it again could loop
+		return broker.PutRefusal(fmt.Sprintf("bucket %s has moved to %s: try again", d.Bucket, d.Home))
 	}
 	ctx, cancel := context.WithTimeout(ctx, carryPatience)
 	defer cancel()
 	answer, err := k.Broker.Conn().RequestMsgWithContext(ctx, m)
 	if errors.Is(err, nats.ErrNoResponders) {
-		why := "its log is being opened"
+		why := "its log is recovering"
 		if log := k.Node.Worked(d.Log()); log != nil {
 			why = cmp.Or(log.Gate.Why(), log.Now().Fenced, why)
 		}
-		return broker.PutRefusal(fmt.Sprintf("bucket %s takes nothing now in %s, its home: %s", d.Bucket, d.Home, why))
+		return broker.PutRefusal(fmt.Sprintf("bucket %s is not accepting writes in its home %s: %s", d.Bucket, d.Home, why))
 	}
 	if err != nil {
-		return broker.PutRefusal(fmt.Sprintf("bucket %s: %s, its home, can't tell whether this was stored: read the key before you try again", d.Bucket, d.Home))
+		return broker.PutRefusal(fmt.Sprintf("bucket %s: its home %s may or may not have stored the put: read the key before you retry", d.Bucket, d.Home))
 	}
 	return answer.Data
 }
 
-// bucketOf is the one that a subject $KV.<bucket>.<key> belongs to.
+// bucketOf returns the bucket of a subject $KV.<bucket>.<key>.
 func bucketOf(subject string) geo.Bucket {
 	_, rest, _ := strings.Cut(subject, ".")
 	name, _, _ := strings.Cut(rest, ".")

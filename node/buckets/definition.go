@@ -7,44 +7,44 @@ import (
 	"geomq/geo"
 )
 
-// Definition is a bucket as an order left it.
+// Definition is the state of a bucket after an operation.
 type Definition struct {
 	Bucket geo.Bucket `json:"bucket"`
-	// Number is that of its log. Every order has a higher one, so that no log is written twice.
+	// Number identifies the bucket's log. Every operation increases it, so that no log is reused.
 	Number  uint64     `json:"number"`
 	Home    geo.Region `json:"home"`
 	History int        `json:"history"`
 	Deleted bool       `json:"deleted,omitempty"`
-	// Former are the logs that the bucket had at other homes, the newest last.
+	// Former lists the bucket's logs in previous home regions, oldest first.
 	Former []Former `json:"former,omitempty"`
 	// Floor is above every revision of the deleted buckets of this name. A bucket that is created again continues
 	// after it, so that watchers miss no put and an old revision never matches a new value.
 	Floor geo.Offset `json:"floor,omitempty"`
 }
 
-// Former is a log that a bucket had.
+// Former is a previous log of a bucket.
 type Former struct {
 	Log string `json:"log"`
-	// Through is how far the next log has what is in it.
+	// Through is the last offset that was copied into the next log.
 	Through geo.Offset `json:"through"`
 }
 
-// mostFormer is how many former logs a definition names: who was away for more homes counts from the oldest.
+// maxFormer limits the previous logs in a definition. A region that missed more moves uses the oldest one.
 const mostFormer = 20
 
-// Log is where the bucket's home writes it.
+// Log returns the CommitLog that the bucket's home writes.
 func (d Definition) Log() geo.CommitLog {
 	return geo.CommitLog{Log: d.Bucket.Log(d.Number), Queue: geo.SoleQueue, Origin: d.Home}
 }
 
-// replaces tells whether d counts where both are known. Two that were ordered in different regions at the
-// same moment have one number: every region takes the same one of them.
+// replaces reports whether d supersedes e. Concurrent operations in different regions yield the same number, and the
+// home's name breaks the tie.
 func (d Definition) replaces(e Definition) bool {
 	return cmp.Or(cmp.Compare(d.Number, e.Number), cmp.Compare(d.Home, e.Home)) > 0
 }
 
-// outlives tells whether a log is one that the bucket had before. One that could replace d's is in the making: a new
-// home is recorded when its log is whole, and other brokers see the log first.
+// outlives reports whether log is a previous log of the bucket. A log that would supersede d's is still being created:
+// a new home is recorded once its log is complete, and other brokers see the log first.
 func (d Definition) outlives(log geo.CommitLog) bool {
 	bucket, number, is := log.Log.Bucket()
 	if !is || bucket != d.Bucket {
@@ -53,7 +53,7 @@ func (d Definition) outlives(log geo.CommitLog) bool {
 	return d.replaces(Definition{Number: number, Home: log.Origin}) || d.Deleted && number == d.Number
 }
 
-// at is the bucket with another home, which has what d's log holds up to through.
+// movedTo returns the definition after a move to home, which has d's log up to through.
 func (d Definition) at(home geo.Region, through geo.Offset) Definition {
 	next := d
 	next.Number, next.Home = d.Number+1, home
@@ -62,7 +62,7 @@ func (d Definition) at(home geo.Region, through geo.Offset) Definition {
 	return next
 }
 
-// begins is how far the bucket's log has to have come in a region to show all that the one before had.
+// minOffset returns the offset that a replica must reach to contain everything from the previous log.
 func (d Definition) begins() geo.Offset {
 	if len(d.Former) == 0 {
 		return 0
@@ -70,8 +70,8 @@ func (d Definition) begins() geo.Offset {
 	return d.Former[len(d.Former)-1].Through
 }
 
-// through is how far the bucket has what is in a log that it had before. One that it doesn't name was made at
-// the same moment as another one, which counts: the two have in common what the log before them had.
+// through returns the last offset of a previous log that is part of the bucket. An unlisted log lost against a
+// concurrent move, and shares only the contents of their common predecessor.
 func (d Definition) through(log geo.CommitLog) geo.Offset {
 	common := d.Floor
 	for _, f := range d.Former {

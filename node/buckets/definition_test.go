@@ -6,8 +6,7 @@ import (
 	"geomq/geo"
 )
 
-// TestWhatABucketHasOfItsFormerLogs: each log that it had, and one that was made at the same moment as another
-// and doesn't count.
+// Covers each previous log, and one that lost against a concurrent move.
 func TestWhatABucketHasOfItsFormerLogs(t *testing.T) {
 	first := Definition{Bucket: "conf", Number: 1, Home: "us-east", History: 1}
 	second := first.at("eu-west", 100)
@@ -15,14 +14,14 @@ func TestWhatABucketHasOfItsFormerLogs(t *testing.T) {
 	third := second.at("us-east", 250)
 	for log, want := range map[geo.CommitLog]geo.Offset{first.Log(): 100, second.Log(): 250, rival.Log(): 100} {
 		if got := third.through(log); got != want {
-			t.Errorf("of %s it has what lies up to %d, not %d", log, got, want)
+			t.Errorf("through(%s) = %d, want %d", log, got, want)
 		}
 	}
 	if third.begins() != 250 || first.begins() != 0 {
-		t.Errorf("the third log begins to count at %d, the first at %d", third.begins(), first.begins())
+		t.Errorf("minimum offsets: third log %d, first log %d", third.begins(), first.begins())
 	}
 	if !second.replaces(rival) || rival.replaces(second) || second.replaces(second) || !third.replaces(second) {
-		t.Error("regions go by different definitions")
+		t.Error("definitions are not totally ordered")
 	}
 	for range 2 * mostFormer {
 		third = third.at("eu-west", 300)
@@ -32,8 +31,8 @@ func TestWhatABucketHasOfItsFormerLogs(t *testing.T) {
 	}
 }
 
-// TestALogInTheMakingIsKept: a region makes a bucket's next log before it records that it is the new home. Its other
-// brokers know the present home only, and must not take that log for one that was left behind.
+// A region creates a bucket's next log before it records the move. Its other brokers must not remove that log as
+// outdated.
 func TestALogInTheMakingIsKept(t *testing.T) {
 	first := Definition{Bucket: "conf", Number: 1, Home: "us-east", History: 1}
 	second, rival := first.at("eu-west", 100), first.at("ap-south", 90)
@@ -49,7 +48,7 @@ func TestALogInTheMakingIsKept(t *testing.T) {
 		{first, second.Log(), false},
 		{second, first.Log(), true},
 		{second, rival.Log(), true},
-		{rival, second.Log(), false}, // it counts as soon as it is recorded
+		{rival, second.Log(), false}, // it wins as soon as it is recorded
 		{second, other.Log(), false},
 		{deleted, second.Log(), true},
 		{deleted, deleted.Log(), true},

@@ -18,10 +18,10 @@ import (
 	"geomq/geo/files"
 )
 
-// file is what a data folder remembers of buckets.
+// file stores the definitions in the data directory.
 const file = "buckets.json"
 
-// Definitions are all that a node knows of.
+// Definitions holds the bucket definitions that a node knows.
 type Definitions struct {
 	cfg *configs.Config
 	log *slog.Logger
@@ -30,13 +30,13 @@ type Definitions struct {
 	known map[geo.Bucket]Definition
 }
 
-// NewDefinitions knows of no bucket yet.
+// NewDefinitions returns an empty set.
 func NewDefinitions(cfg *configs.Config, log *slog.Logger) *Definitions {
 	return &Definitions{cfg: cfg, log: log, known: map[geo.Bucket]Definition{}}
 }
 
-// Load takes in what the last run knew. A file that can't be read, as after a power cut, is passed over: the
-// control logs tell the same.
+// Load reads the definitions of the previous run. An unreadable file, as after a power failure, is ignored because the
+// control logs have the same information.
 func (b *Definitions) Load() {
 	text, err := os.ReadFile(filepath.Join(b.cfg.Data, file))
 	var all []Definition
@@ -44,7 +44,7 @@ func (b *Definitions) Load() {
 		err = json.Unmarshal(text, &all)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		b.log.Warn("buckets of all regions are known from control logs only", "error", err)
+		b.log.Warn("could not load bucket definitions; using control logs only", "error", err)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -53,7 +53,7 @@ func (b *Definitions) Load() {
 	}
 }
 
-// Take tells whether a definition is news.
+// Update stores d unless it is outdated, and reports whether it did.
 func (b *Definitions) Take(d Definition) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -62,24 +62,24 @@ func (b *Definitions) Take(d Definition) bool {
 	}
 	b.known[d.Bucket] = d
 	if err := b.save(); err != nil {
-		b.log.Warn("a bucket is known until this node ends, and then from control logs only", "bucket", d.Bucket, "error", err)
+		b.log.Warn("could not save a bucket definition; after a restart it is read from control logs", "bucket", d.Bucket, "error", err)
 	}
 	return true
 }
 
-// save needs mu.
+// save requires mu to be held.
 func (b *Definitions) save() error {
 	text, err := json.Marshal(slices.Collect(maps.Values(b.known)))
 	if err != nil {
 		return err
 	}
 	if err = files.Replace(filepath.Join(b.cfg.Data, file), text); err != nil {
-		return fmt.Errorf("keep what is known of buckets: %w", err)
+		return fmt.Errorf("save bucket definitions: %w", err)
 	}
 	return nil
 }
 
-// Of is what is known of a bucket, deleted ones too.
+// Of returns the definition of a bucket, even a deleted one.
 func (b *Definitions) Of(bucket geo.Bucket) (Definition, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -87,14 +87,14 @@ func (b *Definitions) Of(bucket geo.Bucket) (Definition, bool) {
 	return d, known
 }
 
-// All are the definitions, in the order of their names, deleted ones too.
+// All returns the definitions sorted by name, including deleted buckets.
 func (b *Definitions) All() []Definition {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.SortedFunc(maps.Values(b.known), func(d, e Definition) int { return cmp.Compare(d.Bucket, e.Bucket) })
 }
 
-// Logs are those of buckets, as a configuration would have them.
+// Logs returns the log configuration of each bucket.
 func (b *Definitions) Logs() (all []configs.Log) {
 	for _, d := range b.All() {
 		if !d.Deleted {
@@ -104,7 +104,7 @@ func (b *Definitions) Logs() (all []configs.Log) {
 	return all
 }
 
-// logOf flushes where any log of the region does.
+// logOf returns a bucket's log configuration. It uses flush: sync if any log of the region does.
 func (b *Definitions) logOf(d Definition) configs.Log {
 	log := configs.Log{Name: d.Log().Log, Topics: []geo.Topic{d.Bucket.Topic()}, Home: d.Home, History: d.History}
 	if slices.ContainsFunc(b.cfg.Logs, func(l configs.Log) bool { return l.Flush == configs.FlushSync }) {

@@ -1,14 +1,13 @@
-// Package buckets looks after the KV buckets that all regions have.
+// Package buckets manages the KV buckets that are replicated to all regions.
 //
 //	known := buckets.NewDefinitions(cfg, log)
-//	keeper := buckets.New(buckets.Deps{Definitions: known, …})
-//	go keeper.Run(ctx)
-//	keeper.Hear(record) // of any region: a bucket as an order left it
+//	m := buckets.New(buckets.Deps{Definitions: known, …})
+//	go m.Run(ctx)
+//	m.Apply(record) // a bucket definition from any region's control log
 //
-// A bucket is a log that one region writes, its home. In every region NATS clients read it from what that
-// region holds of the log, and what they put elsewhere the Keeper carries home, each key's puts in their order. The
-// home decides, so that revisions and compare-and-set are the same everywhere. While it can't be reached, puts are
-// refused with the reason.
+// A bucket is a log that one region writes, its home. NATS clients read from their region's replica. The Manager
+// forwards puts from other regions to the home, in order for each key, so revisions and compare-and-set are consistent
+// everywhere. While the home is unreachable, puts are rejected with an explanation.
 //
-// Whoever knows of a newer Definition goes by it. All methods may be called from any goroutine.
+// The newest Definition wins. All methods are safe for concurrent use.
 package buckets

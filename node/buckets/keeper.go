@@ -21,10 +21,9 @@ import (
 	"geomq/node/logs"
 )
 
-// pause is how often buckets are looked at.
 const pause = time.Second
 
-// Deps are what a Keeper needs of its node.
+// Deps are the dependencies of a Manager.
 type Deps struct {
 	*Definitions
 	Config *configs.Config
@@ -32,66 +31,66 @@ type Deps struct {
 	Lead   lead.Lead
 	Node   Node
 	Log    *slog.Logger
-	// Put brings what a client has put to a region, which answers by Keeper.Store there.
+	// Put forwards a put to a region, where Manager.Store handles it.
 	Put func(ctx context.Context, to geo.Region, m *nats.Msg) (answer []byte, err error)
-	// Silent are the regions that don't answer.
+	// Unreachable returns the regions that do not respond.
 	Silent func() []geo.Region
-	// Status is how another region is, Own which streams clients have made for themselves.
+	// Status returns another region's status. Own returns the streams that clients have created.
 	Status func(context.Context, geo.Region) (admin.Status, error)
 	Own    func() []admin.OwnStreams
-	// Record writes into the region's control log.
+	// Record appends to the region's control log.
 	Record func(control.Record) (written <-chan struct{})
-	// Full says why the region can't have so many logs more, or nothing.
+	// Full returns why the region cannot hold that many more logs, or "".
 	Full func(more int) string
 }
 
-// Node is what a Keeper asks of its node about logs.
+// Node provides the log operations that a Manager needs.
 type Node interface {
-	// Begin has the node work on a bucket's log, and on none that the bucket had before.
+	// Begin starts the workers of a bucket's log and stops those of its previous logs.
 	Begin(geo.Bucket, configs.Log, geo.CommitLog)
-	// End removes what is here of a log that the bucket had. What lies behind through goes into the ledger first.
+	// End deletes the local copy of a previous log. Entries after through are moved to the ledger first.
 	End(ctx context.Context, id geo.CommitLog, through geo.Offset, why string) error
-	// Close keeps clients from writing a log; without a reason it lets them again.
+	// Close blocks publishing to a log. An empty reason unblocks it.
 	Close(ctx context.Context, id geo.CommitLog, why string) error
-	// Make makes an own log that begins as another one, behind its fence, and Settle says that it is whole.
+	// Make creates a fenced origin log that starts like the given extent. Settle marks it as complete.
 	Make(ctx context.Context, log configs.Log, id geo.CommitLog, like geo.Extent) (logs.Stored, error)
 	Settle(id geo.CommitLog, end geo.Offset) error
 	// Blocked returns why the link of a log is paused or halted, or "".
 	Blocked(geo.CommitLog) string
-	// Worked finds a log that the node works on, or nil.
+	// Worked returns a log that is running on this node, or nil.
 	Worked(geo.CommitLog) *logs.Log
 }
 
-// Keeper looks after the buckets in a node's region.
+// Manager reconciles the buckets in a node's region with their definitions.
 type Keeper struct {
 	Deps
-	news    chan struct{} // holds a token when a definition is new
+	news    chan struct{} // signals a new definition
 	carrier *carrier
-	left    map[geo.Bucket]uint64  // of Run: up to which number nothing is here of former logs
-	checked map[geo.Bucket]checked // of Run
+	left    map[geo.Bucket]uint64  // owned by Run: the definition number whose previous logs have been removed
+	checked map[geo.Bucket]checked // owned by Run
 
 	mu       sync.Mutex // guards problems
 	problems map[geo.Bucket]string
 }
 
-// New is the Keeper of a node whose broker runs.
+// New returns a Manager. The broker must be running.
 func New(deps Deps) *Keeper {
 	k := &Keeper{Deps: deps, news: make(chan struct{}, 1), left: map[geo.Bucket]uint64{}, checked: map[geo.Bucket]checked{}, problems: map[geo.Bucket]string{}}
 	k.carrier = &carrier{keeper: k, room: make(chan struct{}, mostCarried), subs: map[geo.Bucket]*nats.Subscription{}, last: map[string]chan struct{}{}}
 	return k
 }
 
-// Hear takes in what a region has recorded.
+// Apply processes a record from any region's control log.
 func (k *Keeper) Hear(r control.Record) {
 	var d Definition
 	if err := json.Unmarshal([]byte(r.Payload), &d); err != nil || d.Log().Log == "" {
-		k.Log.Warn("passed over a record of a bucket", "region", r.Region, "text", r.Text, "error", err)
+		k.Log.Warn("skipping an invalid bucket record", "region", r.Region, "text", r.Text, "error", err)
 		return
 	}
 	k.define(d)
 }
 
-// define goes by a definition from now on, unless a newer one is known.
+// define applies a definition unless a newer one is known.
 func (k *Keeper) define(d Definition) {
 	if !k.Take(d) {
 		return
@@ -103,7 +102,7 @@ func (k *Keeper) define(d Definition) {
 	}
 }
 
-// Run looks after them until ctx ends.
+// Run reconciles the buckets until ctx is cancelled.
 func (k *Keeper) Run(ctx context.Context) {
 	defer k.carrier.stop()
 	timer := time.NewTimer(0)
@@ -122,7 +121,7 @@ func (k *Keeper) Run(ctx context.Context) {
 	}
 }
 
-// note remembers what is wrong with a bucket here, and tells news once.
+// setProblem stores a bucket's local error, and logs it if it has changed.
 func (k *Keeper) note(ctx context.Context, d Definition, err error) {
 	text := ""
 	if err != nil {
@@ -131,14 +130,14 @@ func (k *Keeper) note(ctx context.Context, d Definition, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if text != "" && text != k.problems[d.Bucket] && ctx.Err() == nil {
-		k.Log.Warn("a bucket is not here as it should be, trying again", "bucket", d.Bucket, "error", err)
+		k.Log.Warn("could not reconcile a bucket, retrying", "bucket", d.Bucket, "error", err)
 	}
 	k.problems[d.Bucket] = text
 }
 
-// keep has clients find the bucket here, and carries home what they put.
+// reconcile makes the bucket available to local clients and forwards their puts.
 func (k *Keeper) keep(ctx context.Context, d Definition) error {
-	if k.left[d.Bucket] != d.Number { // first, so that nobody writes into what this region has given away
+	if k.left[d.Bucket] != d.Number { // first, so that nothing is written to a log that has moved away
 		if err := k.leave(ctx, d, func(id geo.CommitLog) bool { return d.Deleted || id.Origin == k.Config.Region }); err != nil {
 			return err
 		}
@@ -176,12 +175,12 @@ func (k *Keeper) keep(ctx context.Context, d Definition) error {
 	return err
 }
 
-// ready tells whether what is here of a bucket's log can be shown: no less than clients have seen before, and no
-// part of it while the rest is on its way.
+// ready reports whether the local copy can be served. It must have everything that clients have seen before, and must
+// not be catching up.
 func (k *Keeper) ready(ctx context.Context, d Definition, log *logs.Log) bool {
 	held, err := log.Lookup(ctx)
 	if err != nil {
-		return false // its link has yet to make it
+		return false // the link has not created it yet
 	}
 	extent, err := held.Extent(ctx)
 	if err != nil || extent.Last < d.begins() {
@@ -196,12 +195,12 @@ func caughtUp(log *logs.Log, extent geo.Extent) bool {
 	return s.State == mirror.StateStreaming && extent.Last >= s.Head.Last
 }
 
-// acts tells whether this node is the one of its region that makes the bucket, or has a broker of its own.
+// acts reports whether this node creates the bucket's stream: it leads the log, or has a standalone broker.
 func (k *Keeper) acts(ctx context.Context, log *logs.Log) bool {
 	return k.Config.Broker.Elects() || k.Lead.Writes(ctx, log)
 }
 
-// release lets clients have a deleted bucket's name for themselves.
+// release makes a deleted bucket's name available to clients.
 func (k *Keeper) release(ctx context.Context, d Definition) error {
 	if k.left[d.Bucket] == d.Number {
 		return nil
@@ -217,8 +216,8 @@ func (k *Keeper) release(ctx context.Context, d Definition) error {
 	return err
 }
 
-// leave removes logs that the bucket had before. What this region alone had of them goes into the ledger,
-// unless the bucket is deleted.
+// removeOldLogs deletes the bucket's previous logs. Entries that only this region had are moved to the ledger, unless
+// the bucket was deleted.
 func (k *Keeper) leave(ctx context.Context, d Definition, which func(geo.CommitLog) bool) error {
 	held, err := k.Broker.CommitLogs(ctx)
 	if err != nil {
@@ -233,7 +232,7 @@ func (k *Keeper) leave(ctx context.Context, d Definition, which func(geo.CommitL
 		if d.Deleted {
 			through = h.Extent.Last
 		}
-		errs = append(errs, k.Node.End(ctx, h.ID, through, fmt.Sprintf("bucket %s has got another home, %s, without it", d.Bucket, d.Home)))
+		errs = append(errs, k.Node.End(ctx, h.ID, through, fmt.Sprintf("not included when bucket %s moved to %s", d.Bucket, d.Home)))
 	}
 	return errors.Join(errs...)
 }

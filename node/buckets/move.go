@@ -19,18 +19,18 @@ import (
 	"geomq/node/steps"
 )
 
-// A bucket that gets another home goes on in a new log there, since a region writes its own logs only. It
-// begins with a copy of what the region holds of the old one, at the same offsets, so that revisions stay. The old home
-// is closed before, and the copy waited for; where it is lost, what it alone had goes to its ledger when it is back, and
-// new revisions begin far behind all that it may have given.
+// A moved bucket continues in a new log, because a region writes only its own logs. The new log starts with a copy of
+// the local replica at the same offsets, which preserves revisions. The old home is fenced first, and the replica
+// catches up. If the old home is down, its unreplicated puts go to its ledger when it returns, and new revisions start
+// far above any that it may have assigned.
 
-// closing is what the new home sends to the old one, in place of a client's subject.
+// closing is the subject prefix of the new home's request to fence the old one.
 const closing = "close."
 
 // moving, followed by the new home, is the reason for which the old home's log is closed.
 const moving = "it gets another home, "
 
-// closed is the old home's answer.
+// closed is the old home's reply.
 type closed struct {
 	Last  geo.Offset `json:"last"`
 	Error string     `json:"error,omitempty"`
@@ -46,9 +46,9 @@ func (o Orders) MoveBucket(ctx context.Context, order admin.MoveBucketOrder, rep
 	if err != nil {
 		return admin.Outcome{}, err
 	}
-	text := fmt.Sprintf("bucket %s has its home in %s", d.Bucket, order.Home)
-	if d.Home == order.Home { // or an order was broken off that has closed it
-		err := s.Do(ctx, "open it in "+string(d.Home), 0, "its home is there already", func(ctx context.Context, _ func(uint64)) error {
+	text := fmt.Sprintf("the home of bucket %s is %s", d.Bucket, order.Home)
+	if d.Home == order.Home { // an interrupted move may have left it closed
+		err := s.Do(ctx, "open the bucket in "+string(d.Home), 0, "already its home", func(ctx context.Context, _ func(uint64)) error {
 			return o.Node.Close(ctx, d.Log(), "")
 		})
 		if err == nil {
@@ -67,10 +67,10 @@ func (o Orders) MoveBucket(ctx context.Context, order admin.MoveBucketOrder, rep
 		err = o.spread(ctx, s, next)
 	}
 	if order.DryRun {
-		text = fmt.Sprintf("bucket %s would have its home in %s", d.Bucket, order.Home)
+		text = fmt.Sprintf("the home of bucket %s would be %s", d.Bucket, order.Home)
 	}
 	if order.Lost {
-		text += fmt.Sprintf(". What only %s had acknowledged is not in it, and will be in the ledger of %s when that is back: geomq ledger ls", d.Home, d.Home)
+		text += fmt.Sprintf(". Puts that %s had not replicated are missing, and will be in the ledger of %s when it is back: geomq ledger ls", d.Home, d.Home)
 	}
 	return admin.Outcome{Text: text}, err
 }
@@ -78,12 +78,12 @@ func (o Orders) MoveBucket(ctx context.Context, order admin.MoveBucketOrder, rep
 func (o Orders) named(bucket geo.Bucket) (Definition, error) {
 	d, known := o.Of(bucket)
 	if !known || d.Deleted {
-		return d, fmt.Errorf("%w: there is no bucket %s that all regions have; see geomq bucket ls", admin.ErrNotFound, bucket)
+		return d, fmt.Errorf("%w: there is no replicated bucket %s; see geomq bucket ls", admin.ErrNotFound, bucket)
 	}
 	return d, nil
 }
 
-// movable refuses what would lose something that nobody has agreed to lose.
+// movable rejects a move that would lose data without the operator's consent.
 func (o Orders) movable(ctx context.Context, d Definition, order admin.MoveBucketOrder) error {
 	if err := o.possible(ctx, Definition{Bucket: d.Bucket, Home: order.Home}); err != nil {
 		return err
@@ -91,22 +91,22 @@ func (o Orders) movable(ctx context.Context, d Definition, order admin.MoveBucke
 	silent := o.lost(d.Home)
 	switch log := o.Node.Worked(d.Log()); {
 	case log == nil:
-		return fmt.Errorf("%w: %s has nothing of the bucket yet", admin.ErrNotReady, order.Home)
+		return fmt.Errorf("%w: %s has no replica of the bucket yet", admin.ErrNotReady, order.Home)
 	case silent && !order.Lost:
-		return fmt.Errorf("%w: %s, the home of %s, does not answer: start it, or move the bucket without it (--lost). What only %s had acknowledged is then in its ledger when it is back", admin.ErrRefused, d.Home, d.Bucket, d.Home)
+		return fmt.Errorf("%w: %s, the home of %s, is unreachable: start it, or move the bucket without it (--lost). Puts that %s had not replicated then go to its ledger when it is back", admin.ErrRefused, d.Home, d.Bucket, d.Home)
 	case !silent && order.Lost:
-		return fmt.Errorf("%w: %s, the home of %s, answers: move the bucket without --lost, and nothing is lost", admin.ErrRefused, d.Home, d.Bucket)
+		return fmt.Errorf("%w: %s, the home of %s, is reachable: move the bucket without --lost, and nothing is lost", admin.ErrRefused, d.Home, d.Bucket)
 	}
 	return nil
 }
 
-// move makes the bucket's next log, which nobody writes yet.
+// move creates the bucket's next log, which is not yet writable.
 func (o Orders) move(ctx context.Context, s steps.Steps, d Definition, order admin.MoveBucketOrder) (next Definition, err error) {
 	log, through := o.Node.Worked(d.Log()), geo.Offset(0)
 	if order.Lost {
 		through, err = o.longestCopy(ctx, d, log)
 	} else if err = o.blocked(d); err == nil {
-		err = s.Do(ctx, "close it in "+string(d.Home), 0, "puts are refused until it is open again", func(ctx context.Context, _ func(uint64)) (err error) {
+		err = s.Do(ctx, "close the bucket in "+string(d.Home), 0, "puts are rejected until it is reopened", func(ctx context.Context, _ func(uint64)) (err error) {
 			through, err = o.closeAt(ctx, d, order.Home)
 			return err
 		})
@@ -114,7 +114,7 @@ func (o Orders) move(ctx context.Context, s steps.Steps, d Definition, order adm
 	if err != nil {
 		return d, err
 	}
-	err = s.Do(ctx, "get the rest of it", uint64(through), "", func(ctx context.Context, done func(uint64)) error {
+	err = s.Do(ctx, "replicate the remaining puts", uint64(through), "", func(ctx context.Context, done func(uint64)) error {
 		var blocked error
 		err := steps.Until(ctx, func() bool {
 			last := localEnd(ctx, log)
@@ -132,7 +132,7 @@ func (o Orders) move(ctx context.Context, s steps.Steps, d Definition, order adm
 		return d, err
 	}
 	next = d.at(order.Home, through)
-	err = s.Do(ctx, "copy it into a log of "+string(order.Home), 0, "", func(ctx context.Context, _ func(uint64)) error {
+	err = s.Do(ctx, "copy the bucket into a log of "+string(order.Home), 0, "", func(ctx context.Context, _ func(uint64)) error {
 		held, err := log.Lookup(ctx)
 		if err != nil {
 			return err
@@ -176,7 +176,7 @@ func localEnd(ctx context.Context, log *logs.Log) geo.Offset {
 	return extent.Last
 }
 
-// closeAt has the home refuse puts, and returns where its log ends.
+// closeAt makes the home reject puts, and returns the last offset of its log.
 func (k *Keeper) closeAt(ctx context.Context, d Definition, next geo.Region) (geo.Offset, error) {
 	ctx, cancel := context.WithTimeout(ctx, logs.AskPatience)
 	defer cancel()
@@ -189,18 +189,18 @@ func (k *Keeper) closeAt(ctx context.Context, d Definition, next geo.Region) (ge
 		err = errors.New(told.Error)
 	}
 	if err != nil {
-		return 0, fmt.Errorf("%w: %s could not be asked to close the bucket: %w. The same command tries again; geomq bucket move %s --home %s opens it where it is", admin.ErrNotReady, d.Home, err, d.Bucket, d.Home)
+		return 0, fmt.Errorf("%w: could not ask %s to close the bucket: %w. Repeat the command to retry, or cancel the move with geomq bucket move %s --home %s", admin.ErrNotReady, d.Home, err, d.Bucket, d.Home)
 	}
 	return told.Last, nil
 }
 
-// close answers another region that is to be a bucket's home.
+// close handles the request of a bucket's next home to fence the log.
 func (k *Keeper) close(ctx context.Context, m *nats.Msg) []byte {
 	d, known := k.Of(geo.Bucket(strings.TrimPrefix(m.Subject, closing)))
 	answer := closed{}
-	err := errors.New("its home is elsewhere")
+	err := errors.New("this region is not its home")
 	if known && !d.Deleted && d.Home == k.Config.Region {
-		err = errors.New("its log is being opened, so its end is not known yet")
+		err = errors.New("its log is recovering, so its last offset is not known yet")
 		if log := k.Node.Worked(d.Log()); log != nil && log.Opened() {
 			err = k.Node.Close(ctx, d.Log(), moving+string(m.Data))
 		}
@@ -214,11 +214,11 @@ func (k *Keeper) close(ctx context.Context, m *nats.Msg) []byte {
 	if err != nil {
 		answer.Error = err.Error()
 	}
-	text, _ := json.Marshal(answer) // a number and text: can't fail
+	text, _ := json.Marshal(answer) // cannot fail
 	return text
 }
 
-// copyInto makes the log in which the bucket goes on here. One that was left half made is made anew.
+// copyInto creates the bucket's new log in this region. An incomplete log from an earlier attempt is replaced.
 func (o Orders) copyInto(ctx context.Context, from logs.Stored, d Definition, order admin.MoveBucketOrder) (Definition, error) {
 	extent, err := from.Extent(ctx)
 	if err != nil {
@@ -255,7 +255,7 @@ func (o Orders) copyInto(ctx context.Context, from logs.Stored, d Definition, or
 	return next, err
 }
 
-// copyEntries writes them at their offsets.
+// copyEntries copies entries and preserves their offsets.
 func copyEntries(ctx context.Context, from logs.Stored, to logs.Stored, extent geo.Extent) error {
 	appender, err := to.Append(ctx, max(extent.First, 1)-1, func(geo.Offset) {})
 	if err != nil {
@@ -275,10 +275,10 @@ func copyEntries(ctx context.Context, from logs.Stored, to logs.Stored, extent g
 		}
 		next = e.Offset + 1
 	}
-	return appender.Skip(ctx, extent.Last) // returns when all of it is stored
+	return appender.Skip(ctx, extent.Last) // blocks until everything is stored
 }
 
-// leap begins an epoch far behind all that a lost home may have given a revision to.
+// skipAhead starts an epoch far above any revision that a lost home may have assigned.
 func leap(ctx context.Context, log logs.Stored, extent geo.Extent, of *logs.Log) (geo.Offset, error) {
 	last := extent.Last
 	if of.Link != nil {

@@ -15,7 +15,7 @@ import (
 	"geomq/node/steps"
 )
 
-// Orders are what persons order about buckets. It implements admin.BucketKeeper.
+// Operations implements admin.BucketKeeper.
 type Orders struct{ *Keeper }
 
 var _ admin.BucketKeeper = Orders{}
@@ -30,9 +30,9 @@ func (o Orders) CreateBucket(ctx context.Context, order admin.CreateBucketOrder,
 	d := Definition{Bucket: order.Bucket, Number: known.Number + 1, Home: order.Home, History: order.History, Floor: known.Floor}
 	switch {
 	case is && !known.Deleted && (known.Home != order.Home || known.History != order.History):
-		return admin.Outcome{}, fmt.Errorf("%w: there is a bucket %s already, with its home in %s and a history of %d", admin.ErrRefused, known.Bucket, known.Home, known.History)
+		return admin.Outcome{}, fmt.Errorf("%w: bucket %s already exists, with home %s and history %d", admin.ErrRefused, known.Bucket, known.Home, known.History)
 	case is && !known.Deleted:
-		d = known // an order that was broken off goes on
+		d = known // resume an interrupted operation
 	default:
 		if err := o.possible(ctx, d); err != nil {
 			return admin.Outcome{}, err
@@ -46,15 +46,15 @@ func (o Orders) CreateBucket(ctx context.Context, order admin.CreateBucketOrder,
 			}
 		}
 	}
-	text := fmt.Sprintf("bucket %s is in every region, written by way of %s", d.Bucket, d.Home)
+	text := fmt.Sprintf("bucket %s is available in every region, with home %s", d.Bucket, d.Home)
 	err := o.record(ctx, s, d, text)
 	if err == nil {
 		err = o.spread(ctx, s, d)
 	}
 	if order.DryRun {
-		text = fmt.Sprintf("bucket %s would be in every region, written by way of %s", d.Bucket, d.Home)
+		text = fmt.Sprintf("bucket %s would be available in every region, with home %s", d.Bucket, d.Home)
 	}
-	return admin.Outcome{Text: text + ". NATS clients use it by its name wherever they are"}, err
+	return admin.Outcome{Text: text + ". NATS clients use the same name in all regions"}, err
 }
 
 // createAfterFloor creates the empty log of a bucket whose name was used before.
@@ -83,10 +83,10 @@ func (o Orders) floor(ctx context.Context, d Definition) geo.Offset {
 	return last + ends.Margin
 }
 
-// possible refuses a bucket that could not be made.
+// checkCreate returns an error if the bucket cannot be created.
 func (o Orders) possible(ctx context.Context, d Definition) error {
 	if o.Config.Broker.Elects() {
-		return fmt.Errorf("%w: %s can't be the home of a bucket, since its brokers elect their master: choose a region with one broker, or with a cluster", admin.ErrRefused, d.Home)
+		return fmt.Errorf("%w: %s cannot be the home of a bucket, because its brokers elect a master: choose a region with one broker, or with a cluster", admin.ErrRefused, d.Home)
 	}
 	if why := o.Full(1); why != "" {
 		return fmt.Errorf("%w: %s", admin.ErrRefused, why)
@@ -102,7 +102,7 @@ func (o Orders) possible(ctx context.Context, d Definition) error {
 		}
 	}
 	if len(there) > 0 {
-		return fmt.Errorf("%w: clients have made a bucket %s for themselves in %s: copy what is needed, and delete it there (nats kv del %s), or take another name", admin.ErrRefused, d.Bucket, strings.Join(there, ", "), d.Bucket)
+		return fmt.Errorf("%w: clients have created a local bucket %s in %s: copy the data you need and delete it there (nats kv del %s), or choose another name", admin.ErrRefused, d.Bucket, strings.Join(there, ", "), d.Bucket)
 	}
 	return nil
 }
@@ -136,10 +136,10 @@ func (o Orders) clientStreams(ctx context.Context) ([]admin.OwnStreams, error) {
 	return append(slices.DeleteFunc(o.Own(), func(own admin.OwnStreams) bool { return own.Region == here.Region }), here), nil
 }
 
-// record writes a definition into the control log, for all regions to read.
+// record appends a definition to the control log, which all regions read.
 func (o Orders) record(ctx context.Context, s steps.Steps, d Definition, text string) error {
-	return s.Do(ctx, "record the bucket", 1, "for every region to read", func(ctx context.Context, _ func(uint64)) error {
-		payload, _ := json.Marshal(d) // names and numbers: can't fail
+	return s.Do(ctx, "record the bucket", 1, "replicated to every region", func(ctx context.Context, _ func(uint64)) error {
+		payload, _ := json.Marshal(d) // cannot fail
 		r := control.Record{Kind: control.BucketDefined, Key: string(control.BucketDefined) + "/" + string(d.Bucket), Text: text, Payload: control.Payload(payload)}
 		select {
 		case <-o.Record(r):
@@ -151,7 +151,7 @@ func (o Orders) record(ctx context.Context, s steps.Steps, d Definition, text st
 	})
 }
 
-// spread waits until clients find the bucket in every region that answers, at home first.
+// awaitAvailable blocks until the bucket is available in its home and then in every reachable region.
 func (o Orders) spread(ctx context.Context, s steps.Steps, d Definition) error {
 	err := s.Do(ctx, "open it in "+string(d.Home), 0, "", func(ctx context.Context, _ func(uint64)) error {
 		return steps.Until(ctx, func() bool {
@@ -165,9 +165,9 @@ func (o Orders) spread(ctx context.Context, s steps.Steps, d Definition) error {
 		}
 		note := ""
 		if slices.Contains(o.Silent(), region) {
-			note = "it does not answer, and gets the bucket when it is back"
+			note = "unreachable; it receives the bucket when it is back"
 		}
-		err = s.Do(ctx, "have it in "+string(region), 0, note, func(ctx context.Context, _ func(uint64)) error {
+		err = s.Do(ctx, "replicate the bucket to "+string(region), 0, note, func(ctx context.Context, _ func(uint64)) error {
 			problem, began := "", time.Now()
 			err := steps.Until(ctx, func() bool {
 				there, why := o.shown(ctx, region, d)
@@ -177,7 +177,7 @@ func (o Orders) spread(ctx context.Context, s steps.Steps, d Definition) error {
 				return there || slices.Contains(o.Silent(), region) || time.Since(began) > problemPatience
 			})
 			if err == nil && problem != "" {
-				err = fmt.Errorf("%w: %s has yet to get the bucket, and does when this is mended: %s", admin.ErrNotReady, region, problem)
+				err = fmt.Errorf("%w: %s does not have the bucket yet, and will receive it when this is fixed: %s", admin.ErrNotReady, region, problem)
 			}
 			return err
 		})
@@ -185,10 +185,10 @@ func (o Orders) spread(ctx context.Context, s steps.Steps, d Definition) error {
 	return err
 }
 
-// problemPatience is how long something may be wrong in another region before an order ends without it.
+// problemTimeout is how long an operation waits for another region that reports a problem.
 const problemPatience = 10 * time.Second
 
-// shown tells whether clients of another region find the bucket there, or what is wrong.
+// availableIn reports whether the bucket is available in another region, or that region's problem.
 func (o Orders) shown(ctx context.Context, region geo.Region, d Definition) (there bool, problem string) {
 	status, err := o.Status(ctx, region)
 	if err != nil {
@@ -218,9 +218,9 @@ func (o Orders) DeleteBucket(ctx context.Context, order admin.DeleteBucketOrder,
 	}
 	d.Floor = o.floor(ctx, d)
 	d.Number, d.Deleted = d.Number+1, true
-	text := fmt.Sprintf("bucket %s is gone in every region, with all that was in it", d.Bucket)
+	text := fmt.Sprintf("bucket %s and its contents are deleted in every region", d.Bucket)
 	if order.DryRun {
-		text = fmt.Sprintf("bucket %s would be gone in every region, with all that is in it", d.Bucket)
+		text = fmt.Sprintf("bucket %s and its contents would be deleted in every region", d.Bucket)
 	}
 	return admin.Outcome{Text: text}, o.record(ctx, steps.New(report, order.DryRun), d, fmt.Sprintf("bucket %s is deleted%s", d.Bucket, steps.Because(order.Reason)))
 }

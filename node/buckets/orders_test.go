@@ -16,7 +16,7 @@ import (
 func TestMasterAndSlaveRegionCannotBeAHome(t *testing.T) {
 	cfg := &configs.Config{Region: "us-east", Broker: configs.Broker{Nodes: []string{"us-east-1", "us-east-2"}}}
 	err := Orders{New(Deps{Config: cfg})}.possible(t.Context(), Definition{Bucket: "conf", Home: "us-east"})
-	if !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "us-east can't be the home") {
+	if !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "us-east cannot be the home") {
 		t.Errorf("got %v", err)
 	}
 }

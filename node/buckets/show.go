@@ -9,7 +9,7 @@ import (
 	"geomq/geo"
 )
 
-// Show is what a status says of buckets: how they are in this region.
+// Show returns the status of the buckets in this region.
 func (k *Keeper) Show(ctx context.Context) (all []admin.Bucket) {
 	for _, d := range k.All() {
 		if !d.Deleted {

@@ -19,41 +19,41 @@ import (
 	"geomq/node/requests"
 )
 
-// mostConfirms is how many clients may wait for a confirmation at once.
+// maxPending limits the clients that wait for a confirmation.
 const mostConfirms = 10_000
 
-// Config is what answers are made from. All fields are needed.
+// Config configures Run. All fields are required.
 type Config struct {
-	Region geo.Region // the own one
-	Conn   *nats.Conn // to a broker of it
-	// Subject is where clients' questions arrive there, followed by the stream of a log.
+	Region geo.Region // the local region
+	Conn   *nats.Conn // connection to a local broker
+	// Subject is the prefix of client requests, which is followed by a log's stream name.
 	Subject string
-	// Asker reaches all regions, the own one included.
+	// Asker reaches all regions, including the local one.
 	Asker mirror.Asker
-	// Regions are those that have a log; ok is false where this one has no such log.
+	// Regions returns the regions that hold a log. ok is false if the local region does not.
 	Regions func(geo.CommitLog) (all []geo.Region, ok bool)
-	// Entry reads an entry as this region has it.
+	// Entry reads an entry from the local copy.
 	Entry func(context.Context, geo.CommitLog, geo.Offset) (entry.Entry, error)
 }
 
-// Run answers clients who ask which other regions have an entry, until ctx ends.
-// Every node of a region does; each question goes to one.
+// Run serves clients' requests for which other regions have replicated a message, until ctx is cancelled. Every node of
+// a region runs it, and each request goes to one of them.
 func Run(ctx context.Context, cfg Config) error {
 	c := newConfirmer(ctx, cfg)
 	defer c.group.Wait()
 	return requests.Serve(ctx, cfg.Conn, cfg.Subject, mostConfirms, func(m *nats.Msg) {
 		respond(m, c.answer(ctx, strings.TrimPrefix(m.Subject, cfg.Subject), m.Data))
 	}, func(m *nats.Msg) {
-		respond(m, confirm.Answer{Error: fmt.Sprintf("%d clients wait for confirmations already: ask again later", mostConfirms)})
+		respond(m, confirm.Answer{Error: fmt.Sprintf("%d clients are already waiting for confirmations: retry later", mostConfirms)})
 	})
 }
 
 func respond(m *nats.Msg, answer confirm.Answer) {
-	text, _ := json.Marshal(answer) // strings and numbers: can't fail
-	_ = m.Respond(text)             // the client may be gone; nobody else waits for it
+	text, _ := json.Marshal(answer) // strings and numbers: cannot fail
+	_ = m.Respond(text)             // the client may be gone
 }
 
-// confirmer knows how far other regions are with logs that clients ask about.
+// confirmer tracks the replication progress of other regions for the logs that clients ask about.
 type confirmer struct {
 	Config
 	closing context.Context
@@ -67,7 +67,7 @@ func newConfirmer(closing context.Context, cfg Config) *confirmer {
 	return &confirmer{Config: cfg, closing: closing, ends: map[end]*endWatch{}}
 }
 
-// end is that of one region's copy of a log.
+// replicaID identifies one region's copy of a log.
 type end struct {
 	log    geo.CommitLog
 	region geo.Region
@@ -87,7 +87,7 @@ func (c *confirmer) answer(ctx context.Context, stream string, data []byte) conf
 	}
 	others := slices.DeleteFunc(slices.Clone(all), func(r geo.Region) bool { return r == id.Origin })
 	if request.Regions > len(others) {
-		answer.Error = fmt.Sprintf("%s is in %d regions besides its origin, %d can't confirm an entry", stream, len(others), request.Regions)
+		answer.Error = fmt.Sprintf("%s is in %d regions besides its origin, so %d cannot confirm a message", stream, len(others), request.Regions)
 		answer.Mistaken = true
 		return answer
 	}
@@ -99,8 +99,7 @@ func (c *confirmer) answer(ctx context.Context, stream string, data []byte) conf
 	return answer
 }
 
-// await returns when enough regions have an entry, or ctx ends, with what is known
-// of all of them then.
+// await blocks until enough regions have an entry or ctx is cancelled, and returns the state of all of them.
 func (c *confirmer) await(ctx context.Context, log geo.CommitLog, others []geo.Region, request confirm.Request) []confirm.Holding {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -127,7 +126,7 @@ func (c *confirmer) await(ctx context.Context, log geo.CommitLog, others []geo.R
 	return holdings
 }
 
-// digest is that of the entry as this region has it, empty where it doesn't.
+// digest returns the digest of the local entry, or "" if it cannot be read.
 func (c *confirmer) digest(log geo.CommitLog, offset geo.Offset) string {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()

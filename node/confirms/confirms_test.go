@@ -16,10 +16,9 @@ import (
 	"geomq/mirror"
 )
 
-// ends is an Asker: where each region's copy of a log ends. One that is not in it is
-// silent.
+// ends is an Asker that reports each region's last offset. Regions that are not listed are unreachable.
 type ends struct {
-	mu    sync.Mutex // guards what follows
+	mu    sync.Mutex // guards the fields below
 	of    map[geo.Region]geo.Offset
 	asked int
 }
@@ -69,7 +68,7 @@ func wantStates(t *testing.T, a confirm.Answer, confirmed bool, states ...confir
 	}
 }
 
-// TestAnAnswerComesWithEnoughRegions, or when the client's time is up.
+// The reply is sent when enough regions have the message, or when the client's timeout expires.
 func TestAnAnswerComesWithEnoughRegions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, others := newTest(t, map[geo.Region]geo.Offset{"eu-west": 7})
@@ -96,20 +95,19 @@ func TestAnAnswerComesWithEnoughRegions(t *testing.T) {
 	})
 }
 
-// TestAnOldAnswerDoesNotCount: the region may have lost its disk since.
+// The region may have lost its disk since.
 func TestAnOldAnswerDoesNotCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, others := newTest(t, map[geo.Region]geo.Offset{"eu-west": 7, "ap-south": 1})
 		if a := c.answer(t.Context(), "ORDERS@us-east", []byte("7")); !a.Confirmed {
 			t.Errorf("%+v", a)
 		}
-		time.Sleep(2 * endFresh) // nobody is asked any more
+		time.Sleep(2 * endFresh) // polling has stopped
 		others.set("eu-west", 0)
 		wantStates(t, c.answer(t.Context(), "ORDERS@us-east", []byte("7")), false, confirm.Behind, confirm.Behind)
 	})
 }
 
-// TestManyClientsAskOneQuestion: regions are asked for all of them at once.
 func TestManyClientsAskOneQuestion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, others := newTest(t, map[geo.Region]geo.Offset{"eu-west": 1000, "ap-south": 1000})

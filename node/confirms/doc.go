@@ -1,18 +1,16 @@
-// Package confirms answers clients who ask which other regions have their message.
+// Package confirms tells clients which other regions have replicated their message.
 //
 // # Guarantees
 //
-// A region counts as a holder if it has said so within the last second: it may lose its
-// disk. The answer comes when enough regions have the entry, or when the client's time
-// is up, with what is known of all of them then. However many clients wait, each region
-// is asked one question at a time about a log.
+// A region counts as holding a message only if it confirmed so within the last second, because it may lose its disk.
+// The reply is sent when enough regions have the message or the client's timeout expires, and includes the state of
+// every region. Regardless of the number of waiting clients, at most one query per region and log is in flight.
 //
 // # Concurrency
 //
-// Run belongs to one caller, and waits for all that it has begun.
+// Run waits for all its goroutines before it returns.
 //
-// # Testing against it
+// # Testing
 //
-// What is said is in package geo/confirm. The tests have other regions that answer from
-// memory, in fake time.
+// Package geo/confirm defines the request and reply. The tests simulate the other regions in memory, in fake time.
 package confirms

@@ -12,29 +12,29 @@ import (
 )
 
 const (
-	// askPatience bounds one question to a region.
+	// queryTimeout limits one query to a region.
 	askPatience = 5 * time.Second
-	// endFresh is for how long a region's answer counts: it may lose its disk.
+	// replyTTL is how long a region's reply stays valid, since the region may lose its disk.
 	endFresh = time.Second
-	// endPause parts two questions to a region that has nothing to say.
+	// pollInterval separates two queries to a region that has nothing new.
 	endPause = 100 * time.Millisecond
 )
 
-// endWatch knows where one region's copy of a log ends. While somebody waits for
-// it, there is one question under way, for all of them.
+// endWatch tracks the last offset of one region's copy of a log. While there are waiters, they share one query in
+// flight.
 type endWatch struct {
 	end
 	confirmer *confirmer
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	known   mirror.Standing
 	at      time.Time          // of known
-	changed chan struct{}      // closed with the next answer
-	wanted  map[geo.Offset]int // by how many
+	changed chan struct{}      // closed by the next reply
+	wanted  map[geo.Offset]int // number of waiters per offset
 	asking  bool
 }
 
-// await returns true once the copy has offset, false when ctx ends.
+// await returns true once the copy has offset, or false if ctx is cancelled first.
 func (w *endWatch) await(ctx context.Context, offset geo.Offset) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -59,14 +59,14 @@ func (w *endWatch) await(ctx context.Context, offset geo.Offset) bool {
 	return true
 }
 
-// leave says that one less waits for offset. Needs the lock.
+// removeWaiter unregisters a waiter for offset. The caller holds mu.
 func (w *endWatch) leave(offset geo.Offset) {
 	if w.wanted[offset]--; w.wanted[offset] == 0 {
 		delete(w.wanted, offset)
 	}
 }
 
-// ask puts one question after the other while somebody waits.
+// poll queries the region repeatedly while there are waiters.
 func (w *endWatch) ask() {
 	c := w.confirmer
 	for next, wanted := w.next(); wanted; next, wanted = w.next() {
@@ -83,7 +83,7 @@ func (w *endWatch) ask() {
 	}
 }
 
-// next is the first offset that is waited for.
+// next returns the lowest awaited offset.
 func (w *endWatch) next() (next geo.Offset, wanted bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -96,8 +96,8 @@ func (w *endWatch) next() (next geo.Offset, wanted bool) {
 	return next, w.asking
 }
 
-// has tells whether the region has said lately that the entry at offset is there.
-// An offset between two epochs has none. Needs the lock.
+// has reports whether the region recently confirmed the entry at offset. An offset between two epochs has no entry. The
+// caller holds mu.
 func (w *endWatch) has(offset geo.Offset) bool {
 	return time.Since(w.at) < endFresh && offset <= w.known.Extent.Last && w.known.Extent.Epochs.At(offset) > 0
 }
@@ -110,8 +110,8 @@ func (w *endWatch) tell(standing mirror.Standing) {
 	w.changed = make(chan struct{})
 }
 
-// holding is what the region has of an entry; confirmed says that it has told so to
-// who asks now.
+// holding returns the region's state for an entry. confirmed indicates that the region confirmed it during this
+// request.
 func (w *endWatch) holding(offset geo.Offset, confirmed bool) confirm.Holding {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -1,22 +1,15 @@
-// Package controllog writes a region's control log: of each key the last record stays.
+// Package controllog writes a region's control log, which keeps the last record of each key.
 //
 // # Guarantees
 //
-// What Insist takes is written as long as the process lives, however long the log can't
-// be reached; what Put takes is lost, and said so, once too much waits. Records are
-// written in the order in which each of the two was given them, and are on the disk
-// before anybody is told so. What is still true is written again before retention
-// forgets it.
+// A record passed to PutReliable is retried for the life of the process. A record passed to Put is dropped, with an
+// error in the log, if the queue is full. Each method preserves the order of its records, and completion is signalled
+// only after a flush to disk. Records that are still current are rewritten before retention removes them.
 //
-// Every node of a region may write. Before each record a Writer reads what others wrote,
-// and Log refuses a record whose offset somebody else was faster to take; it is tried
-// again then, and its permit asked again.
+// Every node of a region may write. A Writer reads the records of other nodes before each write, and the Log rejects a
+// write whose offset is already taken. The Writer then evaluates the record's permit again and retries.
 //
 // # Concurrency
 //
-// One goroutine calls Run, one call after the other; all else may be called from any.
-//
-// # Testing against it
-//
-// A Log is four methods; the tests have one in memory, in fake time.
+// Calls to Run must not overlap. All other methods are safe for concurrent use.
 package controllog

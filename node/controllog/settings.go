@@ -7,11 +7,11 @@ import (
 	"geomq/geo"
 )
 
-// mostEntries is how many records a control log keeps, for Retention.
+// maxEntries limits the records in a control log, in addition to Retention.
 const mostEntries = 100_000
 
-// Settings are what a region's control log would be if it stood in a configuration. Nobody
-// publishes to its topic: it is always fenced.
+// Settings returns the log configuration of a region's control log. The log is always fenced, so clients cannot publish
+// to its topic.
 func Settings(cfg *configs.Config, region geo.Region) configs.Log {
 	mode := configs.ModeSingle
 	if cfg.Broker.Clustered() {

@@ -11,7 +11,7 @@ import (
 	"geomq/node/logs"
 )
 
-// Stored is the region's own control log as its broker stores it.
+// Stored implements Log on the region's own control log in the broker.
 type Stored struct{ logs.Stored }
 
 // Entries implements Log.
@@ -33,7 +33,7 @@ func (l Stored) Write(ctx context.Context, entries []entry.Entry) error {
 		return err
 	}
 	if err := l.Flush(ctx); err != nil {
-		return fmt.Errorf("bring records from %d on to the disk: %w", entries[0].Offset, err)
+		return fmt.Errorf("flush records from offset %d: %w", entries[0].Offset, err)
 	}
 	return nil
 }

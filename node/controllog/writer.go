@@ -14,78 +14,72 @@ import (
 )
 
 const (
-	// Retention is how old a record becomes before the control log forgets it.
+	// Retention is the maximum age of a record.
 	Retention = 30 * 24 * time.Hour
-	// mostWaiting is how many records wait for the control log; while its broker
-	// is away the newest are dropped, and said so.
+	// maxQueued limits the records that wait to be written. Beyond it, Put drops new records and logs an error.
 	mostWaiting = 4096
-	// againEvery is how often records are looked for that must be written again.
+	// refreshInterval is the interval between checks for records that must be rewritten.
 	againEvery = time.Hour
-	// atOnce is how many records go to the disk together at most.
+	// maxBatch limits the records in one write.
 	atOnce = 256
 )
 
-// Log is a region's control log as its writers need it.
+// Log is the storage of a region's control log.
 type Log interface {
 	Extent(ctx context.Context) (geo.Extent, error)
-	// Entries reads what there is of r, and waits for nothing that has yet to be written.
+	// Entries reads the existing entries in r. It does not wait for new ones.
 	Entries(ctx context.Context, r geo.Range) iter.Seq2[*entry.Entry, error]
-	// Write appends the next entries and returns when they are on the disk. It fails where
-	// somebody else has written at their offsets.
+	// Write appends entries and blocks until they are on disk. It fails if another writer has taken their offsets.
 	Write(ctx context.Context, entries []entry.Entry) error
 	DeleteEntries(ctx context.Context, offsets []geo.Offset) error
 }
 
-// Writer writes this region's records into its control log. In a cluster
-// every node writes its own: what others wrote since is read before each record.
+// Writer appends this region's records to its control log. In a cluster every node has one, and reads the records of
+// the others before each write.
 type Writer struct {
 	log   *slog.Logger
 	queue chan queued
 
-	// Of the goroutine that writes.
-	waiting []queued              // taken out of queue, and not written yet
-	offsets map[string]geo.Offset // where the last record of a key stands
-	known   geo.Offset            // everything up to it is in latest and offsets
+	// Owned by Run.
+	waiting []queued              // dequeued but not yet written
+	offsets map[string]geo.Offset // offset of each key's last record
+	known   geo.Offset            // latest and offsets are complete up to here
 
-	urged chan struct{} // holds a token while there may be something in urgent
+	urged chan struct{} // signals that urgent may have records
 
-	mu     sync.Mutex // guards what follows, against others than that goroutine
+	mu     sync.Mutex // guards the fields below against goroutines other than Run
 	latest control.Latest
-	learnt bool       // latest has all that runs before this one wrote
-	ended  geo.Offset // known, for others
-	urgent []queued   // what must not be lost
+	learnt bool       // latest includes the records of earlier runs
+	ended  geo.Offset // copy of known for other goroutines
+	urgent []queued   // records that must not be dropped
 }
 
-// queued is a record to be written; written, if any, is closed when it is.
+// queued is a pending record. written, if not nil, is closed once it is written.
 type queued struct {
 	control.Record
 	written chan struct{}
-	// permit, if any, has the last word before the record is written, knowing the
-	// one that stands under its key and where.
+	// permit, if not nil, can veto the write. It receives the key's current record and its offset.
 	permit func(last control.Record, at geo.Offset) bool
 }
 
-// NewWriter returns a Writer that tells log what it could not write.
+// NewWriter returns a Writer that reports write failures to log.
 func NewWriter(log *slog.Logger) *Writer {
 	return &Writer{log: log, queue: make(chan queued, mostWaiting), urged: make(chan struct{}, 1), offsets: map[string]geo.Offset{}}
 }
 
-// Put hands a record over; it never waits. What it returns is closed when the record
-// is written.
+// Put queues a record without blocking. The returned channel is closed when the record is written.
 func (w *Writer) Put(r control.Record) (written <-chan struct{}) {
 	q := queued{Record: r, written: make(chan struct{})}
 	select {
 	case w.queue <- q:
 	default:
-		w.log.Error("the control log is not written: a record is lost", "kind", r.Kind, "text", r.Text)
+		w.log.Error("the control log queue is full: dropping a record", "kind", r.Kind, "text", r.Text)
 	}
 	return q.written
 }
 
-// Insist hands over a record that is never dropped: it waits for the control log as
-// long as the process lives. What it returns is closed when the record is written, or
-// when permit did not permit it. The zero Record only has everything read that
-// others have written.
+// PutReliable queues a record that is retried for the life of the process. The returned channel is closed when the
+// record is written or permit has vetoed it. The zero Record writes nothing, and only reads the records of other nodes.
 func (w *Writer) Insist(r control.Record, permit func(control.Record, geo.Offset) bool) (written <-chan struct{}) {
 	q := queued{r, make(chan struct{}), permit}
 	w.mu.Lock()
@@ -98,7 +92,7 @@ func (w *Writer) Insist(r control.Record, permit func(control.Record, geo.Offset
 	return q.written
 }
 
-// End is how far the control log has been read and written.
+// End returns the offset up to which the control log has been read and written.
 func (w *Writer) End() geo.Offset {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -113,14 +107,14 @@ func (w *Writer) takeUrgent() []queued {
 	return urgent
 }
 
-// All are the records of one kind that stand in the control log.
+// All returns the current records of one kind.
 func (w *Writer) All(kind control.Kind) []control.Record {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.latest.All(kind)
 }
 
-// Last is what stands under a key; known is false until the control log was read.
+// Last returns the current record of a key. known is false until the control log has been read.
 func (w *Writer) Last(key string) (r control.Record, known bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -128,9 +122,8 @@ func (w *Writer) Last(key string) (r control.Record, known bool) {
 	return r, w.learnt
 }
 
-// Run brings records into held, the control log, until ctx ends; what it could not
-// write then is written first by the next call. Only the node that leads, if there
-// are several, writes again what retention would forget.
+// Run writes records to held until ctx is cancelled. The next call writes any remaining records first. Only the leader
+// rewrites records that are about to expire.
 func (w *Writer) Run(ctx context.Context, held Log, leads func(context.Context) bool) {
 	for w.learn(ctx, held) != nil {
 		if sleep.For(ctx, time.Second); ctx.Err() != nil {
@@ -158,7 +151,7 @@ func (w *Writer) Run(ctx context.Context, held Log, leads func(context.Context) 
 	}
 }
 
-// again has written once more what is still true and old.
+// refresh queues the current records that are about to expire.
 func (w *Writer) again(ctx context.Context, leads func(context.Context) bool) {
 	if !leads(ctx) {
 		return
@@ -168,7 +161,7 @@ func (w *Writer) again(ctx context.Context, leads func(context.Context) bool) {
 	}
 }
 
-// writeWaiting writes what waits, and tries again for as long as that takes.
+// writeWaiting writes the pending records, and retries until it succeeds.
 func (w *Writer) writeWaiting(ctx context.Context, held Log) {
 	for len(w.waiting) > 0 && ctx.Err() == nil {
 		n, err := w.writeNext(ctx, held)
@@ -182,15 +175,14 @@ func (w *Writer) writeWaiting(ctx context.Context, held Log) {
 			continue
 		}
 		if ctx.Err() == nil {
-			w.log.Warn("could not write the control log, trying again", "error", err)
+			w.log.Warn("could not write the control log, retrying", "error", err)
 			sleep.For(ctx, time.Second)
 		}
 	}
 }
 
-// writeNext writes the records that wait, since the disk takes its time, up to one that depends on
-// them. It returns how many are done with when they are on the disk, and takes out those that
-// they replace.
+// writeNext writes a batch of pending records, which ends before the first record that depends on an earlier one. It
+// deletes the records that they replace, and returns the number of records handled.
 func (w *Writer) writeNext(ctx context.Context, held Log) (n int, err error) {
 	if err := w.learn(ctx, held); err != nil || w.waiting[0].Record == (control.Record{}) {
 		return 1, err
@@ -210,7 +202,7 @@ func (w *Writer) writeNext(ctx context.Context, held Log) (n int, err error) {
 		}
 		body, err := q.Encode()
 		if err != nil {
-			w.log.Error("a record can't be written", "kind", q.Kind, "error", err)
+			w.log.Error("could not encode a control log record", "kind", q.Kind, "error", err)
 			continue
 		}
 		at := w.known + 1 + geo.Offset(len(entries))
@@ -231,8 +223,8 @@ func (w *Writer) writeNext(ctx context.Context, held Log) (n int, err error) {
 	return n, held.DeleteEntries(ctx, replaced)
 }
 
-// note takes in a record and returns where the one stands that it replaces. What
-// was read before may come again, if reading broke off.
+// index stores a record and returns the offset of the one that it replaces. A record may be seen again after an
+// interrupted read.
 func (w *Writer) note(r control.Record, at geo.Offset, written time.Time) (replaced []geo.Offset) {
 	if r.Kind.Once() {
 		return nil
@@ -250,9 +242,8 @@ func (w *Writer) note(r control.Record, at geo.Offset, written time.Time) (repla
 	return replaced
 }
 
-// learn takes in what the control log holds and this writer does not know: all of
-// it at first, then what other nodes have written, or this one without hearing of
-// it. Of two records with a key the first is taken out, as by who wrote the second.
+// catchUp reads the records that the Writer has not seen: initially all, later those of other nodes and its own
+// unacknowledged writes. It deletes replaced records, as their writer would.
 func (w *Writer) learn(ctx context.Context, held Log) error {
 	extent, err := held.Extent(ctx)
 	if err != nil {
@@ -269,9 +260,8 @@ func (w *Writer) learn(ctx context.Context, held Log) error {
 	return err
 }
 
-// read is learn's.
 func (w *Writer) read(ctx context.Context, held Log, extent geo.Extent) error {
-	if extent.Last < w.known { // it was made anew
+	if extent.Last < w.known { // the log was recreated
 		w.offsets, w.known = map[string]geo.Offset{}, 0
 		w.mu.Lock()
 		w.latest = control.Latest{}
@@ -284,7 +274,7 @@ func (w *Writer) read(ctx context.Context, held Log, extent geo.Extent) error {
 		}
 		r, err := control.Decode(e.Body)
 		if err != nil {
-			w.log.Warn("the control log holds what is no record", "offset", e.Offset, "error", err)
+			w.log.Warn("skipping an invalid control log record", "offset", e.Offset, "error", err)
 			continue
 		}
 		replaced = append(replaced, w.note(r, e.Offset, e.When())...)

@@ -9,10 +9,10 @@ import (
 	"geomq/node/logs"
 )
 
-// arriving are what comes to the copies of logs inside a cluster. JetStream does not count that
-// by stream: it is the number of entries that a copy has confirmed, times their mean size.
+// transferRates estimates the replication rate to each copy of a log inside a cluster. JetStream does not count bytes
+// per stream, so the estimate is the number of acknowledged entries times their mean size.
 type arriving struct {
-	mu sync.Mutex // guards what follows
+	mu sync.Mutex // guards of
 	of map[copyOf]*logs.Carried
 }
 
@@ -34,10 +34,10 @@ func (l *arriving) carried(log geo.CommitLog, broker string) *logs.Carried {
 	return l.of[key]
 }
 
-// weigh takes note of how far the slaves of all logs are.
+// sample records the progress of the slaves of all logs.
 func (l *arriving) weigh(all []broker.Held, now time.Time) {
 	for _, h := range all {
-		entries := uint64(max(h.Extent.First, 1)-1) + h.Extent.Entries // offsets that are left out weigh nothing
+		entries := uint64(max(h.Extent.First, 1)-1) + h.Extent.Entries // skipped offsets have no size
 		for _, c := range h.Copies {
 			if !c.Leads {
 				l.carried(h.ID, c.Broker).Note(entries-min(c.Behind, entries), now)
@@ -46,7 +46,7 @@ func (l *arriving) weigh(all []broker.Held, now time.Time) {
 	}
 }
 
-// lately is what came to a broker's copy in a second, in bytes.
+// rate returns the recent transfer rate to a broker's copy, in bytes per second.
 func (l *arriving) lately(h broker.Held, broker string) uint64 {
 	if h.Extent.Entries == 0 {
 		return 0

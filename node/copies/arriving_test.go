@@ -8,8 +8,8 @@ import (
 	"geomq/geo"
 )
 
-// TestWhatASlaveGetsInASecond: of 1,000 entries of 100 bytes each that came in two seconds, the
-// 50,000 offsets that an epoch left out weigh nothing, and two looks at once count as one.
+// 1,000 entries of 100 bytes arrive in two seconds. The 50,000 offsets that an epoch skipped do not count, and two
+// immediate samples count as one.
 func TestWhatASlaveGetsInASecond(t *testing.T) {
 	held := func(last geo.Offset, entries, behind uint64) []broker.Held {
 		return []broker.Held{{Extent: geo.Extent{First: 1, Last: last, Entries: entries, Bytes: 100 * entries},

@@ -1,11 +1,11 @@
-// Package copies looks after the copies that several brokers of one region keep of its logs:
-// that there are enough, that they are whole, and that one leads.
+// Package copies maintains the copies of a region's logs on its brokers: it checks that there are enough, that they are
+// complete, and that they have a leader.
 //
 // # Failure
 //
-// After damage on a disk JetStream serves a copy as if it was whole. A Keeper compares this
-// broker's copies with their leaders'; one that lacks entries is fetched anew, for which the
-// broker has to be started again (TakeDue). What brokers don't say now is as they said it last.
+// After disk corruption, JetStream serves a copy as if it were complete. A Reconciler compares this broker's copies
+// with their leaders'. A copy that is missing entries is fetched again, which requires a broker restart (see TakeDue).
+// While brokers do not respond, their last reported state is used.
 //
-// Everything may be used by any number of goroutines.
+// All types are safe for concurrent use.
 package copies

@@ -8,31 +8,30 @@ import (
 	"geomq/geo"
 )
 
-// sureAfter is how many times in a row a copy must lack the same to be taken for
-// damaged: while entries are deleted or left out, copies differ for a moment.
+// corruptAfter is how many consecutive checks must find the same difference before a copy is considered corrupt. Copies
+// differ briefly while entries are deleted or skipped.
 const sureAfter = 3
 
-// errDamagedCopy has the broker started again without a copy of a log.
-var errDamagedCopy = errors.New("a copy is damaged and is fetched anew from the region's other brokers")
+// errCorruptCopy requests a broker restart without the corrupt copy of a log.
+var errDamagedCopy = errors.New("a copy is corrupt and will be fetched again from the region's other brokers")
 
-// doubts finds copies in this broker's files that lack what the leader's has. After
-// damage on a disk JetStream serves them as if they were whole. The zero doubts has
-// seen nothing.
+// corruptionDetector finds local copies that are missing entries that the leader has. After disk corruption, JetStream
+// serves them as if they were complete. The zero value is ready for use.
 type doubts struct {
-	mu      sync.Mutex               // guards what follows
-	byLog   map[geo.CommitLog]doubt  // of logs with several copies
-	renewed map[geo.CommitLog]string // what is being fetched anew, and why
-	due     bool                     // the broker has to be started again for it
+	mu      sync.Mutex               // guards the fields below
+	byLog   map[geo.CommitLog]doubt  // only logs with several copies
+	renewed map[geo.CommitLog]string // copies being fetched again, with the reason
+	due     bool                     // a broker restart is required
 }
 
-// doubt is by how much this broker's copy and the leader's differ.
+// difference is how much the local copy and the leader's differ.
 type doubt struct {
-	lacking int64 // here; less than zero: there
+	lacking int64 // entries missing locally; negative if the leader is missing them
 	times   int
 }
 
-// compare takes note of one look, and returns by how much the copy is surely short,
-// zero if it isn't, less than zero if the leader's is.
+// compare records one check. Once a difference is confirmed, it returns the number of entries missing locally, or a
+// negative number if the leader is missing entries. Otherwise it returns 0.
 func (d *doubts) compare(id geo.CommitLog, own, leader geo.Extent) int64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -63,14 +62,14 @@ func (d *doubts) compare(id geo.CommitLog, own, leader geo.Extent) int64 {
 // missingIn counts the offsets between an extent's first and last without an entry.
 func missingIn(e geo.Extent) uint64 { return e.Range().Len() - min(e.Entries, e.Range().Len()) }
 
-// renew takes note that a copy is to be fetched anew.
+// renew records that a copy must be fetched again.
 func (d *doubts) renew(id geo.CommitLog, why string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.renewed[id], d.due = why, true
 }
 
-// takeDue returns errDamagedCopy once for every reason to start the broker again.
+// takeDue returns errCorruptCopy once for each required broker restart.
 func (d *doubts) takeDue() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -81,7 +80,7 @@ func (d *doubts) takeDue() error {
 	return errDamagedCopy
 }
 
-// problems say what is being fetched anew.
+// problems describes the copies that are being fetched again.
 func (d *doubts) problems() []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()

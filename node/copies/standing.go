@@ -15,20 +15,20 @@ import (
 )
 
 const (
-	// silenceShown is how long nobody may speak for a log until it is not shown as it was.
+	// staleAfter is how long a log may go unreported before its last state is no longer shown.
 	silenceShown = 1500 * time.Millisecond
-	// askedLately is for how long readiness goes by what brokers said last.
+	// cacheTTL is how long readiness checks reuse the brokers' last report.
 	askedLately = 500 * time.Millisecond
-	// askPatience bounds how long they may take to say it.
+	// queryTimeout limits a query to the brokers.
 	askPatience = 2 * time.Second
 )
 
-// unheard tells whether what was said of a log last counts no more.
+// stale reports whether the last reported state of a log has expired.
 func unheard(held broker.Held) bool {
 	return !held.Silent.IsZero() && (held.Role == "" || time.Since(held.Silent) > silenceShown)
 }
 
-// Standstill says why a log takes no entry, by what the brokers that keep it say now, or nothing.
+// StallReason returns the reason why a log accepts no writes according to its brokers, or "".
 func (k *Keeper) Standstill(held broker.Held) string {
 	if !unheard(held) && held.Agrees() {
 		return ""
@@ -36,17 +36,17 @@ func (k *Keeper) Standstill(held broker.Held) string {
 	away := awayOf(held, k.Broker.Neighbours)
 	switch {
 	case len(away) == 1 && len(held.Copies) == 1:
-		return fmt.Sprintf("broker %s, which alone keeps it, can't be reached: start it again", away[0])
+		return fmt.Sprintf("broker %s, which has its only copy, is unreachable: start it again", away[0])
 	case 2*len(away) >= len(held.Copies) && len(away) > 0:
-		return fmt.Sprintf("%d of the %d brokers that keep it, %s, can't be reached: start them again", len(away), len(held.Copies), strings.Join(away, " and "))
+		return fmt.Sprintf("%d of the %d brokers that store it, %s, are unreachable: start them again", len(away), len(held.Copies), strings.Join(away, " and "))
 	case len(held.Copies) > 1:
-		return "the brokers that keep it have yet to choose who leads it"
+		return "the brokers that store it have not elected a leader yet"
 	}
-	return fmt.Sprintf("no broker has spoken for it for %s", time.Since(held.Silent).Round(time.Second))
+	return fmt.Sprintf("no broker has reported its state for %s", time.Since(held.Silent).Round(time.Second))
 }
 
-// awayOf names the brokers with a copy of a log that can't be reached. Where nobody speaks for the
-// log, the last word may be from before they went, and who led it may only have lost the others.
+// unreachableBrokers returns the unreachable brokers that have a copy of a log. If the log's state is stale, it may
+// predate their failure, and the former leader may only have lost its quorum.
 func awayOf(held broker.Held, neighbours func() ([]string, error)) (away []string) {
 	near, err := neighbours()
 	for _, c := range held.Copies {
@@ -57,14 +57,14 @@ func awayOf(held broker.Held, neighbours func() ([]string, error)) (away []strin
 	return away
 }
 
-// said is what the region's brokers said of its logs last. The zero said is ready.
+// stateCache caches the brokers' last report on the region's logs. The zero value is ready for use.
 type said struct {
-	mu   sync.Mutex // held while they are asked
+	mu   sync.Mutex // held during a query
 	at   time.Time
 	logs []broker.Held
 }
 
-// lately is what the brokers say of the logs, or have just said.
+// get returns the brokers' current or very recent report.
 func (s *said) lately(b *broker.Broker) ([]broker.Held, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -80,8 +80,8 @@ func (s *said) lately(b *broker.Broker) ([]broker.Held, error) {
 	return logs, err
 }
 
-// Standstills says which of all logs are open and take nothing, since brokers are away. A queue
-// that one broker keeps alone keeps nobody from the others.
+// Stalls returns an error for each open log that accepts no writes because brokers are unreachable. Queues pinned to a
+// single broker are ignored, since they do not block the others.
 func (k *Keeper) Standstills(all []*logs.Log) (errs []error) {
 	if !k.Logs.Broker.Clustered() {
 		return nil
@@ -99,20 +99,20 @@ func (k *Keeper) Standstills(all []*logs.Log) (errs []error) {
 	}
 	said, err := k.said.lately(k.Broker)
 	if err != nil {
-		return []error{fmt.Errorf("it is not known whether logs take entries: %w", err)}
+		return []error{fmt.Errorf("cannot determine whether logs accept writes: %w", err)}
 	}
 	for _, held := range said {
 		if !doubtful[held.ID] {
 			continue
 		}
 		if why := k.Standstill(held); why != "" {
-			errs = append(errs, fmt.Errorf("%s takes nothing: %s", held.ID, why))
+			errs = append(errs, fmt.Errorf("%s accepts no writes: %s", held.ID, why))
 		}
 	}
 	return errs
 }
 
-// Describe shows what the region's brokers hold of a log.
+// Describe returns the state of each broker's copy of a log.
 func (k *Keeper) Describe(held broker.Held) []admin.Copy {
 	var copies []admin.Copy
 	away := awayOf(held, k.Broker.Neighbours)

@@ -8,15 +8,15 @@ import (
 	"geomq/broker"
 )
 
-// TestTwoBrokersDieAtOnce: by the leader's last word all were well. The one that is left goes by its connections.
+// The leader's last report shows all brokers as healthy, so the survivor must use its own connections.
 func TestTwoBrokersDieAtOnce(t *testing.T) {
 	held := broker.Held{Role: broker.Origin, Copies: []broker.Copy{{Broker: "a", Leads: true}, {Broker: "b", InSync: true}, {Broker: "c", InSync: true}}}
 	alone := func() ([]string, error) { return []string{"c"}, nil }
 	if away := awayOf(held, alone); len(away) > 0 {
-		t.Errorf("its leader speaks, and %q are away", away)
+		t.Errorf("the leader is reporting, and %q are unreachable", away)
 	}
 	held.Silent = time.Now().Add(-2 * silenceShown)
 	if away := awayOf(held, alone); !slices.Equal(away, []string{"a", "b"}) {
-		t.Errorf("%q are away", away)
+		t.Errorf("%q are unreachable", away)
 	}
 }

@@ -1,22 +1,21 @@
-// Package deletions keeps which entries of logs were removed on purpose, so that no
-// holder takes the holes for a loss.
+// Package deletions records which entries of a log were deleted on purpose, so that no holder mistakes the holes for
+// data loss.
 //
 // # Guarantees
 //
-// Deletions of a log are numbered from 1 on without a gap, over any crash: Record takes
-// only the next number, and Drop removes the last one first. A recorded deletion may
-// still have to be carried out; whoever records does so afterwards, or at the next
-// opening.
+// The deletions of a log are numbered from 1 without gaps, even across crashes: Record accepts only the next number,
+// and Drop removes the last one first. A recorded deletion may not have been executed yet. The caller executes it
+// afterwards, or during the next recovery.
 //
-// An origin that may have forgotten deletions is in doubt until every other region has
-// told what it knows. The doubt is on the disk, beside the deletions; who has told is
-// not, so that after a crash all are asked again.
+// An origin that may have lost deletion records is marked as unverified until every other region has reported its
+// deletions. The marker is stored with the deletions. The set of regions that have reported is not, so all are queried
+// again after a crash.
 //
 // # Concurrency
 //
-// A Journal may be used by any number of goroutines. Several nodes may share a store.
+// A Journal is safe for concurrent use. Several nodes may share a store.
 //
-// # Testing against it
+// # Testing
 //
-// A Store is three methods; the tests have one in memory.
+// Store has three methods, which the tests implement in memory.
 package deletions

@@ -10,7 +10,7 @@ import (
 
 func doubtKey(log geo.CommitLog) string { return log.Stream() + "/doubt" }
 
-// Doubt writes down that deletions of the log may be forgotten.
+// MarkUnverified records that deletions of the log may have been lost.
 func (j *Journal) Doubt(ctx context.Context, log geo.CommitLog) error {
 	j.mu.Lock()
 	delete(j.told, log)
@@ -19,18 +19,18 @@ func (j *Journal) Doubt(ctx context.Context, log geo.CommitLog) error {
 		return err
 	}
 	if _, err := j.store.Put(ctx, doubtKey(log), []byte("{}")); err != nil {
-		return fmt.Errorf("write down that deletions of %s are in doubt: %w", log, err)
+		return fmt.Errorf("mark the deletions of %s as unverified: %w", log, err)
 	}
 	return nil
 }
 
-// Doubted tells whether deletions of the log may be forgotten.
+// Unverified reports whether deletions of the log may have been lost.
 func (j *Journal) Doubted(ctx context.Context, log geo.CommitLog) (bool, error) {
 	_, ok, err := j.store.RecordOf(ctx, doubtKey(log))
 	return ok, err
 }
 
-// Sure ends the doubt.
+// MarkVerified clears the marker that MarkUnverified set.
 func (j *Journal) Sure(ctx context.Context, log geo.CommitLog) error {
 	record, ok, err := j.store.RecordOf(ctx, doubtKey(log))
 	if err == nil && ok {
@@ -44,14 +44,14 @@ func (j *Journal) Sure(ctx context.Context, log geo.CommitLog) error {
 	return err
 }
 
-// Hears takes note that a region has told all that it knows.
+// MarkReported records that a region has reported all its deletions.
 func (j *Journal) Hears(log geo.CommitLog, region geo.Region) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.told[log] = append(j.told[log], region)
 }
 
-// Silent are those of regions that have not told yet.
+// Unreported returns those of regions that have not reported yet.
 func (j *Journal) Silent(log geo.CommitLog, regions []geo.Region) []geo.Region {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -13,29 +13,28 @@ import (
 	"geomq/mirror"
 )
 
-// mostAtOnce is how many After gives.
+// pageSize is the maximum number of deletions that After returns.
 const mostAtOnce = 256
 
-// Store is where a Journal keeps its records: a broker.Journal.
+// Store persists the records of a Journal. broker.Journal implements it.
 type Store interface {
 	RecordOf(ctx context.Context, key string) (broker.Record, bool, error)
 	Put(ctx context.Context, key string, data []byte) (seq uint64, err error)
 	Delete(ctx context.Context, seq uint64) error
 }
 
-// Journal keeps what origins have recorded of entries removed on purpose, by
-// log and number.
+// Journal stores the origins' deletion records by log and number.
 type Journal struct {
-	store Store // of all logs that this cluster keeps
-	// shared says that other nodes write the store, too.
+	store Store // for all logs of this cluster
+	// shared indicates that other nodes also write to the store.
 	shared bool
 
-	mu    sync.Mutex                       // guards what follows, not held while the store is asked
-	known map[geo.CommitLog][]geo.Deletion // from number 1 on, as far as they were asked for
-	told  map[geo.CommitLog][]geo.Region   // who told all it knows since the log's are in doubt
+	mu    sync.Mutex                       // guards the fields below; not held during store calls
+	known map[geo.CommitLog][]geo.Deletion // cache, from number 1
+	told  map[geo.CommitLog][]geo.Region   // regions that have reported since the log was marked unverified
 }
 
-// New opens the deletions that store has; shared says that other nodes write it, too.
+// New returns a Journal over store. shared indicates that other nodes also write to it.
 func New(store Store, shared bool) *Journal {
 	return &Journal{store: store, shared: shared, known: map[geo.CommitLog][]geo.Deletion{}, told: map[geo.CommitLog][]geo.Region{}}
 }
@@ -44,8 +43,7 @@ func key(log geo.CommitLog, number uint64) string {
 	return log.Stream() + "/" + strconv.FormatUint(number, 10)
 }
 
-// After returns the deletions of a log with numbers above after, at most
-// mostAtOnce.
+// After returns up to pageSize deletions of a log with numbers above after.
 func (j *Journal) After(ctx context.Context, log geo.CommitLog, after uint64) ([]geo.Deletion, error) {
 	known, err := j.UpTo(ctx, log, after+mostAtOnce)
 	if err != nil || after >= uint64(len(known)) {
@@ -54,8 +52,8 @@ func (j *Journal) After(ctx context.Context, log geo.CommitLog, after uint64) ([
 	return known[after:min(after+mostAtOnce, uint64(len(known)))], nil
 }
 
-// UpTo returns a log's deletions from number 1 on, those up to most included if
-// they exist. What is returned is never changed.
+// UpTo returns a log's deletions from number 1 up to at least limit, as far as they exist. The returned slice is never
+// modified.
 func (j *Journal) UpTo(ctx context.Context, log geo.CommitLog, most uint64) ([]geo.Deletion, error) {
 	known, err := j.remembered(ctx, log)
 	for err == nil && uint64(len(known)) < most {
@@ -69,8 +67,7 @@ func (j *Journal) UpTo(ctx context.Context, log geo.CommitLog, most uint64) ([]g
 	return known, err
 }
 
-// remembered are the deletions that need not be read again. Those of a log may
-// have been dropped by another node since.
+// cached returns the cached deletions, unless another node has dropped them since.
 func (j *Journal) remembered(ctx context.Context, log geo.CommitLog) ([]geo.Deletion, error) {
 	j.mu.Lock()
 	known := j.known[log]
@@ -87,12 +84,12 @@ func (j *Journal) remembered(ctx context.Context, log geo.CommitLog) ([]geo.Dele
 	return nil, nil
 }
 
-// All returns all of a log's deletions, from number 1 on.
+// All returns all deletions of a log, from number 1.
 func (j *Journal) All(ctx context.Context, log geo.CommitLog) ([]geo.Deletion, error) {
 	return j.UpTo(ctx, log, math.MaxUint64)
 }
 
-// Last is the number of a log's last deletion.
+// Last returns the number of a log's last deletion.
 func (j *Journal) Last(ctx context.Context, log geo.CommitLog) (uint64, error) {
 	known, err := j.All(ctx, log)
 	return uint64(len(known)), err
@@ -112,7 +109,7 @@ func (j *Journal) read(ctx context.Context, log geo.CommitLog, number uint64) (d
 	return deletion, ok, nil
 }
 
-// keep remembers a deletion unless somebody else was faster.
+// addToCache caches a deletion unless another goroutine already has.
 func (j *Journal) keep(log geo.CommitLog, deletion geo.Deletion) []geo.Deletion {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -128,9 +125,8 @@ func (j *Journal) forget(log geo.CommitLog) {
 	delete(j.known, log)
 }
 
-// Drop forgets a log's deletions for good, the last first: what is left after a
-// crash begins with number 1. A replica that is made anew gets those that count
-// from its holder; others' would explain holes that nobody ordered.
+// Drop permanently removes a log's deletions, last first, so that whatever survives a crash starts at number 1. A
+// rebuilt replica receives the valid deletions from its holder; stale ones would explain holes that nobody requested.
 func (j *Journal) Drop(ctx context.Context, log geo.CommitLog) error {
 	known, err := j.All(ctx, log)
 	if err != nil {
@@ -149,15 +145,15 @@ func (j *Journal) Drop(ctx context.Context, log geo.CommitLog) error {
 	return nil
 }
 
-// Record keeps a deletion for good. Its number follows the last one; recording
-// the same again does nothing.
+// Record stores a deletion durably. Its number must follow the last one. Recording the same deletion again has no
+// effect.
 func (j *Journal) Record(ctx context.Context, log geo.CommitLog, deletion geo.Deletion) error {
 	known, err := j.UpTo(ctx, log, deletion.Number)
 	if err != nil {
 		return err
 	}
 	if deletion.Number > uint64(len(known))+1 {
-		return fmt.Errorf("record deletion %d of %s: %w: number %d is due", deletion.Number, log, geo.ErrDeletion, len(known)+1)
+		return fmt.Errorf("record deletion %d of %s: %w: expected number %d", deletion.Number, log, geo.ErrDeletion, len(known)+1)
 	}
 	if _, err := j.store.Put(ctx, key(log, deletion.Number), encode(deletion)); err != nil {
 		return fmt.Errorf("record deletion %d of %s: %w", deletion.Number, log, err)
@@ -165,7 +161,7 @@ func (j *Journal) Record(ctx context.Context, log geo.CommitLog, deletion geo.De
 	return nil
 }
 
-// A deletion is kept as links carry it, checksum included.
+// encode returns a deletion in the wire format of links, including the checksum.
 func encode(d geo.Deletion) []byte {
 	return mirror.Encode(nil, &mirror.DeletionNote{Deletion: d})
 }

@@ -20,39 +20,38 @@ import (
 const (
 	devLog   = geo.LogName("ORDERS")
 	devTopic = geo.Topic("orders.>")
-	// devKey is 42 in orders.created.42; it counts where the log has several queues.
+	// devKey selects 42 in orders.created.42 as the key. It matters only with several queues.
 	devKey = 3
 )
 
-// DefaultRegions are those of `geomq dev` without --regions.
+// DefaultRegions returns the regions of `geomq dev` without --regions.
 func DefaultRegions() []geo.Region { return []geo.Region{"us-east", "eu-west", "ap-south"} }
 
-// DefaultData is the folder used where none is named.
+// DefaultData returns the default data directory.
 func DefaultData() (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
-		return "", fmt.Errorf("find a folder for data: %w; name one with --data", err)
+		return "", fmt.Errorf("find a data directory: %w; specify one with --data", err)
 	}
 	return filepath.Join(cache, "geomq", "dev"), nil
 }
 
-// Addresses is what dev.json holds.
+// Addresses is the content of dev.json.
 type Addresses struct {
 	Regions []RegionAddresses `json:"regions"`
 }
 
-// RegionAddresses leads to the first node of a region.
+// RegionAddresses holds the addresses of a region's first node.
 type RegionAddresses struct {
 	Name  geo.Region `json:"name"`
 	NATS  string     `json:"nats"`
 	Admin string     `json:"admin"`
 }
 
-// AddressesFile is where a deployment with that data folder writes Addresses
-// once everything answers.
+// AddressesFile returns the file to which a deployment writes its Addresses once it is ready.
 func AddressesFile(data string) string { return filepath.Join(data, "dev.json") }
 
-// lay picks ports, makes the key, and writes one configuration per node.
+// configure picks ports, creates the gossip key, and writes one configuration per node.
 func (o *Options) lay(p *picker) ([]*configs.Config, error) {
 	key, err := o.key()
 	if err != nil {
@@ -97,8 +96,7 @@ func (o *Options) pickPorts(p *picker) (map[string]listeners, error) {
 	return picked, files.Replace(portsFile(o.Data), text)
 }
 
-// config is that of one node. It joins the first node of the first region, and
-// the first of its own.
+// config returns the configuration of one node. It joins the first node of the first region, and the first of its own.
 func (o *Options) config(region geo.Region, i int, picked map[string]listeners) *configs.Config {
 	at := func(port int) string { return net.JoinHostPort(loopback, strconv.Itoa(port)) }
 	name := nodeName(region, i)
@@ -126,19 +124,19 @@ func (o *Options) config(region geo.Region, i int, picked map[string]listeners) 
 	return &cfg
 }
 
-// write keeps the configuration beside the node's data, for people to read.
+// write saves the configuration in the node's data directory, for reference.
 func (o *Options) write(cfg *configs.Config) error {
 	text, err := cfg.Marshal()
 	if err != nil {
 		return err
 	}
 	if err := os.MkdirAll(cfg.Data, 0o700); err != nil {
-		return fmt.Errorf("make the data folder of %s: %w", cfg.Node, err)
+		return fmt.Errorf("create the data directory of %s: %w", cfg.Node, err)
 	}
 	return files.Replace(filepath.Join(cfg.Data, "geomq.yaml"), text)
 }
 
-// key reads the deployment's gossip key, or makes it.
+// key reads the deployment's gossip key, or creates it.
 func (o *Options) key() (configs.GossipKey, error) {
 	path := filepath.Join(o.Data, "key")
 	text, err := os.ReadFile(path)

@@ -21,30 +21,28 @@ import (
 )
 
 const (
-	// startPatience is how long nothing more may answer before a start is given up: on a
-	// busy machine many brokers take minutes.
+	// startTimeout is how long startup may make no progress. On a busy machine, many brokers take minutes to start.
 	startPatience = 90 * time.Second
-	// tellPause is how often a start that takes long says what it waits for.
+	// progressInterval is the interval between progress messages during startup.
 	tellPause = 10 * time.Second
 )
 
-// lockPatience is how long a data folder may stay in use by a process that was
-// killed.
+// lockTimeout is how long a killed process may still hold the data directory.
 const lockPatience = 2 * time.Second
 
-// Options say what to run. Empty fields take the defaults of `geomq dev`.
+// Options configure a deployment. Zero values select the defaults of `geomq dev`.
 type Options struct {
 	Regions     []geo.Region
 	Brokers     int           // per region
 	Queues      int           // of the log ORDERS
-	Later       time.Duration // for how long messages may wait before they come into it
-	Data        string        // folder
+	Later       time.Duration // maximum delay of delayed messages
+	Data        string        // data directory
 	RandomPorts bool          // free ports instead of the default ones
-	Leafs       bool          // whether other NATS servers may attach
+	Leafs       bool          // accept leaf node connections
 	Out         io.Writer
 	Terminal    bool // Out is a terminal: the links' lines are redrawn in place
 	Version     string
-	// Log gets the nodes' lines; nil discards them.
+	// Log receives the nodes' log output. If nil, it is discarded.
 	Log *slog.Logger
 }
 
@@ -64,9 +62,8 @@ func (o *Options) fill() error {
 	return err
 }
 
-// Run starts the deployment, says how to use it, shows its links, and returns
-// when ctx ends and everything has been closed. An error says what could not be
-// started and what to do.
+// Run starts the deployment, prints usage hints and shows its links. It blocks until ctx is cancelled and all nodes
+// have stopped.
 func Run(ctx context.Context, o Options) error {
 	if err := o.fill(); err != nil {
 		return err
@@ -78,7 +75,7 @@ func Run(ctx context.Context, o Options) error {
 	}
 	defer lock.Close()
 	picker := &picker{random: o.RandomPorts, leafs: o.Leafs, last: lastPorts(o.Data), shifted: func(what string, wanted, got int) {
-		fmt.Fprintf(o.Out, "port %d is taken: the %s is %d\n", wanted, what, got)
+		fmt.Fprintf(o.Out, "port %d is in use: the %s is %d\n", wanted, what, got)
 	}}
 	defer func() { ports.Release(picker.kept...) }()
 	cfgs, err := o.lay(picker)
@@ -115,8 +112,7 @@ func counted(regions int) string {
 	return fmt.Sprintf("%d regions", regions)
 }
 
-// take makes the folder this process' own and forgets the addresses of the start
-// before.
+// acquire locks the data directory and removes the addresses of the previous run.
 func (o *Options) take(ctx context.Context) (io.Closer, error) {
 	lock, err := lockFolder(ctx, o.Data)
 	if err != nil {
@@ -124,14 +120,13 @@ func (o *Options) take(ctx context.Context) (io.Closer, error) {
 	}
 	if err := os.Remove(AddressesFile(o.Data)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		lock.Close()
-		return nil, fmt.Errorf("remove the addresses of the last start: %w", err)
+		return nil, fmt.Errorf("remove the addresses of the previous run: %w", err)
 	}
 	return lock, nil
 }
 
-// lockFolder waits a moment for a folder that is in use: the kernel takes some time
-// to clear away a process that was killed. The folder comes free among the first
-// things; the ports, and the folders of the nodes, are given a moment more.
+// lockDir waits briefly for a directory that is in use, because the kernel takes time to clean up a killed process.
+// This lock is released before the ports and the nodes' directories, so lockDir then waits a little longer.
 func lockFolder(ctx context.Context, folder string) (io.Closer, error) {
 	ctx, cancel := context.WithTimeout(ctx, lockPatience)
 	defer cancel()
@@ -153,8 +148,7 @@ func lockFolder(ctx context.Context, folder string) (io.Closer, error) {
 	}
 }
 
-// serve waits until everything answers, says so, and shows the links until ctx
-// ends.
+// serve waits until the deployment is ready, and shows the links until ctx is cancelled.
 func (o *Options) serve(ctx context.Context, nodes *nodes, began time.Time) error {
 	if err := o.awaitReady(ctx, nodes); err != nil || ctx.Err() != nil {
 		return err
@@ -164,7 +158,7 @@ func (o *Options) serve(ctx context.Context, nodes *nodes, began time.Time) erro
 	if err != nil {
 		return err
 	}
-	o.greet(addresses, time.Since(began)) // which is there for whoever waits for the file
+	o.greet(addresses, time.Since(began)) // first, so that the output is complete when the file appears
 	if err := files.Replace(AddressesFile(o.Data), text); err != nil {
 		return err
 	}
@@ -172,8 +166,7 @@ func (o *Options) serve(ctx context.Context, nodes *nodes, began time.Time) erro
 	return nil
 }
 
-// awaitReady returns when every log is open and every link streams, or when ctx
-// ends.
+// awaitReady blocks until every log is open and every link is streaming, or ctx is cancelled.
 func (o *Options) awaitReady(ctx context.Context, nodes *nodes) error {
 	look := time.NewTicker(50 * time.Millisecond)
 	defer look.Stop()
@@ -188,7 +181,7 @@ func (o *Options) awaitReady(ctx context.Context, nodes *nodes) error {
 			most, grown = answering, time.Now()
 		}
 		if time.Since(grown) > startPatience {
-			return fmt.Errorf("nothing more has answered for %s: %s; run again with --verbose to see why", startPatience, missing)
+			return fmt.Errorf("startup has made no progress for %s: %s; run again with --verbose to see why", startPatience, missing)
 		}
 		select {
 		case <-look.C:
@@ -200,7 +193,7 @@ func (o *Options) awaitReady(ctx context.Context, nodes *nodes) error {
 	}
 }
 
-// missing counts the nodes and links that answer, and says what doesn't yet, or nothing.
+// missing counts the ready nodes and links. text describes what is not ready, or is empty.
 func (o *Options) missing(nodes []*node.Node) (answering int, text string) {
 	for _, n := range nodes {
 		if n != nil {
@@ -213,7 +206,7 @@ func (o *Options) missing(nodes []*node.Node) (answering int, text string) {
 	streaming := 0
 	for _, n := range nodes {
 		for _, l := range n.Links() {
-			if l.State == admin.LinkStreaming || l.Cause == admin.LinkPaused { // by an order that outlives a restart
+			if l.State == admin.LinkStreaming || l.Cause == admin.LinkPaused { // a pause persists across restarts
 				streaming++
 				continue
 			}
@@ -222,12 +215,12 @@ func (o *Options) missing(nodes []*node.Node) (answering int, text string) {
 			}
 		}
 	}
-	logs := 1 + o.Queues // each region's control log, and the queues of its own
+	logs := 1 + o.Queues // each region's control log and queues
 	if o.Later > 0 {
-		logs += 2 // where messages wait, and for those that nobody commits
+		logs += 2 // the log of delayed messages and its dead-letter log
 	}
 	if want := logs * len(o.Regions) * (len(o.Regions) - 1); streaming < want {
-		text = fmt.Sprintf("%d of %d links stream", streaming, want)
+		text = fmt.Sprintf("%d of %d links are streaming", streaming, want)
 	}
 	return answering + streaming, text
 }
@@ -248,7 +241,7 @@ func unless(err, usual error) error {
 	return err
 }
 
-// distinct leaves out nil and what is reported as the cause already.
+// distinct removes nil errors and cause, which is reported separately.
 func distinct(errs []error, cause error) []error {
 	return slices.DeleteFunc(slices.Clone(errs), func(err error) bool { return err == nil || err == cause })
 }

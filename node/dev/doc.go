@@ -1,11 +1,9 @@
-// Package dev runs a whole deployment in one process on loopback: several
-// regions of one or more brokers each, for a first look, for hands-on tests and
-// for demonstrations. Every node is a real one with a configuration of its own,
-// which is written beside its data; nothing is simulated but the distance.
+// Package dev runs a multi-region deployment in one process on loopback, for evaluation, manual tests and demos. Every
+// node is a real node, whose configuration is written to its data directory.
 //
-// The data folder holds, for each region, a folder per node, and:
+// The data directory contains a directory for each region and node, and:
 //
-//	dev.json     the addresses, written once everything answers
-//	ports.json   the ports of the last start, taken again if they are free
-//	key          the gossip key, made at the first start
+//	dev.json    the addresses, written once the deployment is ready
+//	ports.json  the ports of the previous run, reused if they are free
+//	key         the gossip key, created on the first run
 package dev

@@ -8,8 +8,7 @@ import (
 	"geomq/broker"
 )
 
-// TestAFolderThatIsGivenBackInAMoment starts while the process before, which was
-// killed, has not been cleared away yet.
+// A killed process may hold the lock for a moment.
 func TestAFolderThatIsGivenBackInAMoment(t *testing.T) {
 	folder := t.TempDir()
 	before, err := broker.LockFolder(folder)
@@ -25,7 +24,7 @@ func TestAFolderThatIsGivenBackInAMoment(t *testing.T) {
 	lock.Close()
 }
 
-// TestAFolderThatStaysInUse says so, naming it, and not at once.
+// The error names the directory, and comes only after the timeout.
 func TestAFolderThatStaysInUse(t *testing.T) {
 	t.Parallel()
 	folder := t.TempDir()
@@ -41,6 +40,6 @@ func TestAFolderThatStaysInUse(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	if took := time.Since(began); took < lockPatience {
-		t.Errorf("given up after %s", took)
+		t.Errorf("gave up after %s", took)
 	}
 }

@@ -8,14 +8,13 @@ import (
 	"geomq/node"
 )
 
-// nodes are those of the deployment that have been ready: an order may have one begin
-// anew, and another one takes its place.
+// nodes holds the nodes that have become ready. An operation may restart a node, which replaces its entry.
 type nodes struct {
 	mu    sync.Mutex // guards ready
 	ready []*node.Node
 }
 
-// begun is what node.Run tells of the node at place i.
+// onStart returns the node.Run callback for node i.
 func (s *nodes) begun(i int) func(context.Context, *node.Node) {
 	return func(ctx context.Context, n *node.Node) {
 		select {
@@ -29,7 +28,7 @@ func (s *nodes) begun(i int) func(context.Context, *node.Node) {
 	}
 }
 
-// all has nil for each node that has yet to be ready.
+// all returns the nodes, with nil for those that are not ready yet.
 func (s *nodes) all() []*node.Node {
 	s.mu.Lock()
 	defer s.mu.Unlock()

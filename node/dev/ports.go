@@ -10,10 +10,9 @@ import (
 	"geomq/geo/ports"
 )
 
-// loopback is where every listener of a dev deployment is.
 const loopback = "127.0.0.1"
 
-// span is how many ports from a default one on are tried.
+// span is the number of ports tried, starting at the default.
 const span = 1000
 
 // listeners are the ports of one node.
@@ -25,20 +24,20 @@ type listeners struct {
 	Leaf    int `json:"leaf,omitempty"`
 }
 
-// Default ports of the first node; the others' follow.
+// firstPorts are the default ports of the first node. Other nodes use the following ones.
 var firstPorts = listeners{NATS: 4222, Cluster: 6222, Gossip: 7946, Admin: 8300, Leaf: 7422}
 
-// picker keeps ports for nodes that will listen there.
+// picker reserves ports for nodes.
 type picker struct {
 	random bool
-	leafs  bool                 // whether nodes take leaf nodes
-	last   map[string]listeners // of the start before, by node
+	leafs  bool                 // nodes accept leaf connections
+	last   map[string]listeners // ports of the previous run, by node
 	kept   []int
-	// shifted is told of a default port that was busy.
+	// shifted is called when a default port is in use.
 	shifted func(what string, wanted, got int)
 }
 
-// node picks the ports of the node that is number index of all.
+// node picks the ports of the node with the given index.
 func (p *picker) node(name string, index int) (listeners, error) {
 	var picked listeners
 	var errs []error
@@ -66,7 +65,7 @@ func (p *picker) node(name string, index int) (listeners, error) {
 }
 
 func (p *picker) pick(what string, wanted, last int) (port int, err error) {
-	// A port of the start before is taken again if it is of the kind asked for.
+	// Reuse the port of the previous run if it is of the requested kind (default or random).
 	byDefault := last >= wanted && last < wanted+span
 	if last != 0 && byDefault != p.random && p.keep(last) {
 		return last, nil
@@ -85,7 +84,7 @@ func (p *picker) pick(what string, wanted, last int) (port int, err error) {
 		}
 		return port, nil
 	}
-	return 0, fmt.Errorf("no free %s from %d to %d: stop what uses them or take --ports random", what, wanted, wanted+span-1)
+	return 0, fmt.Errorf("no free %s from %d to %d: free one, or use --ports random", what, wanted, wanted+span-1)
 }
 
 func (p *picker) keep(port int) bool {
@@ -98,8 +97,7 @@ func (p *picker) keep(port int) bool {
 
 func portsFile(data string) string { return filepath.Join(data, "ports.json") }
 
-// lastPorts reads the ports of the start before; a missing or damaged file only
-// means that others are picked.
+// lastPorts reads the ports of the previous run. It returns nil if the file is missing or corrupt.
 func lastPorts(data string) map[string]listeners {
 	text, err := os.ReadFile(portsFile(data))
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"geomq/geo/ports"
 )
 
-// TestDeploymentsThatStartAtOnceSharePortsNever: none of their nodes listens yet.
+// Ports are reserved before any node listens.
 func TestDeploymentsThatStartAtOnceSharePortsNever(t *testing.T) {
 	for _, random := range []bool{false, true} {
 		var last map[string]listeners
@@ -24,7 +24,7 @@ func TestDeploymentsThatStartAtOnceSharePortsNever(t *testing.T) {
 				}
 				taken[port] = true
 			}
-			last = map[string]listeners{"us-east-1": own} // all have been started before, one after another
+			last = map[string]listeners{"us-east-1": own} // as if all had run before, one after another
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"geomq/admin"
 )
 
-// greet prints where everything is and what to try.
+// greet prints the addresses and some commands to try.
 func (o *Options) greet(a Addresses, took time.Duration) {
 	w := tabwriter.NewWriter(o.Out, 0, 0, 3, ' ', 0)
 	fmt.Fprintf(w, "\nREGION\tNATS\tADMIN\n")
@@ -33,8 +33,7 @@ Ctrl-C ends it; the data stays.
 `, program(), last.Name, first.Name, at, took.Seconds(), first.Admin)
 }
 
-// program is how this one was called: "go run" leaves no trace but the folder it
-// builds in.
+// program returns the command that started this process. "go run" is recognised by its build directory.
 func program() string {
 	if strings.Contains(os.Args[0], string(filepath.Separator)+"go-build") {
 		return "go run ./cmd/geomq"
@@ -42,8 +41,7 @@ func program() string {
 	return os.Args[0]
 }
 
-// watch shows a line per link until ctx ends: redrawn in place on a terminal,
-// else printed when something has changed.
+// watch shows one line per link until ctx is cancelled. It redraws on a terminal, and otherwise prints only changes.
 func (o *Options) watch(ctx context.Context, nodes *nodes) {
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
@@ -62,7 +60,7 @@ func (o *Options) watch(ctx context.Context, nodes *nodes) {
 	}
 }
 
-// board remembers what has been shown.
+// linkTable holds the last output of watch.
 type board struct {
 	options *Options
 	entries map[string]uint64 // by link, a second ago

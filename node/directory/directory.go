@@ -14,24 +14,23 @@ import (
 	"geomq/node/lead"
 )
 
-// Directory tells a gateway of brokers: those of the node's own region, its own
-// before the others, and some of each other region.
+// Directory lists brokers for a gateway: those of the local region, with the node's own first, and some of each other
+// region.
 type Directory struct {
 	Config *configs.Config
 	Lead   lead.Clients
 	Log    *slog.Logger
-	// Members are the nodes that gossip sees, Standings what is decided about regions.
+	// Members returns the gossip members, and Standings the decided region states.
 	Members   func() *gossip.Members
 	Standings func() (states.Table, <-chan struct{})
-	// URL is where the node's own broker is reached on this machine, and Host the name in its
-	// certificate, if it has one.
+	// URL returns the local address of the node's broker. Host is the name in its certificate, if any.
 	URL  func() string
 	Host string
 
 	cache gateway.Cache
 }
 
-// Watch tells of brokers as gossip does, and of regions as votes have decided.
+// Watch reports the brokers known to gossip, with their regions' states, until ctx is cancelled.
 func (d *Directory) Watch(ctx context.Context, tell func([]gateway.Entry)) error {
 	news := time.NewTicker(gateway.NewsEvery)
 	defer news.Stop()
@@ -51,7 +50,7 @@ func (d *Directory) Watch(ctx context.Context, tell func([]gateway.Entry)) error
 	}
 }
 
-// there are the brokers that gossip sees.
+// backends returns the brokers known to gossip.
 func (d *Directory) there() []gateway.Backend {
 	regions := d.Config.Regions
 	if !d.Config.Gateway.Elsewhere {
@@ -62,7 +61,7 @@ func (d *Directory) there() []gateway.Backend {
 		for _, node := range d.Members().Region(region) {
 			backend, err := d.backend(node)
 			if err != nil {
-				d.Log.Warn("the gateway leaves out a node whose address it can't read", "peer", node.Name, "error", err)
+				d.Log.Warn("the gateway is skipping a node with an invalid address", "peer", node.Name, "error", err)
 				continue
 			}
 			all = append(all, backend)

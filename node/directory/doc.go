@@ -1,3 +1,2 @@
-// Package directory tells the gateway in a node which brokers there are and which of them clients
-// may be taken to.
+// Package directory provides a node's gateway with the brokers to which it may route clients.
 package directory

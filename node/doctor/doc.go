@@ -1,22 +1,20 @@
-// Package doctor examines the machine of a node, and the paths between it and the others: what keeps the
-// node from coming up or will hurt it later, and what to do.
+// Package doctor diagnoses a node's machine and its network paths to other nodes. It reports what prevents the node
+// from starting or will cause problems later, and how to fix it.
 //
 //	for _, f := range doctor.Examine(ctx, doctor.Config{Node: cfg, …}) {
 //		fmt.Println(f.State, f.Check, f.Text)
 //	}
 //
-// It works before the node runs, while it runs, and when it doesn't come up. What nodes know of each
-// other is judged by package admin, in the words of "geomq status"; what only the machine itself can tell
-// comes from here.
+// It works whether or not the node is running. Deployment-wide problems are assessed by package admin, as in "geomq
+// status". This package adds the checks that only the machine itself can make.
 //
 // # Guarantees
 //
-// Nothing stays behind and nothing is changed. While the node doesn't run its ports are listened on for a
-// few seconds, so that others can try them (package reach); a node that starts meanwhile waits for that, unless
-// it has no data folder yet.
-// What can't be found out is said to be so, with the reason, and is no problem.
+// The checks change nothing and leave nothing behind. If the node is not running, the doctor listens on its ports for a
+// few seconds so that other nodes can probe them (package reach). A node that starts meanwhile waits, unless it has no
+// data directory yet. A check that cannot be made is reported as Untried, with the reason.
 //
-// # How to test against it
+// # Testing
 //
-// Judgements are functions of what was measured (judge*, Person.Blocked), apart from the measuring.
+// Evaluation (the assess functions, Account.Blocked) is separate from measurement.
 package doctor

@@ -12,59 +12,59 @@ import (
 	"geomq/node/reach"
 )
 
-// State is how a check ended.
+// State is the result of a check.
 type State string
 
-// The states.
+// Results of a check.
 const (
 	OK State = "ok"
-	// Problem keeps the node, or a part of it, from working.
+	// Problem prevents the node, or a part of it, from working.
 	Problem State = "problem"
-	// Notice wants somebody's eyes, and keeps nothing from working.
+	// Notice deserves attention, but prevents nothing from working.
 	Notice State = "notice"
-	// Untried is what couldn't be tried; the text says why.
+	// Untried means that the check could not be made. The text explains why.
 	Untried State = "untried"
 )
 
-// Finding is what came of one check.
+// Finding is the outcome of one check.
 type Finding struct {
-	// Check is what was looked at, in one word.
+	// Check names the subject of the check in one word.
 	Check string `json:"check"`
 	State State  `json:"state"`
-	// Text says what is there, and what to do now where it isn't well.
+	// Text describes the result and any remedy.
 	Text string `json:"text"`
 }
 
-// Config says whom to examine.
+// Config describes the node to examine.
 type Config struct {
-	// Node is the configuration, File where it was read from, and Changed when that was written.
+	// Node is the configuration, File its path, and Changed its modification time.
 	Node    *configs.Config
 	File    string
 	Changed time.Time
-	// Settings are those on which nodes have to agree, as the node would tell them.
+	// Settings are the settings on which nodes must agree, as the node would report them.
 	Settings []admin.Setting
-	// Version is that of this program.
+	// Version is the version of this program.
 	Version string
-	// User is who runs the node; empty: who has the data folder, else who runs this.
+	// User runs the node. It defaults to the owner of the data directory, then to the current user.
 	User string
-	// Ask are admin addresses of other nodes, where gossip.join doesn't lead to them.
+	// Ask lists admin addresses of other nodes that cannot be derived from gossip.join.
 	Ask []string
 }
 
-// exam is one examination.
+// exam is the state of one Examine call.
 type exam struct {
 	Config
 
 	found  []Finding
 	person Person
-	id     *certs.Identity // nil: the node speaks in clear, or its certificate can't be used
+	id     *certs.Identity // nil without TLS, or if the certificate is unusable
 	prober reach.Prober
-	runs   bool // the node itself answers
-	held   bool // a process has the data folder
-	pid    int  // which one; 0 where that is not known
+	runs   bool // the node responds
+	held   bool // a process has locked the data directory
+	pid    int  // of that process; 0 if unknown
 }
 
-// Examine makes all checks. It takes a few seconds, more where nobody answers.
+// Examine runs all checks. It takes a few seconds, or longer if nodes are unreachable.
 func Examine(ctx context.Context, cfg Config) []Finding {
 	e := &exam{Config: cfg}
 	if err := e.prepare(); err != nil {
@@ -81,12 +81,12 @@ func Examine(ctx context.Context, cfg Config) []Finding {
 	return e.found
 }
 
-// add notes what came of a check.
+// add records a finding.
 func (e *exam) add(check string, state State, format string, args ...any) {
 	e.found = append(e.found, Finding{Check: check, State: state, Text: fmt.Sprintf(format, args...)})
 }
 
-// prepare reads what the node would show others.
+// prepare loads the node's credentials and advertised addresses.
 func (e *exam) prepare() (err error) {
 	c := e.Node
 	if e.person, err = personOf(e.User, c.Data); err != nil {
@@ -103,7 +103,7 @@ func (e *exam) prepare() (err error) {
 	if c.Advertise.Admin != "" {
 		e.prober.Own.Admin = e.scheme() + c.Advertise.Admin
 	}
-	if c.TLS.On() { // what is wrong with the files is told by configs.CheckCertificate
+	if c.TLS.On() { // configs.CheckCertificate reports errors in the files
 		if e.id, err = certs.Load(certs.Files{Cert: c.TLS.Cert, Key: c.TLS.Key, CA: c.TLS.CA}); err == nil {
 			e.prober.TLS = e.id.Client()
 		}
@@ -111,7 +111,7 @@ func (e *exam) prepare() (err error) {
 	return nil
 }
 
-// scheme is that of the node's own admin API.
+// scheme returns the URL scheme of the node's admin API.
 func (e *exam) scheme() string {
 	if e.Node.TLS.On() && !e.Node.TLS.Optional {
 		return "https://"
@@ -119,7 +119,7 @@ func (e *exam) scheme() string {
 	return "http://"
 }
 
-// ask is the admin API at url, asked as the node would. The caller closes it.
+// adminClient returns a client for url with the node's credentials. The caller must close it.
 func (e *exam) ask(url string, secure *tls.Config) (*admin.Client, error) {
 	return admin.Login{Secret: e.prober.Secret}.Client(url, secure)
 }

@@ -13,15 +13,15 @@ import (
 	"geomq/geo"
 )
 
-// TestWhoIsBlocked: rights are judged for somebody else, and the topmost folder that is closed is named.
+// Permissions are evaluated for another user, and the topmost inaccessible directory is reported.
 func TestWhoIsBlocked(t *testing.T) {
 	owner := Person{ID: os.Getuid()}
 	root := t.TempDir()
-	if err := os.Chmod(filepath.Dir(root), 0o755); err != nil { // it is the test's own, and closed to others
+	if err := os.Chmod(filepath.Dir(root), 0o755); err != nil { // the test's own directory, private by default
 		t.Fatal(err)
 	}
 	if at, err := stranger.Blocked(root, toEnter); err != nil || at != "" {
-		t.Skipf("folders of tests lie where others can't look: %s, %v", at, err)
+		t.Skipf("test directories are not accessible to other users: %s, %v", at, err)
 	}
 	closed := filepath.Join(root, "closed")
 	inner := filepath.Join(closed, "inner", "node.key")
@@ -62,7 +62,7 @@ func node() *configs.Config {
 	return &c
 }
 
-// told has states and texts in one line.
+// summary joins the findings' states and texts.
 func told(found ...Finding) string {
 	var all []string
 	for _, f := range found {
@@ -83,50 +83,50 @@ func TestJudgements(t *testing.T) {
 	}{
 		{told(judgeRoom(node(), disk.Usage{Free: 50 * gib, Total: 100 * gib})...), "ok 50.0 GiB of 100.0 GiB are free"},
 		{told(judgeRoom(node(), disk.Usage{Free: 3 * gib, Total: 100 * gib})...), "problem us-east/us-east-1 has 3.0 % of its disk free, below 5 %"},
-		{told(judgeRoom(node(), disk.Usage{Free: 50 * gib, Total: 80 * gib})...), "notice logs may hold 80.0 GiB by their retention.max_bytes, and the disk has 72.0 GiB"},
-		{told(judgeRoom(small, disk.Usage{Free: 50 * gib, Total: 100 * gib})...), "notice broker.max_store is 95.0 GiB, and the disk has 90.0 GiB"},
+		{told(judgeRoom(node(), disk.Usage{Free: 50 * gib, Total: 80 * gib})...), "notice retention.max_bytes allows logs to hold 80.0 GiB, but replication stops at 72.0 GiB"},
+		{told(judgeRoom(small, disk.Usage{Free: 50 * gib, Total: 100 * gib})...), "notice broker.max_store is 95.0 GiB, but replication stops at 90.0 GiB"},
 		{told(judgeFlush(node(), time.Millisecond)), "ok a flush takes 1ms"},
-		{told(judgeFlush(flushing, 30*time.Millisecond)), "notice a flush takes 30ms, and producers of logs with flush: sync wait"},
-		{told(judgeFiles(node(), 1024, "the node")), "notice the node may open 1024 files, and the node wants 4112"},
+		{told(judgeFlush(flushing, 30*time.Millisecond)), "notice a flush takes 30ms, and every publish to a log with flush: sync waits"},
+		{told(judgeFiles(node(), 1024, "the node")), "notice the node may open 1024 files, but the node needs 4112"},
 		{told(judgeFiles(node(), 0, "the node")), "untried "},
-		{told(judgeMemory(node(), 256<<20)), "notice the node may use 256.0 MiB of memory, and with 2 logs may want 318.0 MiB"},
+		{told(judgeMemory(node(), 256<<20)), "notice the node may use 256.0 MiB of memory, but with 2 logs it may need 318.0 MiB"},
 		{told(judgeClock(false, true, time.Minute)), "notice the clock is not synchronised yet; the machine started 1m0s ago"},
-		{told(judgeClock(false, true, time.Hour)), "notice nothing synchronises the clock"},
+		{told(judgeClock(false, true, time.Hour)), "notice the clock is not synchronised: start"},
 		{told(judgeClock(true, true, time.Hour)), "ok "},
 		{told(judgeApart("eu-west/eu-west-1", 900*time.Millisecond, 0)...), ""},
 		{told(judgeApart("eu-west/eu-west-1", -3*time.Second, 2500*time.Millisecond)...), ""},
 		{told(judgeApart("eu-west/eu-west-1", -3*time.Second, time.Second)...), "notice this machine's clock is 3s ahead of that of eu-west/eu-west-1"},
 		{told(judgeApart("eu-west/eu-west-1", time.Minute, time.Second)...), "problem this machine's clock is 1m0s behind that of eu-west/eu-west-1"},
-		{told(judgeAttempts("from here eu-west/eu-west-1", []admin.Attempt{{Port: "NATS", Address: "b:4222"}, {Port: "admin", Address: "https://b:8300", Problem: "no answer"}})...),
-			"problem from here eu-west/eu-west-1 can't be reached: admin at https://b:8300 (no answer); open"},
+		{told(judgeAttempts("from here to eu-west/eu-west-1", []admin.Attempt{{Port: "NATS", Address: "b:4222"}, {Port: "admin", Address: "https://b:8300", Problem: "no response"}})...),
+			"problem no connection from here to eu-west/eu-west-1: admin at https://b:8300 (no response); open"},
 	} {
 		if !strings.HasPrefix(c.got, c.want) || c.want == "" && c.got != "" {
-			t.Errorf("%s\n  instead of %s", c.got, c.want)
+			t.Errorf("got  %s\nwant %s", c.got, c.want)
 		}
 	}
 }
 
-// TestANodeIsJudged: each cause is told once, and what is no fault of this machine is no problem.
+// Each cause is reported once, and a fault of another machine is not a problem here.
 func TestANodeIsJudged(t *testing.T) {
 	failed := []admin.Attempt{{Port: "admin", Address: "https://b:8300", Problem: "no"}}
 	there := admin.Node{Region: "eu-west", Name: "b", Version: "0.1.0", Answering: true}
 	away := there
 	away.Answering = false
 	for want, o := range map[string]other{
-		"ok eu-west/b and this node reach each other at all ports":    {Node: there},
-		"problem eu-west/b takes this node for a stranger: ":          {Node: there, err: admin.ErrForbidden, tried: failed},
-		"notice eu-west/b answers nobody: ":                           {Node: away, err: admin.ErrNoAnswer, tried: failed},
-		"problem from here eu-west/b can't be reached: admin at":      {Node: there, err: admin.ErrNoAnswer, tried: failed},
-		"problem from eu-west/b this node can't be reached: admin at": {Node: there, back: failed},
-		"untried eu-west/b runs geomq 0.1.0, which can't say":         {Node: there, err: admin.ErrNotFound},
+		"ok eu-west/b and this node reach each other on all ports":    {Node: there},
+		"problem eu-west/b rejects this node's credentials: ":         {Node: there, err: admin.ErrForbidden, tried: failed},
+		"notice eu-west/b is unreachable from all nodes: ":            {Node: away, err: admin.ErrNoAnswer, tried: failed},
+		"problem no connection from here to eu-west/b: admin at":      {Node: there, err: admin.ErrNoAnswer, tried: failed},
+		"problem no connection from eu-west/b to this node: admin at": {Node: there, back: failed},
+		"untried eu-west/b runs geomq 0.1.0, which cannot probe":      {Node: there, err: admin.ErrNotFound},
 	} {
 		if found := o.judge(""); len(found) != 1 || !strings.HasPrefix(told(found...), want) {
-			t.Errorf("%s\n  instead of %s", told(found...), want)
+			t.Errorf("got  %s\nwant %s", told(found...), want)
 		}
 	}
 }
 
-// TestTheAdminPortIsGuessed as far from gossip as the node's own is.
+// The guess uses the node's own offset between gossip and admin port.
 func TestTheAdminPortIsGuessed(t *testing.T) {
 	e := exam{Config: Config{Node: node()}}
 	for member, want := range map[string]string{

@@ -15,7 +15,7 @@ import (
 	"geomq/configs"
 )
 
-// files looks whether who runs the node can read what its configuration names, and nobody else its secrets.
+// files checks that the node's user can read the configured files, and that secrets are not world-readable.
 func (e *exam) files() {
 	c, before := e.Node, len(e.found)
 	secrets := configs.Secrets(e.File)
@@ -23,30 +23,30 @@ func (e *exam) files() {
 	for _, file := range distinct(append([]string{e.File, c.UsersFile, c.TLS.Cert, c.TLS.Key, c.TLS.CA}, secrets...)) {
 		at, err := e.person.Blocked(file, toRead)
 		switch {
-		case errors.Is(err, fs.ErrNotExist): // told by the check of the configuration
+		case errors.Is(err, fs.ErrNotExist): // the configuration check reports it
 			continue
 		case err != nil:
 			e.add("files", Untried, "%v; run this as root, or as %s", err, e.person.Name)
 			continue
 		case at == file:
-			e.add("files", Problem, "%s, who runs the node, can't read %s: chown %s %s", e.person.Name, file, e.person.Name, file)
+			e.add("files", Problem, "%s, the node's user, cannot read %s: chown %s %s", e.person.Name, file, e.person.Name, file)
 		case at != "":
-			e.add("files", Problem, "%s, who runs the node, can't read %s, since %s is closed to that user: chmod o+x %s", e.person.Name, file, at, at)
+			e.add("files", Problem, "%s, the node's user, cannot read %s, because it has no access to %s: chmod o+x %s", e.person.Name, file, at, at)
 		}
 		looked++
 		if !slices.Contains(secrets, file) {
 			continue
 		}
 		if at, err := stranger.Blocked(file, toRead); err == nil && at == "" {
-			e.add("files", Problem, "everybody on this machine can read %s, which holds a secret: chmod o-r %s", file, file)
+			e.add("files", Problem, "%s contains a secret and is world-readable: chmod o-r %s", file, file)
 		}
 	}
 	if len(e.found) == before {
-		e.add("files", OK, "%s can read all %d files that the configuration needs, and nobody else its secrets", e.person.Name, looked)
+		e.add("files", OK, "%s can read all %d configured files, and no secret is world-readable", e.person.Name, looked)
 	}
 }
 
-// distinct has each text once, without empty ones.
+// distinct removes duplicates and empty strings.
 func distinct(texts []string) (once []string) {
 	for _, text := range texts {
 		if text != "" && !slices.Contains(once, text) {
@@ -57,15 +57,15 @@ func distinct(texts []string) (once []string) {
 }
 
 const (
-	// looksAt is how many files of a data folder are looked at for their owners.
+	// maxFilesChecked limits the files in a data directory whose permissions are checked.
 	looksAt = 20_000
-	// A disk is measured by this many writes of a page, for so long at most.
+	// Flush latency is measured with this many one-page writes, for at most this long.
 	flushes, flushing = 20, time.Second
-	// slowFlush is what one may take before people should know.
+	// slowFlush is the latency from which a notice is reported.
 	slowFlush = 20 * time.Millisecond
 )
 
-// folder examines where the node keeps its data, or will.
+// dataDir checks the data directory, which may not exist yet.
 func (e *exam) folder() {
 	data := e.Node.Data
 	info, err := os.Stat(data)
@@ -76,20 +76,20 @@ func (e *exam) folder() {
 		e.add("data", Untried, "%v; run this as root, or as %s", err, e.person.Name)
 		return
 	case !info.IsDir():
-		e.add("data", Problem, "%s is no folder: move it away, or correct data", data)
+		e.add("data", Problem, "%s is not a directory: move it, or correct the data option", data)
 		return
 	default:
 		e.ownFolder()
 	}
 	there := nearest(data)
 	if text := judgeFileSystem(fileSystem(there)); text != "" {
-		e.add("data", Notice, "%s lies %s", data, text)
+		e.add("data", Notice, "%s is %s", data, text)
 	}
 	e.room(there)
 	e.flushes(there)
 }
 
-// nearest is path, or the next folder above it that is there.
+// nearest returns path, or its closest existing ancestor.
 func nearest(path string) string {
 	for path = absolute(path); ; path = filepath.Dir(path) {
 		if _, err := os.Stat(path); err == nil || path == filepath.Dir(path) {
@@ -105,21 +105,21 @@ func absolute(path string) string {
 	return path
 }
 
-// missingFolder looks whether the node can make its folder.
+// missingDir checks that the node can create its data directory.
 func (e *exam) missingFolder() {
 	data, who := e.Node.Data, e.person.Name
 	if at, err := e.person.Blocked(nearest(data), toWrite|toEnter); err == nil && at != "" {
-		e.add("data", Problem, "%s is not there, and %s, who runs the node, can't make it: mkdir -p %s && chown %s %s", data, who, data, who, data)
+		e.add("data", Problem, "%s does not exist, and %s, the node's user, cannot create it: mkdir -p %s && chown %s %s", data, who, data, who, data)
 		return
 	}
-	e.add("data", OK, "%s is not there yet; the node makes it", data)
+	e.add("data", OK, "%s does not exist yet; the node will create it", data)
 }
 
-// ownFolder looks for what the node can't write, such as what it has left when root once ran it.
+// existingDir looks for files that the node cannot write, such as those left by a run as root.
 func (e *exam) ownFolder() {
 	data, who := e.Node.Data, e.person.Name
 	if at, err := e.person.Blocked(data, toRead|toWrite|toEnter); err == nil && at != "" {
-		e.add("data", Problem, "%s, who runs the node, can't write to %s: chown -R %s %s", who, data, who, data)
+		e.add("data", Problem, "%s, the node's user, cannot write to %s: chown -R %s %s", who, data, who, data)
 		return
 	}
 	foreign, count, unseen := "", 0, ""
@@ -131,7 +131,7 @@ func (e *exam) ownFolder() {
 			unseen = path
 			return nil
 		}
-		if err != nil { // a log's file that has just gone
+		if err != nil { // a log file that was just deleted
 			return nil
 		}
 		if info, err := entry.Info(); err == nil && info.Mode().Type()&fs.ModeSymlink == 0 && !e.person.may(info, toRead|toWrite) {
@@ -142,28 +142,28 @@ func (e *exam) ownFolder() {
 	})
 	switch {
 	case foreign != "":
-		e.add("data", Problem, "%s, who runs the node, can't write %s, as after a start by somebody else: chown -R %s %s", who, foreign, who, data)
+		e.add("data", Problem, "%s, the node's user, cannot write %s, possibly because another user ran the node: chown -R %s %s", who, foreign, who, data)
 	case unseen != "":
-		e.add("data", Untried, "whether %s can write all of %s: %s is closed to this user; run this as root, or as %s", who, data, unseen, who)
+		e.add("data", Untried, "could not check whether %s can write all of %s: no permission for %s; run this as root, or as %s", who, data, unseen, who)
 	default:
 		e.add("data", OK, "%s can write to %s", who, data)
 	}
 }
 
-// judgeFileSystem says what is wrong with a kind of file system for logs.
+// assessFileSystem explains why a file system type is unsuitable for logs, or returns "".
 func judgeFileSystem(kind string) string {
 	switch kind {
 	case "tmpfs":
-		return "in memory: a restart of the machine takes all of it; put it on a disk"
+		return "in memory, and is lost on reboot; put it on a disk"
 	case "overlay":
-		return "in the container itself, and goes with it: mount a volume there"
+		return "in the container's own file system, and is deleted with it: mount a volume there"
 	case "nfs", "smb", "fuse":
-		return fmt.Sprintf("on a file system of kind %s: locks and flushes may not hold there what they promise; use a disk of the machine, or a block device", kind)
+		return fmt.Sprintf("on a file system of type %s, where locks and flushes may be unreliable; use a local disk or a block device", kind)
 	}
 	return ""
 }
 
-// room compares what is free with what the configuration lets the node keep.
+// freeSpace compares the disk's capacity with the configured storage limits.
 func (e *exam) room(at string) {
 	usage, err := disk.Statfs(at)
 	if err != nil {
@@ -173,7 +173,7 @@ func (e *exam) room(at string) {
 	e.found = append(e.found, judgeRoom(e.Node, usage)...)
 }
 
-// judgeRoom says it in the words of the node, which looks at the same.
+// assessFreeSpace uses the same thresholds and messages as the node.
 func judgeRoom(c *configs.Config, u disk.Usage) (found []Finding) {
 	limits := disk.Thresholds{Replicas: float64(c.Disk.StopReplicas) / 100, Origins: float64(c.Disk.FenceOrigins) / 100}
 	state := map[disk.State]admin.DiskState{disk.OK: admin.DiskOK, disk.ReplicasStop: admin.DiskLow, disk.OriginsFence: admin.DiskFull}[limits.Next(disk.OK, u)]
@@ -183,10 +183,10 @@ func judgeRoom(c *configs.Config, u disk.Usage) (found []Finding) {
 	}
 	usable := int64(float64(u.Total) * (1 - float64(c.Disk.StopReplicas)/100))
 	if most := int64(c.Broker.MaxStore); most > usable {
-		found = append(found, Finding{"disk", Notice, fmt.Sprintf("broker.max_store is %s, and the disk has %s until replicas stop: write less, or take a larger disk", size(most), size(usable))})
+		found = append(found, Finding{"disk", Notice, fmt.Sprintf("broker.max_store is %s, but replication stops at %s on this disk: lower it, or use a larger disk", size(most), size(usable))})
 	}
 	if kept, all := retained(c); all && kept > usable {
-		found = append(found, Finding{"disk", Notice, fmt.Sprintf("logs may hold %s by their retention.max_bytes, and the disk has %s until replicas stop: write less there, or take a larger disk", size(kept), size(usable))})
+		found = append(found, Finding{"disk", Notice, fmt.Sprintf("retention.max_bytes allows logs to hold %s, but replication stops at %s on this disk: lower it, or use a larger disk", size(kept), size(usable))})
 	}
 	if len(found) == 0 {
 		found = append(found, Finding{"disk", OK, fmt.Sprintf("%s of %s are free", size(int64(u.Free)), size(int64(u.Total)))})
@@ -194,7 +194,7 @@ func judgeRoom(c *configs.Config, u disk.Usage) (found []Finding) {
 	return found
 }
 
-// retained is what the node's logs may hold; all is false where one has no limit.
+// retained returns the total size limit of the node's logs. all is false if a log has no limit.
 func retained(c *configs.Config) (bytes int64, all bool) {
 	all = len(c.Logs) > 0
 	for _, l := range c.Logs {
@@ -207,7 +207,7 @@ func retained(c *configs.Config) (bytes int64, all bool) {
 	return bytes, all
 }
 
-// size is a number of bytes for people, e.g. "12.3 GiB".
+// size formats a number of bytes, e.g. "12.3 GiB".
 func size(bytes int64) string {
 	units := []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB"}
 	value, unit := float64(bytes), 0
@@ -220,17 +220,17 @@ func size(bytes int64) string {
 	return fmt.Sprintf("%.1f %s", value, units[unit])
 }
 
-// flushes measures how long the disk takes to have something for good.
+// flushes measures the disk's fsync latency.
 func (e *exam) flushes(at string) {
 	took, err := flush(at)
 	if err != nil {
-		e.add("disk", Untried, "how long a flush takes: %v", err)
+		e.add("disk", Untried, "could not measure flush latency: %v", err)
 		return
 	}
 	e.found = append(e.found, judgeFlush(e.Node, took))
 }
 
-// flush is the median of some flushes in a folder, in which nothing stays.
+// flush returns the median fsync latency of a temporary file in the directory.
 func flush(folder string) (time.Duration, error) {
 	file, err := os.CreateTemp(folder, ".doctor-*")
 	if err != nil {
@@ -261,12 +261,12 @@ func judgeFlush(c *configs.Config, took time.Duration) Finding {
 	case took < slowFlush:
 		return Finding{"disk", OK, text}
 	case waits:
-		return Finding{"disk", Notice, text + ", and producers of logs with flush: sync wait for one each time: take a faster disk"}
+		return Finding{"disk", Notice, text + ", and every publish to a log with flush: sync waits for one: use a faster disk"}
 	}
-	return Finding{"disk", Notice, text + ": starts and elections are slow with that; take a faster disk"}
+	return Finding{"disk", Notice, text + ", which slows down startup and elections; use a faster disk"}
 }
 
-// process finds out whether one has the data folder, and which.
+// process determines which process, if any, has locked the data directory.
 func (e *exam) process() {
 	lock, err := datafolder.Hold(e.Node.Data)
 	if err == nil {

@@ -23,33 +23,32 @@ import (
 )
 
 const (
-	// askPatience is how long one node may take to say how all are, and triedPatience how long to try our
-	// ports. The second is less than what a node that starts waits for its folder.
+	// statusTimeout limits a status request, and probeTimeout another node's probe of our ports. The latter is shorter
+	// than a starting node's wait for its data directory.
 	askPatience   = 5 * time.Second
 	triedPatience = reach.Patience + 800*time.Millisecond
 
-	// Clocks that are this far apart show in figures and ages; from the second on, copies of a message may
-	// not be recognised, see docs/guarantees.md.
+	// Skew above skewNotice distorts reported ages. Above skewProblem, duplicates may go undetected; see
+	// docs/guarantees.md.
 	apartNotice, apartProblem = time.Second, 20 * time.Second
 )
 
-// other is another node, and what came of asking it.
+// peer is another node and the results of probing it.
 type other struct {
 	admin.Node
 
-	there admin.Reached // what it says of itself
-	err   error         // why it doesn't
+	there admin.Reached // its own report
+	err   error         // why that request failed
 	tried []admin.Attempt
-	back  []admin.Attempt // what it says of our ports
-	asked error           // why it doesn't
-	// ahead is how far its clock is before ours, give or take unsure.
+	back  []admin.Attempt // its probes of our ports
+	asked error           // why that request failed
+	// ahead is how far its clock is ahead of ours, plus or minus margin.
 	ahead, unsure time.Duration
 }
 
 func (o *other) name() string { return string(o.Region) + "/" + o.Name }
 
-// others examines the paths to all other nodes, both ways, their clocks and versions, and what they know
-// of this one.
+// others checks connectivity to and from all other nodes, their clocks and versions, and their view of this node.
 func (e *exam) others(ctx context.Context) {
 	st, err := e.anybody(ctx)
 	if err != nil {
@@ -71,12 +70,12 @@ func (e *exam) others(ctx context.Context) {
 	}
 	for _, r := range st.Regions {
 		if len(r.Nodes) == 0 && r.Name != e.Node.Region {
-			e.add("others", Notice, "no node of %s is heard: start one; if one runs, check gossip.join, gossip.key, and UDP between the regions", r.Name)
+			e.add("others", Notice, "no node of %s is reachable: start one; if one is running, check gossip.join, gossip.key, and UDP between the regions", r.Name)
 		}
 	}
 	for _, route := range e.Node.Broker.Routes {
 		if err := e.prober.Route(ctx, route); err != nil {
-			e.add("others", Problem, "the broker at %s can't be reached from here (%s): open the port of listen.cluster there, or correct broker.routes", route, reach.Problem(err))
+			e.add("others", Problem, "cannot reach the broker at %s (%s): open its listen.cluster port, or correct broker.routes", route, reach.Problem(err))
 		}
 	}
 	e.versions(all)
@@ -91,7 +90,7 @@ func each(all []*other, do func(*other)) {
 	doing.Wait()
 }
 
-// anybody is how all nodes are, as the first one tells that can be found.
+// fetchStatus returns the deployment's status from the first node that responds.
 func (e *exam) anybody(ctx context.Context) (admin.Status, error) {
 	if e.runs {
 		client, err := e.self()
@@ -127,16 +126,16 @@ func (e *exam) anybody(ctx context.Context) (admin.Status, error) {
 		last = errors.Join(last, fmt.Errorf("%s: %s", url, reach.Problem(err)))
 	}
 	e.pingMembers(ctx, members)
-	return admin.Status{}, fmt.Errorf("no other node tells how all are (%s): run this again when one has started, or name the admin address of one that runs with --admin", strings.ReplaceAll(last.Error(), "\n", "; "))
+	return admin.Status{}, fmt.Errorf("no other node returned a status (%s): run this again when one has started, or pass the admin address of a running node with --admin", strings.ReplaceAll(last.Error(), "\n", "; "))
 }
 
-// remembered are the gossip addresses that the node knew when it ran last.
+// savedPeers returns the gossip addresses saved by the node's last run.
 func (e *exam) remembered() []string {
-	known, _ := gossip.Remembered(filepath.Join(e.Node.Data, "peers.json")) // gossip.join is there, too
+	known, _ := gossip.Remembered(filepath.Join(e.Node.Data, "peers.json")) // gossip.join is the fallback
 	return known
 }
 
-// adminBeside guesses the admin API of a member: it is as far from its gossip port as our own is from ours.
+// guessAdmin guesses a member's admin URL, assuming the same offset between gossip and admin port as on this node.
 func (e *exam) adminBeside(member string) string {
 	host, _, err := net.SplitHostPort(member)
 	if err != nil || member == e.Node.Advertise.Gossip || member == e.Node.Listen.Gossip {
@@ -155,7 +154,7 @@ func (e *exam) adminBeside(member string) string {
 	return e.scheme() + net.JoinHostPort(host, strconv.Itoa(guess))
 }
 
-// pingMembers says at least whether gossip gets through.
+// pingMembers checks whether gossip reaches the members.
 func (e *exam) pingMembers(ctx context.Context, members []string) {
 	for _, member := range members {
 		if member == e.Node.Advertise.Gossip || member == e.Node.Listen.Gossip {
@@ -172,16 +171,16 @@ func (e *exam) pingMembers(ctx context.Context, members []string) {
 		case strings.HasPrefix(tried[0].Problem, gossip.ErrOtherKey.Error()):
 			e.add("others", Problem, "%s: %s; give all nodes of all regions the same gossip.key", member, tried[0].Problem)
 		case silent == 0:
-			e.add("others", OK, "somebody gossips at %s with the same key", member)
+			e.add("others", OK, "gossip at %s responds, with the same key", member)
 		case silent < len(tried):
-			e.found = append(e.found, judgeAttempts("from here "+member, tried)...)
-		default: // nobody there yet, or a wall: that can't be told apart from here
-			e.add("others", Untried, "nobody gossips at %s (%s)", member, tried[0].Problem)
+			e.found = append(e.found, judgeAttempts("from here to "+member, tried)...)
+		default: // a stopped node and a firewall look the same
+			e.add("others", Untried, "no gossip response from %s (%s)", member, tried[0].Problem)
 		}
 	}
 }
 
-// visit asks a node who it is, what its clock says, and tries its ports.
+// probe requests a node's identity and time, and probes its ports.
 func (e *exam) visit(ctx context.Context, o *other) {
 	client, err := e.ask(o.Admin, certs.Towards(e.prober.TLS, o.Region))
 	if err != nil {
@@ -189,7 +188,7 @@ func (e *exam) visit(ctx context.Context, o *other) {
 		return
 	}
 	defer client.Close()
-	for range 2 { // the second answer comes over a connection that is there
+	for range 2 { // the second request reuses the connection
 		asking, cancel := context.WithTimeout(ctx, reach.Patience)
 		began := time.Now()
 		there, err := client.Reach(asking, admin.Ports{})
@@ -202,23 +201,23 @@ func (e *exam) visit(ctx context.Context, o *other) {
 		o.ahead = there.At.Sub(began.Add(took / 2).Round(0))
 	}
 	ports := o.there.Ports
-	if o.err != nil { // what others know of it
+	if o.err != nil { // fall back to the addresses that other nodes report
 		ports = admin.Ports{Region: o.Region, Node: o.Name, Boot: o.Boot, NATS: o.NATS, Admin: o.Admin}
 	}
 	o.tried = e.prober.Try(ctx, ports)
 }
 
-// tryBack has the others try our ports. While the node doesn't run, somebody answers there in its place. The
-// text says why they can't be tried.
+// probeBack asks the other nodes to probe our ports. If the node is not running, a temporary listener responds. whyNot
+// explains a probe that was not possible.
 func (e *exam) tryBack(ctx context.Context, all []*other) (whyNot string) {
 	if !slices.ContainsFunc(all, func(o *other) bool { return o.err == nil }) {
 		return ""
 	}
 	if !e.runs {
 		if e.held {
-			return fmt.Sprintf("%s has the node's data folder, and does not answer", e.holder())
+			return fmt.Sprintf("%s has locked the node's data directory, but does not respond", e.holder())
 		}
-		if lock, err := datafolder.Hold(e.Node.Data); err == nil { // a node that starts now waits for us
+		if lock, err := datafolder.Hold(e.Node.Data); err == nil { // a node that starts now waits for the lock
 			defer lock.Close()
 		}
 		e.prober.Own.Boot = uuid.NewString()
@@ -246,29 +245,29 @@ func (e *exam) tryBack(ctx context.Context, all []*other) (whyNot string) {
 	return ""
 }
 
-// judge says what came of asking the node.
+// assess returns the findings for the peer.
 func (o *other) judge(whyNot string) (found []Finding) {
 	add := func(check string, state State, format string, args ...any) {
 		found = append(found, Finding{check, state, fmt.Sprintf(format, args...)})
 	}
-	found = judgeAttempts("from here "+o.name(), o.tried)
+	found = judgeAttempts("from here to "+o.name(), o.tried)
 	switch {
 	case o.err != nil && !o.Answering && len(found) > 0:
-		return []Finding{{"others", Notice, fmt.Sprintf("%s answers nobody: start it, or mend the path to it", o.name())}}
-	case errors.Is(o.err, admin.ErrForbidden): // which its admin port has said, too
-		return []Finding{{"others", Problem, fmt.Sprintf("%s takes this node for a stranger: give all nodes of all regions the same gossip.key", o.name())}}
+		return []Finding{{"others", Notice, fmt.Sprintf("%s is unreachable from all nodes: start it, or check the network", o.name())}}
+	case errors.Is(o.err, admin.ErrForbidden): // the probe of its admin port failed for the same reason
+		return []Finding{{"others", Problem, fmt.Sprintf("%s rejects this node's credentials: give all nodes of all regions the same gossip.key", o.name())}}
 	case errors.Is(o.err, admin.ErrNotFound):
-		add("others", Untried, "%s runs geomq %s, which can't say whether it reaches this node: ask again when it is upgraded", o.name(), o.Version)
-	case o.err != nil: // its admin port has been told of
+		add("others", Untried, "%s runs geomq %s, which cannot probe this node: try again when it is upgraded", o.name(), o.Version)
+	case o.err != nil: // already reported for its admin port
 	case whyNot != "":
-		add("others", Untried, "whether %s reaches this node: %s", o.name(), whyNot)
+		add("others", Untried, "could not check whether %s reaches this node: %s", o.name(), whyNot)
 	case o.asked != nil:
-		add("others", Untried, "whether %s reaches this node: %s", o.name(), reach.Problem(o.asked))
+		add("others", Untried, "could not check whether %s reaches this node: %s", o.name(), reach.Problem(o.asked))
 	default:
-		found = append(found, judgeAttempts("from "+o.name()+" this node", o.back)...)
+		found = append(found, judgeAttempts("from "+o.name()+" to this node", o.back)...)
 	}
 	if len(found) == 0 {
-		add("others", OK, "%s and this node reach each other at all ports", o.name())
+		add("others", OK, "%s and this node reach each other on all ports", o.name())
 	}
 	if o.err == nil {
 		found = append(found, judgeApart(o.name(), o.ahead, o.unsure)...)
@@ -276,7 +275,7 @@ func (o *other) judge(whyNot string) (found []Finding) {
 	return found
 }
 
-// judgeAttempts has one finding for all ports that failed; path is e.g. "from here eu-west/eu-west-1".
+// assessAttempts returns one finding for all failed ports. path is, for example, "from here to eu-west/eu-west-1".
 func judgeAttempts(path string, tried []admin.Attempt) []Finding {
 	var failed []string
 	for _, a := range tried {
@@ -287,10 +286,10 @@ func judgeAttempts(path string, tried []admin.Attempt) []Finding {
 	if len(failed) == 0 {
 		return nil
 	}
-	return []Finding{{"others", Problem, fmt.Sprintf("%s can't be reached: %s; open these ports in firewalls, and look whether advertise has the right addresses there", path, strings.Join(failed, ", "))}}
+	return []Finding{{"others", Problem, fmt.Sprintf("no connection %s: %s; open these ports in the firewalls, and check the target's advertise addresses", path, strings.Join(failed, ", "))}}
 }
 
-// judgeApart compares the clocks of two machines.
+// assessSkew evaluates the clock skew to another machine.
 func judgeApart(name string, ahead, unsure time.Duration) []Finding {
 	apart := ahead.Abs() - unsure
 	state := Notice
@@ -307,7 +306,7 @@ func judgeApart(name string, ahead, unsure time.Duration) []Finding {
 	return []Finding{{"clock", state, fmt.Sprintf("this machine's clock is %s %s %s: synchronise both, by chrony or systemd-timesyncd", ahead.Abs().Round(100*time.Millisecond), which, name)}}
 }
 
-// versions compares those of all nodes with this program's.
+// versions compares the versions of all nodes with this program's.
 func (e *exam) versions(all []*other) {
 	by := map[string][]string{e.Version: {"here"}}
 	for _, o := range all {
@@ -325,8 +324,8 @@ func (e *exam) versions(all []*other) {
 	e.add("versions", Notice, "nodes run different versions: %s; that is normal during an upgrade: finish it", strings.Join(parts, "; "))
 }
 
-// deployment says what nodes know of this one and of their files, by the same code as "geomq status". This
-// node's file counts as it is now.
+// deployment reports configuration mismatches and this node's problems, as "geomq status" does. It uses the current
+// content of this node's file.
 func (e *exam) deployment(st admin.Status) {
 	own := admin.Configuration{Region: e.Node.Region, Node: e.Node.Node, Settings: e.Settings, AgeSeconds: time.Since(e.Changed).Seconds()}
 	st.Configurations = slices.DeleteFunc(st.Configurations, func(c admin.Configuration) bool { return c.Region == own.Region && c.Node == own.Node })
@@ -344,6 +343,6 @@ func (e *exam) deployment(st admin.Status) {
 		e.add("status", state, "%s", t.Text)
 	}
 	if len(e.found) == before {
-		e.add("status", OK, "the files of all nodes that answer agree, and nothing is wrong with this one")
+		e.add("status", OK, "the configurations of all reachable nodes agree, and this node has no problems")
 	}
 }

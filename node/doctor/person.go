@@ -12,29 +12,29 @@ import (
 	"syscall"
 )
 
-// Person is a user of this machine, by the numbers that rights go by.
+// Account is a user of this machine, with its user and group IDs.
 type Person struct {
 	Name   string
 	ID     int
 	Groups []int
 }
 
-// stranger is somebody who has no part in any file.
+// unprivileged owns no file and is in no group.
 var stranger = Person{Name: "anybody", ID: -1}
 
-// What somebody wants to do with a file.
+// Permission bits.
 const (
 	toRead  fs.FileMode = 4
 	toWrite fs.FileMode = 2
 	toEnter fs.FileMode = 1
 )
 
-// personOf is who runs a node with that data folder, if nobody is named.
+// accountOf looks up the named user. The default is the owner of the data directory, or else the current user.
 func personOf(name, data string) (Person, error) {
 	if name != "" {
 		u, err := user.Lookup(name)
 		if err != nil {
-			return Person{}, fmt.Errorf("--user: this machine knows no user %q; make one, or name who runs the node", name)
+			return Person{}, fmt.Errorf("--user: unknown user %q; create it, or specify the user that runs the node", name)
 		}
 		return read(u), nil
 	}
@@ -45,7 +45,7 @@ func personOf(name, data string) (Person, error) {
 		}
 	}
 	u, err := user.LookupId(strconv.Itoa(id))
-	if err != nil { // as in containers
+	if err != nil { // common in containers
 		return Person{Name: fmt.Sprintf("user %d", id), ID: id, Groups: []int{os.Getgid()}}, nil
 	}
 	return read(u), nil
@@ -63,7 +63,7 @@ func read(u *user.User) Person {
 	return p
 }
 
-// may tells whether p can do all of that with a file, as far as its mode says.
+// may reports whether the file's mode grants p all permissions in want.
 func (p Person) may(info fs.FileInfo, want fs.FileMode) bool {
 	owner, group, ok := ownersOf(info)
 	if !ok || p.ID == 0 {
@@ -79,9 +79,8 @@ func (p Person) may(info fs.FileInfo, want fs.FileMode) bool {
 	return mode&want == want
 }
 
-// Blocked names what keeps p from doing that with a file: the file itself, or a folder above
-// it. It is empty where nothing does. The error is that of a file that isn't there, or that we
-// ourselves can't look at.
+// Blocked returns the file or ancestor directory that denies p the permissions in want, or "". It returns an error if
+// the file does not exist or this process cannot stat it.
 func (p Person) Blocked(file string, want fs.FileMode) (at string, err error) {
 	path, err := filepath.Abs(file)
 	if err != nil {
@@ -96,7 +95,7 @@ func (p Person) Blocked(file string, want fs.FileMode) (at string, err error) {
 			return "", err
 		}
 		if err == nil && !p.may(info, toEnter) {
-			at = folder // the topmost one is named: those below can't be looked at without it
+			at = folder // report the topmost one, which hides those below it
 		}
 		if folder == filepath.Dir(folder) {
 			break

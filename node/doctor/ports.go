@@ -13,10 +13,10 @@ import (
 	"geomq/node/reach"
 )
 
-// selfPatience is how long the node itself may take to answer on its own machine.
+// selfTimeout limits a request to the local node.
 const selfPatience = 3 * time.Second
 
-// findSelf looks whether the node runs.
+// findSelf determines whether the node is running.
 func (e *exam) findSelf(ctx context.Context) {
 	e.process()
 	ctx, cancel := context.WithTimeout(ctx, selfPatience)
@@ -27,7 +27,7 @@ func (e *exam) findSelf(ctx context.Context) {
 	}
 	defer client.Close()
 	there, err := client.Reach(ctx, admin.Ports{})
-	if errors.Is(err, admin.ErrNotFound) || errors.Is(err, admin.ErrForbidden) { // an earlier version, or one that runs with another key
+	if errors.Is(err, admin.ErrNotFound) || errors.Is(err, admin.ErrForbidden) { // an earlier version, or another key
 		var st admin.Status
 		st, err = client.Status(ctx, admin.ScopeLocal)
 		there.Ports = e.prober.Own
@@ -38,7 +38,7 @@ func (e *exam) findSelf(ctx context.Context) {
 	}
 }
 
-// self is the node's admin API, as this machine reaches it.
+// self returns a client for the local node's admin API.
 func (e *exam) self() (*admin.Client, error) {
 	host, port, err := net.SplitHostPort(e.Node.Listen.Admin)
 	if err != nil {
@@ -54,10 +54,10 @@ func (e *exam) self() (*admin.Client, error) {
 	return e.ask(url, e.id.Self())
 }
 
-// door is where the node listens.
+// endpoint is a listen address and its configuration field.
 type door struct{ field, address string }
 
-// doors are those that are open to the network. The node's cluster has one where there are several brokers.
+// endpoints returns the node's listen addresses.
 func (e *exam) doors() (all []door) {
 	l := e.Node.Listen
 	all = []door{{"listen.nats", l.NATS}, {"listen.gossip", l.Gossip}, {"listen.admin", l.Admin}}
@@ -72,11 +72,11 @@ func (e *exam) doors() (all []door) {
 	return all
 }
 
-// ports looks whether the node's own ones are free, or its own already.
+// ports checks that the node's ports are free, or in use by the node.
 func (e *exam) ports(ctx context.Context) {
 	var well []string
 	for _, d := range e.doors() {
-		if strings.HasSuffix(d.address, ":0") { // any that is free
+		if strings.HasSuffix(d.address, ":0") { // any free port
 			continue
 		}
 		if text := e.judgePort(d, e.listen(ctx, d)); text != "" {
@@ -88,13 +88,13 @@ func (e *exam) ports(ctx context.Context) {
 	switch {
 	case len(well) == 0:
 	case e.runs:
-		e.add("ports", OK, "the node runs, and listens at %s", strings.Join(well, ", "))
+		e.add("ports", OK, "the node is running, and listens at %s", strings.Join(well, ", "))
 	default:
-		e.add("ports", OK, "the node doesn't run, and %s are free for it", strings.Join(well, ", "))
+		e.add("ports", OK, "the node is not running, and %s are free", strings.Join(well, ", "))
 	}
 }
 
-// listen tries to, for a moment.
+// listen briefly listens on the endpoint.
 func (e *exam) listen(ctx context.Context, d door) error {
 	var with net.ListenConfig
 	stream, err := with.Listen(ctx, "tcp", d.address)
@@ -112,28 +112,28 @@ func (e *exam) listen(ctx context.Context, d door) error {
 	return packets.Close()
 }
 
-// judgePort says what is wrong with a port, by what came of listening there.
+// assessPort explains the result of listen, or returns "" if there is no problem.
 func (e *exam) judgePort(d door, err error) string {
 	_, port, _ := net.SplitHostPort(d.address)
 	at := fmt.Sprintf("%s (%s)", d.address, d.field)
 	switch {
 	case err == nil && e.runs:
-		return fmt.Sprintf("the node runs, but does not listen at %s: restart it if the file has changed since its start", at)
+		return fmt.Sprintf("the node is running, but does not listen at %s: restart it if its configuration has changed", at)
 	case err == nil, errors.Is(err, syscall.EADDRINUSE) && e.runs:
 		return ""
 	case errors.Is(err, syscall.EADDRINUSE) && e.held:
-		return fmt.Sprintf("%s is taken, and %s has the node's data folder but does not answer: see its log; it may be starting, or hang", at, e.holder())
+		return fmt.Sprintf("%s is in use, and %s has locked the node's data directory but does not respond: see its log; it may be starting or hung", at, e.holder())
 	case errors.Is(err, syscall.EADDRINUSE):
-		return fmt.Sprintf("%s is taken by another process: find it with ss -lntup 'sport = :%s' and stop it, or change the port", at, port)
+		return fmt.Sprintf("%s is in use by another process: find it with ss -lntup 'sport = :%s' and stop it, or change the port", at, port)
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		return fmt.Sprintf("this machine has no address %s: correct it, or listen at 0.0.0.0:%s and write what others dial into %s", at, port, strings.Replace(d.field, "listen", "advertise", 1))
+		return fmt.Sprintf("this machine has no address %s: correct it, or listen at 0.0.0.0:%s and set %s to the address that others connect to", at, port, strings.Replace(d.field, "listen", "advertise", 1))
 	case errors.Is(err, syscall.EACCES):
-		return fmt.Sprintf("the system lets nobody but root listen at %s: take a port from 1024 on", at)
+		return fmt.Sprintf("only root may listen at %s: use port 1024 or above", at)
 	}
 	return fmt.Sprintf("can't listen at %s: %v", at, err)
 }
 
-// holder names the process that has the data folder.
+// holder describes the process that has locked the data directory.
 func (e *exam) holder() string {
 	if e.pid == 0 {
 		return "a process"
@@ -141,7 +141,7 @@ func (e *exam) holder() string {
 	return fmt.Sprintf("process %d", e.pid)
 }
 
-// place is where a StandIn listens for the node.
+// place returns the addresses at which the temporary listener replaces the node.
 func (e *exam) place() reach.Place {
 	return reach.Place{NATS: e.Node.Listen.NATS, Gossip: e.Node.Listen.Gossip, Admin: e.Node.Listen.Admin}
 }

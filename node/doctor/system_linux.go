@@ -11,12 +11,12 @@ import (
 	"time"
 )
 
-// fileSystems are kinds that are no disk, by their magic numbers.
+// fileSystems maps magic numbers to the file system types that are not local disks.
 var fileSystems = map[int64]string{
 	0x01021994: "tmpfs", 0x858458f6: "tmpfs", 0x794c7630: "overlay", 0x6969: "nfs", 0xff534d42: "smb", 0xfe534d42: "smb", 0x517b: "smb", 0x65735546: "fuse",
 }
 
-// fileSystem is the kind of that at path, where it is one of those.
+// fileSystem returns the type of the file system at path if it is in fileSystems.
 func fileSystem(path string) string {
 	var s syscall.Statfs_t
 	if syscall.Statfs(path, &s) != nil {
@@ -25,7 +25,7 @@ func fileSystem(path string) string {
 	return fileSystems[int64(uint32(s.Type))]
 }
 
-// holderOf is the process that has locked a file, 0 if that isn't known.
+// holderOf returns the ID of the process that has locked a file, or 0 if it is unknown.
 func holderOf(path string) int {
 	var s syscall.Stat_t
 	locks, err := os.Open("/proc/locks")
@@ -46,7 +46,7 @@ func holderOf(path string) int {
 	return 0
 }
 
-// process is the folder of what the system tells of one; 0 is this very one.
+// process returns the /proc directory of pid. 0 means this process.
 func process(pid int) string {
 	if pid == 0 {
 		return "/proc/self"
@@ -54,7 +54,7 @@ func process(pid int) string {
 	return fmt.Sprintf("/proc/%d", pid)
 }
 
-// openFiles is how many a process may have open; 0 if that isn't known.
+// openFiles returns a process's open file limit, or 0 if it is unknown.
 func openFiles(pid int) uint64 {
 	text, err := os.ReadFile(process(pid) + "/limits")
 	if err != nil {
@@ -67,14 +67,14 @@ func openFiles(pid int) uint64 {
 			if len(fields) < 2 {
 				return 0
 			}
-			most, _ := strconv.ParseUint(fields[1], 10, 64) // Go's processes raise theirs to what they may
+			most, _ := strconv.ParseUint(fields[1], 10, 64) // Go raises the soft limit to the hard limit
 			return most
 		}
 	}
 	return 0
 }
 
-// memory is how much a process may use: the machine's, or less where its control group has a limit.
+// memory returns the machine's memory, or the process's cgroup limit if that is lower.
 func memory(pid int) uint64 {
 	least := total()
 	text, err := os.ReadFile(process(pid) + "/cgroup")
@@ -87,7 +87,7 @@ func memory(pid int) uint64 {
 			continue
 		}
 		root, file := "/sys/fs/cgroup", "memory.max"
-		if parts[1] != "" { // the first version
+		if parts[1] != "" { // cgroup v1
 			if parts[1] != "memory" {
 				continue
 			}
@@ -114,7 +114,7 @@ func total() uint64 {
 	return uint64(info.Totalram) * uint64(info.Unit)
 }
 
-// synchronised tells whether something keeps the machine's clock right.
+// synchronised reports whether the system clock is synchronised.
 func synchronised() (is, known bool) {
 	const unsynchronised, failed = 0x40, 5
 	var clock syscall.Timex
@@ -122,7 +122,7 @@ func synchronised() (is, known bool) {
 	return state != failed && clock.Status&unsynchronised == 0, err == nil
 }
 
-// up is for how long the machine has run; 0 if that isn't known.
+// uptime returns the machine's uptime, or 0 if it is unknown.
 func up() time.Duration {
 	var info syscall.Sysinfo_t
 	if syscall.Sysinfo(&info) != nil {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// What other systems don't tell in a way that is known here.
+// These values are not available on other systems.
 
 func fileSystem(string) string       { return "" }
 func holderOf(string) int            { return 0 }
@@ -15,7 +15,7 @@ func memory(int) uint64              { return 0 }
 func synchronised() (is, known bool) { return false, false }
 func up() time.Duration              { return 0 }
 
-// openFiles is this process's; that of another one isn't known.
+// openFiles returns this process's open file limit, or 0 for another process.
 func openFiles(pid int) uint64 {
 	var limit syscall.Rlimit
 	if pid != 0 || syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil {

@@ -1,20 +1,19 @@
-// Package ends watches where the open logs of a node end, and reserves offsets ahead of each
-// end in the log's note. After a power cut, the note tells which offsets may have been used.
+// Package ends watches the last offsets of a node's open logs, and reserves offsets ahead of them in each log's
+// checkpoint. After a power cut, the checkpoint bounds the offsets that may have been used.
 //
 // # Guarantees
 //
-// Wherever the power goes, a log has acknowledged nothing that lies more than Margin beyond
-// the ceiling of its note, as long as a note is on the disk within 0.1 s. watch.go has the
-// sum. A log at rest is not asked for its end while somebody else, as its sealer or the
-// source of a link does, has seen it in the last two seconds. Nor is one whose end another
-// broker of a cluster reports.
+// Whenever power fails, a log has acknowledged nothing more than Margin beyond the ceiling of its checkpoint, provided
+// that a checkpoint reaches the disk within 0.1 s. watch.go has the calculation. An idle log is not queried if another
+// component, such as its sealer or a link's source, has seen its extent in the last two seconds. Neither is a log whose
+// last offset another broker of the cluster reports.
 //
 // # Concurrency and failure
 //
-// One goroutine calls Run; a Tail may be used by any. A log whose broker doesn't answer keeps
-// nobody waiting. A note that can't be written is said once, and tried again.
+// One goroutine calls Run. A Tail is safe for concurrent use. An unresponsive log does not delay the others. A failure
+// to write a checkpoint is logged once and retried.
 //
-// # Testing against it
+// # Testing
 //
-// Config is three functions and a channel.
+// Config consists of three functions and a channel.
 package ends

@@ -8,20 +8,19 @@ import (
 	"geomq/geo"
 )
 
-// Tail is what is known of an open log's end. The zero Tail knows nothing.
+// Tail caches the extent of an open log. The zero value is empty.
 type Tail struct {
-	busy    atomic.Bool // the watch looks
-	sharing atomic.Bool // others are being told
+	busy    atomic.Bool // a poll is in flight
+	sharing atomic.Bool // a call of Log.Share is in flight
 
-	mu     sync.Mutex // guards what follows
-	at     time.Time  // when somebody saw extent
+	mu     sync.Mutex // guards the fields below
+	at     time.Time  // when extent was observed
 	extent geo.Extent
-	noted  time.Time // when the watch went by end; zero: never
+	noted  time.Time // when end was checkpointed; zero if never
 	end    geo.Offset
 }
 
-// See takes note of the log's extent, whoever has asked for it. at is from before
-// it was asked for.
+// Observe records an extent of the log from any source. at must be from before the query was sent.
 func (t *Tail) See(extent geo.Extent, at time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -30,10 +29,10 @@ func (t *Tail) See(extent geo.Extent, at time.Time) {
 	}
 }
 
-// Lately is the extent as it was seen last; false where that is more than two seconds ago.
+// Recent returns the last observed extent, and false if it is more than two seconds old.
 func (t *Tail) Lately() (geo.Extent, bool) { return t.seen(2 * rest) }
 
-// Latest is the extent as it was seen last, and when.
+// Latest returns the last observed extent and its time.
 func (t *Tail) Latest() (geo.Extent, time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -46,15 +45,14 @@ func (t *Tail) seen(age time.Duration) (geo.Extent, bool) {
 	return t.extent, time.Since(t.at) <= age
 }
 
-// Forget says that the log is not open any more.
+// Reset clears the Tail when the log is closed.
 func (t *Tail) Forget() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.at, t.extent, t.noted, t.end = time.Time{}, geo.Extent{}, time.Time{}, 0
 }
 
-// note tells by how much the log has grown since the call before, and by how much
-// in a second.
+// growth records end and returns the growth since the previous call, in total and per second.
 func (t *Tail) note(end geo.Offset, now time.Time) (grown, rate uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -12,77 +12,69 @@ import (
 	"geomq/geo/producers"
 )
 
-// Margin is kept between a new epoch and everything known. Beside a note's
-// headroom it is what a log may take before its growth is noticed.
+// Margin is the number of offsets between a new epoch and the highest known offset. In addition to a checkpoint's
+// headroom, it is how much a log may grow before the growth is detected.
 const Margin = 50_000
 
-// The ends of open logs are looked at so often that none outruns what its note
-// promises. Right after a look the ceiling lies at least 25,000 offsets above a
-// log's end (half of the least headroom), and an epoch after a lost tail begins
-// Margin, 50,000, behind the ceiling. So 75,000 entries may be acknowledged before
-// the next note is on the disk, by a log that was at rest and had never been
-// faster than 8,000 entries per second; one that had been has 1.5 s at its highest
-// rate instead, and the same margin.
+// Open logs are polled often enough that none outruns its checkpoint. Right after a poll, the ceiling is at least
+// 25,000 offsets above a log's end (half of the minimum headroom), and an epoch after a lost tail starts Margin
+// (50,000) above the ceiling. So a log that was idle and never exceeded 8,000 entries/s may acknowledge 75,000 entries
+// before the next checkpoint is on disk. A faster log has 1.5 s at its peak rate instead, plus the same margin.
 //
-// To ask for each log's end costs as much idle as busy. What the whole account has
-// taken in is one number, and no log grows by more than it does: while that has
-// grown by no more than unseen, no log is asked. The worst case is a log at rest
-// that suddenly takes all that a server can, 300,000 entries per second. It may
-// have grown by unseen, 3,000, since the last look, and by as much again between
-// each of the two looks before, since a look at rest goes by what somebody else saw
-// up to 2 s ago. It grows by 30,000 within the pulse that ends with the number
-// that gives it away. That leaves 36,000, 120 ms, for this reading, the look and
-// the writing of the note. In a cluster, where producers are at other servers too,
-// every pulse is a look, and a log's leader reports its end to the others as often, who
-// write it down when it comes: 45,000 in between leave 30,000, 100 ms.
+// Polling each log costs as much when idle as when busy. The account's total message count is a single number that
+// bounds the growth of every log, so no log is polled while it has grown by at most maxUnpolled. The worst case is an
+// idle log that suddenly receives a server's maximum of 300,000 entries/s. It may have grown by maxUnpolled (3,000)
+// since the last poll, and by as much before each of the two earlier polls, because an idle poll uses an observation up
+// to 2 s old. It grows by 30,000 in the pollInterval that reveals the growth. That leaves 36,000 entries, or 120 ms,
+// for reading the count, polling, and writing the checkpoint. In a cluster, where producers also connect to other
+// servers, every tick is a poll, and a log's leader reports its end at the same interval to the others, which
+// checkpoint it on arrival: 45,000 entries per interval leave 30,000, or 100 ms.
 const (
 	pulse        = 100 * time.Millisecond
 	clusterPulse = 150 * time.Millisecond
-	// unseen is how many messages the account may take in between two looks.
+	// maxUnpolled is how many messages the account may receive between two polls.
 	unseen = 3_000
-	// rest is after how long there is a look anyway, though not at logs that
-	// somebody else, as the source of a link does, has looked at in the last two.
-	// Sealers go by it.
+	// idleInterval is the maximum time between polls. An idle poll skips logs that another component, such as a link's
+	// source, has observed within two intervals. Sealers rely on it.
 	rest = time.Second
-	// rateSpan is the longest over which a rate is taken: growth that was seen late
-	// may have come in a moment. The shortest is a pulse: reports that were held up come together.
+	// rateSpan is the longest period over which a rate is computed, because growth that was detected late may have been
+	// a burst. The shortest is pollInterval, because delayed reports arrive together.
 	rateSpan = rest / 4
 )
 
-// Log is one that takes entries.
+// Log is a log that accepts writes.
 type Log struct {
 	ID   geo.CommitLog
 	Tail *Tail
-	// Extent asks the log's broker; Tail.See hears of the answer.
+	// Extent queries the log's broker and passes the result to Tail.Observe.
 	Extent func(context.Context) (geo.Extent, error)
-	// Reported is its end as another broker has just reported it, at ReportedAt. Where that is
-	// zero the log is asked.
+	// Reported is the last offset that another broker reported at ReportedAt. If ReportedAt is zero, the log is polled.
 	Reported   geo.Offset
 	ReportedAt time.Time
-	// Share tells others what the log's note says, if that is due. It is called after a look,
-	// one call at a time, and may take seconds. Nil: there is nobody to tell.
+	// Share sends the log's checkpoint to others, if that is due. It is called after a poll, one call at a time, and
+	// may take seconds. It may be nil.
 	Share func(context.Context)
 }
 
-// Config is what Run needs.
+// Config configures Run.
 type Config struct {
 	// Open lists the logs that are open at this node.
 	Open func() []Log
-	// TakenIn is how many messages all of them have taken in together since the server
-	// started. Nil: nobody can tell, as in a cluster, where clients are at other servers too.
+	// MessageCount returns the total number of messages that the logs have received since the server started. It is nil
+	// if that is unknown, as in a cluster, where clients also connect to other servers.
 	TakenIn func() (uint64, error)
-	// News says that a log was reported to have grown. It may be nil.
+	// Updates signals that a log was reported to have grown. It may be nil.
 	News <-chan struct{}
-	// Note writes down where a log ends, and by how much it grows in a second.
+	// Checkpoint records a log's last offset and its growth per second.
 	Note func(stream string, end geo.Offset, rate uint64) error
-	// Log is told when that fails.
+	// Log receives checkpoint failures.
 	Log *slog.Logger
 }
 
-// errUntold says that nobody counts what all logs take in.
-var errUntold = errors.New("other servers take entries in, too")
+// errNoCount indicates that no total message count is available.
+var errUntold = errors.New("other servers also accept messages")
 
-// Run keeps the notes of open logs ahead of them until ctx ends.
+// Run keeps the checkpoints of open logs ahead of their ends until ctx is cancelled.
 func Run(ctx context.Context, cfg Config) {
 	every := pulse
 	if cfg.TakenIn == nil {
@@ -109,29 +101,28 @@ func Run(ctx context.Context, cfg Config) {
 	}
 }
 
-// due is why a look is due.
+// due is the reason for a poll.
 type due int
 
 const (
 	notDue due = iota
 	restDue
 	motionDue
-	newsDue // of logs that are reported
+	newsDue // only for reported logs
 )
 
-// watch decides when to look at the ends of logs.
+// watch decides when to poll the logs.
 type watch struct {
 	cfg     Config
-	at      time.Time   // of the last look
-	count   uint64      // what had been taken in just before it
-	again   atomic.Bool // it saw a log that grew, or not all logs
-	failed  atomic.Bool // the last note could not be written
+	at      time.Time   // of the last poll
+	count   uint64      // the message count just before it
+	again   atomic.Bool // the last poll saw growth or missed a log
+	failed  atomic.Bool // the last checkpoint could not be written
 	looking sync.WaitGroup
 }
 
-// due tells whether it is time for a look, from what the account has taken in so
-// far. What a stream has taken in may not be in it yet, so after a look that saw
-// growth there is always another one.
+// due decides from the account's message count whether to poll. A counted message may not be stored yet, so a poll that
+// saw growth is always followed by another.
 func (w *watch) due(count uint64, err error) due {
 	now := time.Now()
 	if err == nil && count > w.count+unseen {
@@ -150,8 +141,8 @@ func (w *watch) due(count uint64, err error) due {
 	return why
 }
 
-// look writes down where the open logs end. A log whose broker does not answer
-// keeps nobody waiting: it is passed over until that question is through, and all is false.
+// poll checkpoints the last offsets of the open logs. A log whose previous query is still in flight is skipped, and all
+// is then false.
 func (w *watch) look(ctx context.Context, why due) (all bool) {
 	all = true
 	for _, l := range w.cfg.Open() {
@@ -185,7 +176,7 @@ func (w *watch) look(ctx context.Context, why due) (all bool) {
 	return all
 }
 
-// share has others told, while the log is looked at all the same.
+// share calls l.Share in the background, so that polling continues.
 func (w *watch) share(ctx context.Context, l Log) {
 	if l.Share == nil || !l.Tail.sharing.CompareAndSwap(false, true) {
 		return
@@ -206,6 +197,6 @@ func (w *watch) note(l Log, end geo.Offset, at time.Time) error {
 
 func (w *watch) tell(err error) {
 	if was := w.failed.Swap(err != nil); err != nil && !was {
-		w.cfg.Log.Error("could not write down how far a log is; after a power cut more of its offsets may be in doubt", "error", err)
+		w.cfg.Log.Error("could not checkpoint a log's last offset; after a power cut, more of its offsets may be indeterminate", "error", err)
 	}
 }

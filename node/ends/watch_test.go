@@ -12,24 +12,22 @@ import (
 	"geomq/geo"
 )
 
-// TestALookIsDueBeforeALogCanOutrunItsNote plays what a server takes in against
-// what is looked at.
 func TestALookIsDueBeforeALogCanOutrunItsNote(t *testing.T) {
 	for _, c := range []struct {
 		name  string
-		count uint64 // now; 10,000 at the last look
+		count uint64 // current value; 10,000 at the last poll
 		err   error
 		ago   time.Duration
 		again bool
 		want  due
 	}{
-		{name: "nothing has come", count: 10_000, want: notDue},
-		{name: "no more than may pass unseen", count: 10_000 + unseen, want: notDue},
-		{name: "more than that", count: 10_001 + unseen, want: motionDue},
-		{name: "the server has begun to count anew", count: 3, want: motionDue},
-		{name: "the server does not tell", err: errors.New("it is busy"), want: motionDue},
+		{name: "no new messages", count: 10_000, want: notDue},
+		{name: "growth within maxUnpolled", count: 10_000 + unseen, want: notDue},
+		{name: "growth beyond maxUnpolled", count: 10_001 + unseen, want: motionDue},
+		{name: "the server's counter was reset", count: 3, want: motionDue},
+		{name: "the count is unavailable", err: errors.New("it is busy"), want: motionDue},
 		{name: "a log was seen to grow", count: 10_000, again: true, want: motionDue},
-		{name: "it is long ago", count: 10_000, ago: rest, want: restDue},
+		{name: "the idle interval has passed", count: 10_000, ago: rest, want: restDue},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := watch{at: time.Now().Add(-c.ago), count: 10_000}
@@ -38,13 +36,13 @@ func TestALookIsDueBeforeALogCanOutrunItsNote(t *testing.T) {
 				t.Errorf("%v, not %v", got, c.want)
 			}
 			if c.want != notDue && (time.Since(w.at) > time.Second/2 || w.count != c.count) {
-				t.Error("the next look is not reckoned from this one")
+				t.Error("the next poll is not relative to this one")
 			}
 		})
 	}
 }
 
-// TestAReportedLogIsNotAsked, as long as its leader reports it. What is reported is noted when it comes.
+// A log is not polled while its leader reports it, and each report is checkpointed on arrival.
 func TestAReportedLogIsNotAsked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex // guards the next three
@@ -82,22 +80,22 @@ func TestAReportedLogIsNotAsked(t *testing.T) {
 			mu.Lock()
 			defer mu.Unlock()
 			if noted != end || asked != questions {
-				t.Fatalf("%d is noted after %d questions, not %d after %d", noted, asked, end, questions)
+				t.Fatalf("checkpoint at %d after %d queries, want %d after %d", noted, asked, end, questions)
 			}
 		}
 		after(10*clusterPulse+writing, 10, 0)
 		report(20, time.Now())
 		after(writing, 20, 0)
 		report(25, time.Now())
-		report(30, time.Now()) // while the note is written
+		report(30, time.Now()) // while the checkpoint is being written
 		after(clusterPulse/5, 30, 0)
-		report(0, time.Time{}) // of other logs
+		report(0, time.Time{}) // an update for other logs
 		after(writing, 30, 0)
 		after(clusterPulse, 40, 1)
 	})
 }
 
-// TestTheArithmeticOfTheWatch holds the sum in its comment.
+// TestPollIntervalLeavesTimeForCheckpoint checks the calculation in watch.go.
 func TestTheArithmeticOfTheWatch(t *testing.T) {
 	const peak, leastHeadroom = 300_000, 50_000
 	allowed := leastHeadroom/2 + Margin
@@ -105,7 +103,7 @@ func TestTheArithmeticOfTheWatch(t *testing.T) {
 	for every, unnoticed := range map[time.Duration]int{pulse: 3 * unseen, max(clusterPulse, leads.ReportPause): 0} {
 		slack := time.Duration(allowed-unnoticed-grown(every)) * time.Second / peak
 		if slack < 100*time.Millisecond {
-			t.Errorf("with a pulse of %s a look has to be written down within %s", every, slack)
+			t.Errorf("with an interval of %s, a checkpoint must be written within %s", every, slack)
 		}
 	}
 }
@@ -114,16 +112,16 @@ func TestATailKnowsHowFastItsLogGrows(t *testing.T) {
 	var tail Tail
 	now := time.Now()
 	if grown, rate := tail.note(1_000_000, now); grown != 0 || rate != 0 {
-		t.Errorf("the first look saw it grow by %d, %d per second", grown, rate)
+		t.Errorf("the first sample shows growth of %d, %d per second", grown, rate)
 	}
 	if grown, rate := tail.note(1_030_000, now.Add(100*time.Millisecond)); grown != 30_000 || rate != 300_000 {
 		t.Errorf("grown by %d, %d per second", grown, rate)
 	}
-	// Ten seconds later: nobody knows when they came, so they may have come at once.
+	// Ten seconds later: the entries may have arrived in one burst.
 	if grown, rate := tail.note(1_060_000, now.Add(10*time.Second)); grown != 30_000 || rate != 120_000 {
 		t.Errorf("grown by %d, %d per second", grown, rate)
 	}
-	// A report that was held up comes right before the next one.
+	// A delayed report arrives right before the next one.
 	if grown, rate := tail.note(1_063_000, now.Add(10*time.Second+time.Millisecond)); grown != 3_000 || rate != 30_000 {
 		t.Errorf("grown by %d, %d per second", grown, rate)
 	}
@@ -132,7 +130,7 @@ func TestATailKnowsHowFastItsLogGrows(t *testing.T) {
 	}
 }
 
-// TestAnOlderSightDoesNotReplaceANewerOne lets two answers overtake each other.
+// Two replies arrive out of order.
 func TestAnOlderSightDoesNotReplaceANewerOne(t *testing.T) {
 	var tail Tail
 	now := time.Now()
@@ -142,10 +140,10 @@ func TestAnOlderSightDoesNotReplaceANewerOne(t *testing.T) {
 		t.Errorf("%+v, %v", extent, ok)
 	}
 	if _, ok := tail.seen(time.Nanosecond); ok {
-		t.Error("what was seen a while ago passes for new")
+		t.Error("an old observation counts as recent")
 	}
 	tail.Forget()
 	if _, ok := tail.seen(time.Minute); ok {
-		t.Error("what was forgotten was seen")
+		t.Error("an observation survived the reset")
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"geomq/node/steps"
 )
 
-// erasable finds an own log whose entries can be removed: one that is open, or retired.
+// erasable returns an origin log whose entries can be deleted, which is either open or retired.
 func (k *Keeper) erasable(ctx context.Context, stream string) (*logs.Log, error) {
 	id, err := geo.ParseCommitLog(stream)
 	if err != nil || id.Origin != k.Config.Region {
@@ -49,8 +49,8 @@ func (k *Keeper) Delete(ctx context.Context, order admin.DeleteOrder, report adm
 	return k.erase(ctx, steps.New(report, order.DryRun), log, deletion{reason: order.Reason, ranges: order.Offsets, acceptLoss: order.AcceptLoss})
 }
 
-// unread says why not all of ranges can be deleted: an entry is recorded with its
-// digest, so one that can't be read here would stay in other regions.
+// checkReadable returns an error if an offset in ranges cannot be read. Deletions are recorded with digests, so an
+// unreadable entry would remain in other regions.
 func unread(ctx context.Context, log *logs.Log, held logs.Stored, ranges geo.Ranges, planned []geo.Deletion) error {
 	extent, err := held.Extent(ctx)
 	if err != nil {
@@ -65,13 +65,13 @@ func unread(ctx context.Context, log *logs.Log, held logs.Stored, ranges geo.Ran
 	}
 	known = geo.Union(known, geo.Deleted(planned))
 	if ranges[0].First > extent.Last {
-		return fmt.Errorf("%w: %s ends at %d in %s; offset %d is not there yet", admin.ErrRefused, log.ID, extent.Last, log.ID.Origin, ranges[0].First)
+		return fmt.Errorf("%w: %s ends at %d in %s; offset %d does not exist yet", admin.ErrRefused, log.ID, extent.Last, log.ID.Origin, ranges[0].First)
 	}
 	left := geo.Minus(ranges.Intersect(geo.Range{First: 1, Last: extent.Last}), known)
 	if len(left) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: offsets %s of %s hold no entry that can be read in %s, and other regions would keep theirs: mend the log first (docs/on-call.md, damaged or lacking entries), then delete",
+	return fmt.Errorf("%w: offsets %s of %s cannot be read in %s, so other regions would keep their copies: repair the log first (see docs/on-call.md), then delete",
 		admin.ErrRefused, left.Brief(), log.ID, log.ID.Origin)
 }
 
@@ -90,9 +90,8 @@ type deletion struct {
 	internal   bool // a feature deletes its own entries, so features are not consulted
 }
 
-// erase deletes the selected entries: their
-// deletion is recorded first, block by block, so that every holder learns why they
-// are missing.
+// erase deletes the selected entries. The deletion is recorded first, block by block, so that every holder learns why
+// they are missing.
 func (k *Keeper) erase(ctx context.Context, s steps.Steps, log *logs.Log, d deletion) (admin.Outcome, error) {
 	end, err := k.Node.BeginDeletion(ctx, log)
 	if err != nil {
@@ -101,7 +100,7 @@ func (k *Keeper) erase(ctx context.Context, s steps.Steps, log *logs.Log, d dele
 	defer end()
 	held := log.Stored()
 	if !s.Dry {
-		// What an order before recorded, and was kept from removing.
+		// Finish deletions that an interrupted operation recorded.
 		if err := held.EraseDeleted(ctx); err != nil {
 			return admin.Outcome{}, err
 		}
@@ -127,15 +126,15 @@ func (k *Keeper) erase(ctx context.Context, s steps.Steps, log *logs.Log, d dele
 		return outcome, err
 	}
 	return outcome, s.Do(ctx, "remove the entries", count, "", func(ctx context.Context, done func(uint64)) error {
-		// Replicas remove them whatever becomes of who gave the order.
+		// Replicas delete the entries even if the caller disconnects.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), erasePatience)
 		defer cancel()
 		return k.removeDeleted(ctx, log, held, planned, d.reason, done)
 	})
 }
 
-// erasePatience bounds the removing of entries whose deletion is recorded. What it
-// leaves is removed by the next order, or when the log is opened.
+// eraseTimeout limits the removal of entries whose deletion is recorded. The next operation, or the log's recovery,
+// removes the rest.
 const erasePatience = 10 * time.Minute
 
 func (k *Keeper) removeDeleted(ctx context.Context, log *logs.Log, held logs.Stored, planned []geo.Deletion, reason string, done func(uint64)) error {
@@ -155,7 +154,7 @@ func (k *Keeper) removeDeleted(ctx context.Context, log *logs.Log, held logs.Sto
 	return nil
 }
 
-// plannedDeletions finds the entries that are meant; their numbers are not set.
+// plannedDeletions returns the deletions for the matching entries. Their numbers are not set.
 func plannedDeletions(ctx context.Context, held logs.Stored, ranges geo.Ranges, meant func(*entry.Entry) bool) (planned []geo.Deletion, count uint64, err error) {
 	for _, r := range ranges {
 		err := logs.EachDigest(ctx, held, r, func(e *entry.Entry, digest entry.Digest) error {

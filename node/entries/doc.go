@@ -1,19 +1,17 @@
-// Package entries carries out what people order about single entries of a region's own logs: to
-// delete and purge them, to publish again what the ledger keeps, and to show them.
+// Package entries implements operations on individual entries of a region's own logs: delete, purge, show, and
+// republishing from the ledger.
 //
-//	keeper := entries.New(entries.Deps{…})
-//	outcome, err := keeper.Delete(ctx, order, report)
-//	ledger := entries.Ledger{Keeper: keeper}
-//	go ledger.ForgetOld(ctx)
+//	s := entries.New(entries.Deps{…})
+//	outcome, err := s.Delete(ctx, op, report)
+//	ledger := entries.Ledger{Service: s}
+//	go ledger.RunRetention(ctx)
 //
-// The rules:
+// # Guarantees
 //
-//   - A deletion is recorded with the digests of its entries before anything goes, so that each
-//     holder learns why they are missing. Who is broken off has left a record, and the next order or
-//     the next opening of the log finishes it.
-//   - A deletion gets its number only when every other region has told which ones it knows.
-//   - What is published again keeps its key, so that the broker recognises it. What producers have
-//     sent again themselves is not published.
+//   - A deletion is recorded with the digests of its entries before any is removed, so that every holder learns why
+//     they are missing. The next operation or recovery finishes an interrupted deletion.
+//   - A deletion is numbered only after every other region has reported the deletions that it knows.
+//   - A republished entry keeps its idempotency key. Entries that their producers have already resent are skipped.
 //
-// A Keeper may be used by any number of goroutines. One order at a time deletes from a log.
+// A Service is safe for concurrent use. Deletions from one log are serialised.
 package entries

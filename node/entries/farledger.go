@@ -12,15 +12,15 @@ import (
 	"geomq/geo/entry"
 )
 
-// farLedger is that of another node of the region: where a master is elected each node has one
-// of its own, and only the master can publish what is in it.
+// remoteLedger is the ledger of another node in the region. With an elected master each node has its own ledger, but
+// only the master can republish.
 type farLedger struct {
 	client *admin.Client
 	region geo.Region
 	node   string
 }
 
-// ledgerOf finds the ledger of another node. Its client is to be closed.
+// ledgerOf returns the ledger of another node. The caller must close its client.
 func (l Ledger) ledgerOf(node string) (farLedger, error) {
 	client, err := l.Node.Peer(node)
 	return farLedger{client, l.Config.Region, node}, err
@@ -62,11 +62,11 @@ func (l farLedger) Each(ctx context.Context, f ledger.Filter, each func(ledger.R
 	}
 }
 
-// MarkRepublished has the node take note of what was published.
+// MarkRepublished marks a record as republished.
 func (l farLedger) MarkRepublished(ctx context.Context, id, as string, at time.Time) error {
 	_, err := l.client.Do(ctx, admin.RepublishOrder{Region: l.region, Node: l.node, Elsewhere: []admin.Republished{{ID: id, As: as, At: at}}}, nil)
 	if err != nil {
-		return fmt.Errorf("it was published again as %s, but %s has not taken note of it: %w", as, l.node, err)
+		return fmt.Errorf("republished as %s, but could not record that on %s: %w", as, l.node, err)
 	}
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 	"geomq/node/logs"
 )
 
-// Own finds a log of this region that is open and led here.
+// Own returns an origin log of this region that is open and led by this node.
 func (k *Keeper) Own(stream string) (*logs.Log, error) {
 	log, err := k.Led(stream)
 	if err == nil && log.IsOwn() {
@@ -19,25 +19,25 @@ func (k *Keeper) Own(stream string) (*logs.Log, error) {
 	case err != nil:
 		return nil, err
 	case !log.IsOrigin() && !log.IsOwn() || log.ID.Control():
-		return nil, fmt.Errorf("%w: %s is not a log whose producers are in region %s", admin.ErrBadRequest, stream, k.Config.Region)
+		return nil, fmt.Errorf("%w: %s is not a log that producers in region %s write", admin.ErrBadRequest, stream, k.Config.Region)
 	case !log.Opened() || !log.IsOrigin():
 		return nil, fmt.Errorf("%w: %s is not open yet%s", admin.ErrRefused, stream, k.unopened(log))
 	}
 	return log, nil
 }
 
-// unopened says why an own log is not open, and whether it is enough to wait.
+// unopened explains why an origin log is not open, and whether waiting helps.
 func (k *Keeper) unopened(log *logs.Log) (text string) {
 	if why := strings.TrimSuffix(k.Node.Problem(log), "."); why != "" {
 		text = ": " + why
 	}
 	if now := log.Now(); now.Away == "" && now.Err == nil { // it may have opened just now
-		text += ". It opens by itself, after a change of master within seconds: give the order again then"
+		text += ". It opens automatically, within seconds after a change of master: then repeat the command"
 	}
 	return text
 }
 
-// Led finds a log on which this node works.
+// Led returns a log that this node leads.
 func (k *Keeper) Led(stream string) (*logs.Log, error) {
 	id, err := geo.ParseCommitLog(stream)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"geomq/node/logs"
 )
 
-// Deps are what a Keeper needs of its node.
+// Deps are the dependencies of a Service.
 type Deps struct {
 	Config *configs.Config
 	Broker *broker.Broker
@@ -27,38 +27,37 @@ type Deps struct {
 	MaxEntry int64
 }
 
-// Node is what a Keeper asks of its node.
+// Node is the part of a node that a Service uses.
 type Node interface {
 	Logs
-	// BeginDeletion keeps others from deleting entries of a log until end is called. It refuses while
-	// a region may know of deletions that this one forgot.
+	// BeginDeletion excludes other deletions from a log until end is called. It fails while another region may know of
+	// deletions that this one has lost.
 	BeginDeletion(context.Context, *logs.Log) (end func(), err error)
-	// Removed says that entries of a log are gone.
+	// Removed notifies the node that entries were removed from a log.
 	Removed(context.Context, *logs.Log)
-	// Holder is the admin API of a region, and Peer that of another node of this one.
+	// Holder returns an admin client for a region, and Peer for another node of this region.
 	Holder(context.Context, geo.Region) (*admin.Client, error)
 	Peer(node string) (*admin.Client, error)
 }
 
-// Logs are those that a node has.
+// Logs provides the logs of a node.
 type Logs interface {
-	// Logs are all on which the node works, and Configured those that it is to have.
+	// Logs returns the running logs, and Configured the configured ones.
 	Logs() []*logs.Log
 	Configured() []configs.Log
-	// Retired is a log that the region is not to have any more, nil for others.
+	// Retired returns a log that was removed from the region's configuration, or nil.
 	Retired(geo.CommitLog) *logs.Log
-	// Problem says why a log is not open, or nothing.
+	// Problem returns why a log is not open, or "".
 	Problem(*logs.Log) string
-	// QueueFor is the region's own log for entries of a subject.
+	// QueueFor returns the region's origin queue for a subject.
 	QueueFor(log geo.LogName, subject string) geo.CommitLog
 }
 
-// Keeper carries out orders about entries of logs.
+// Service executes operations on log entries.
 type Keeper struct{ Deps }
 
-// New is the Keeper of a node.
+// New returns a Service.
 func New(deps Deps) *Keeper { return &Keeper{deps} }
 
-// Ledger carries out orders about what the ledger keeps: entries that were acknowledged once, and
-// are in no log any more.
+// Ledger executes operations on the ledger, which stores acknowledged entries that are no longer in any log.
 type Ledger struct{ *Keeper }

@@ -50,7 +50,7 @@ func (l Ledger) LedgerEntry(ctx context.Context, id string) (admin.LedgerEntry, 
 	return admin.LedgerEntry{LedgerRecord: l.ledgerRecord(&record), Entry: admin.ViewEntry(record.Log.Stream(), &record.Entry)}, nil
 }
 
-// keeper is this node's name where the region's nodes have a ledger each, else empty.
+// owner returns this node's name if each node of the region has its own ledger, or "".
 func (l Ledger) keeper() string {
 	if !l.Config.Broker.Elects() {
 		return ""

@@ -10,15 +10,14 @@ import (
 	"geomq/geo/sleep"
 )
 
-// An entry that was taken out of its log is not kept for longer in the ledger than it would
-// have been in the log.
+// Bounds of the interval between retention passes.
 
 const (
 	oldLeast = 10 * time.Second
 	oldMost  = 10 * time.Minute
 )
 
-// ForgetOld removes from the ledger what is older than its log keeps, until ctx ends.
+// RunRetention removes ledger entries that exceed their log's maximum age, until ctx is cancelled.
 func (l Ledger) ForgetOld(ctx context.Context) {
 	for pause := oldLeast; sleep.For(ctx, pause); {
 		pause = oldMost
@@ -30,10 +29,10 @@ func (l Ledger) ForgetOld(ctx context.Context) {
 		forgotten, err := l.Store.Records.Ledger.Forget(ctx, l.isOld)
 		if forgotten > 0 {
 			l.Store.Records.Counts.Changed.Store(true)
-			l.Log.Info("removed from the ledger what is older than its log keeps", "entries", forgotten)
+			l.Log.Info("removed expired entries from the ledger", "entries", forgotten)
 		}
 		if err != nil && ctx.Err() == nil {
-			l.Log.Warn("could not remove old entries from the ledger, trying again", "error", err)
+			l.Log.Warn("could not remove expired entries from the ledger, retrying", "error", err)
 		}
 	}
 }

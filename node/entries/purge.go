@@ -17,8 +17,8 @@ import (
 	"geomq/node/steps"
 )
 
-// Purge implements admin.Operator. Offsets are those of one queue. What a subject names may be
-// in any, and in what waits to come there: a name without a queue stands for all that the log has or had here.
+// Purge implements admin.Operator. Offsets refer to one queue. A subject may occur in any queue and among delayed
+// messages, so a purge by subject that names no queue covers all current and former queues in this region.
 func (k *Keeper) Purge(ctx context.Context, order admin.PurgeOrder, report admin.Report) (admin.Outcome, error) {
 	id, err := geo.ParseCommitLog(order.Log)
 	if err != nil {
@@ -42,13 +42,13 @@ func (k *Keeper) Purge(ctx context.Context, order admin.PurgeOrder, report admin
 	out, err := k.purge(ctx, order, report)
 	if err == nil {
 		others := slices.DeleteFunc(queues, func(q geo.CommitLog) bool { return q == id })
-		out.Text += fmt.Sprintf(". %s is one queue of several, each with its own offsets; nothing is purged of %s", id, geo.Streams(others))
+		out.Text += fmt.Sprintf(". %s is one of several queues, each with its own offsets; nothing is purged from %s", id, geo.Streams(others))
 	}
 	return out, err
 }
 
-// WrittenQueues are all queues of a log that producers of this region write or wrote, also before
-// their number was changed or the log was retired.
+// WrittenQueues returns all queues of a log that this region's producers have written, including those from before a
+// change of the queue count or the log's retirement.
 func (k *Keeper) WrittenQueues(ctx context.Context, log geo.LogName) (queues []geo.CommitLog, err error) {
 	if queues = k.queuesFrom(log, k.Config.Region); len(queues) > 0 {
 		return queues, nil
@@ -63,7 +63,7 @@ func (k *Keeper) WrittenQueues(ctx context.Context, log geo.LogName) (queues []g
 	return queues, err
 }
 
-// queuesFrom are the queues that a log has or had in a region, as far as this one is to have them.
+// queuesFrom returns an origin's current and former queues of a log that this region holds.
 func (k *Keeper) queuesFrom(log geo.LogName, origin geo.Region) (queues []geo.CommitLog) {
 	for _, l := range k.Node.Logs() {
 		if l.ID.Log == log && l.ID.Origin == origin {
@@ -74,7 +74,7 @@ func (k *Keeper) queuesFrom(log geo.LogName, origin geo.Region) (queues []geo.Co
 	return queues
 }
 
-// awaiting is where messages wait, or have waited, that come into a log of a region.
+// delayLogs returns the logs that store delayed messages for id.
 func (k *Keeper) awaiting(id geo.CommitLog) (found []geo.CommitLog) {
 	for _, l := range k.Node.Logs() {
 		if into, is := l.Config.Awaited(); is && into == id.Log && l.ID.Origin == id.Origin {
@@ -86,8 +86,7 @@ func (k *Keeper) awaiting(id geo.CommitLog) (found []geo.CommitLog) {
 
 func byQueue(a, b geo.CommitLog) int { return cmp.Compare(a.Queue, b.Queue) }
 
-// purgeAll does the same with all queues of a log, each where it is led. One that can't be
-// purged keeps none of the others from it.
+// purgeAll purges each queue on its leader. A failure does not stop the remaining queues.
 func (k *Keeper) purgeAll(ctx context.Context, queues []geo.CommitLog, order admin.PurgeOrder, report admin.Report) (all admin.Outcome, err error) {
 	var failed []error
 	whole := order.Log
@@ -99,7 +98,7 @@ func (k *Keeper) purgeAll(ctx context.Context, queues []geo.CommitLog, order adm
 		}
 		out, err := k.purge(ctx, order, named)
 		if errors.Is(err, admin.ErrElsewhere) {
-			if order.Log == whole { // who leads this one has to take the whole order: its name stands for all
+			if order.Log == whole { // this name selects all queues, so its leader must run the whole operation
 				return admin.Outcome{}, err
 			}
 			out, err = k.purgeElsewhere(ctx, order, named)
@@ -115,13 +114,13 @@ func (k *Keeper) purgeAll(ctx context.Context, queues []geo.CommitLog, order adm
 	}
 	all.Text = fmt.Sprintf("%d entries %s deleted in %s; replicas follow within a heartbeat", all.Entries, verb, geo.Streams(queues))
 	err = errors.Join(failed...)
-	if 0 < len(failed) && len(failed) < len(queues) && !order.DryRun { // something was changed: whoever refused, it is no refusal
-		err = fmt.Errorf("%d entries are deleted, but not in all queues; give the order again: %v", all.Entries, err)
+	if 0 < len(failed) && len(failed) < len(queues) && !order.DryRun { // not a refusal, because some entries were deleted
+		err = fmt.Errorf("%d entries are deleted, but not in all queues; repeat the command: %v", all.Entries, err)
 	}
 	return all, err
 }
 
-// purgeElsewhere has another node of the region purge a queue that it leads.
+// purgeElsewhere forwards the purge of a queue to the node that leads it.
 func (k *Keeper) purgeElsewhere(ctx context.Context, order admin.PurgeOrder, report admin.Report) (admin.Outcome, error) {
 	far, err := k.Node.Holder(ctx, k.Config.Region)
 	if err != nil {
@@ -131,8 +130,7 @@ func (k *Keeper) purgeElsewhere(ctx context.Context, order admin.PurgeOrder, rep
 	return far.Do(ctx, order, report)
 }
 
-// purge is Purge for one queue: what lies at its front is trimmed, and replicas follow; what a
-// subject names is deleted.
+// purge purges one queue. It trims the oldest entries, or deletes those that match a subject.
 func (k *Keeper) purge(ctx context.Context, order admin.PurgeOrder, report admin.Report) (admin.Outcome, error) {
 	log, err := k.erasable(ctx, order.Log)
 	if err != nil {
@@ -175,7 +173,7 @@ func (k *Keeper) purge(ctx context.Context, order admin.PurgeOrder, report admin
 	return k.trim(ctx, s, log, order.Reason, gone, op.Offsets.Len())
 }
 
-// newest is the offset at which the newest n entries begin, holes not counted.
+// newest returns the first offset of the newest n entries, not counting holes.
 func newest(there geo.Ranges, n uint64, extent geo.Extent) geo.Offset {
 	first := extent.Last + 1
 	for i := len(there) - 1; i >= 0 && n > 0; i-- {
@@ -188,7 +186,7 @@ func newest(there geo.Ranges, n uint64, extent geo.Extent) geo.Offset {
 	return first
 }
 
-// trim removes what lies at the log's front: so many entries at these offsets.
+// trim removes the range gone, which holds count entries, from the start of the log.
 func (k *Keeper) trim(ctx context.Context, s steps.Steps, log *logs.Log, reason string, gone geo.Range, count uint64) (admin.Outcome, error) {
 	first := gone.Last + 1
 	outcome := admin.Outcome{Entries: count}
@@ -197,7 +195,7 @@ func (k *Keeper) trim(ctx context.Context, s steps.Steps, log *logs.Log, reason 
 		outcome.Text = fmt.Sprintf("%s would begin at offset %d", log.ID, first)
 	}
 	if gone.Len() == 0 {
-		outcome.Text = fmt.Sprintf("nothing of %s lies before offset %d", log.ID, first)
+		outcome.Text = fmt.Sprintf("%s has no entries before offset %d", log.ID, first)
 	}
 	err := s.Do(ctx, "remove the oldest entries in every region", count, fmt.Sprintf("offsets %s", gone), func(ctx context.Context, _ func(uint64)) error {
 		if gone.Len() == 0 {
@@ -205,7 +203,7 @@ func (k *Keeper) trim(ctx context.Context, s steps.Steps, log *logs.Log, reason 
 		}
 		log.Record(control.Record{
 			Kind: control.LogDeleted, Key: fmt.Sprintf("%s/before/%d", log.Key(control.LogDeleted), first), Log: log.ID.Stream(), Offset: gone.Last,
-			Text: fmt.Sprintf("all before offset %d of %s is purged%s", first, log.ID, steps.Because(reason)),
+			Text: fmt.Sprintf("entries before offset %d of %s are purged%s", first, log.ID, steps.Because(reason)),
 		})
 		err := log.Stored().Trim(ctx, first)
 		if err == nil {

@@ -18,11 +18,10 @@ import (
 	"geomq/node/steps"
 )
 
-// publishPatience bounds one publish of an entry of the ledger.
 const publishPatience = 5 * time.Second
 
-// Republish implements admin.Operator: entries of a ledger of this region go into
-// this region's own log of the same name, each under its key.
+// Republish implements admin.Operator. It publishes ledger entries, with their keys, to this region's own log of the
+// same name.
 func (l Ledger) Republish(ctx context.Context, order admin.RepublishOrder, report admin.Report) (admin.Outcome, error) {
 	far := l.Config.Broker.Elects() && order.Node != "" && order.Node != l.Config.Node
 	switch {
@@ -31,7 +30,7 @@ func (l Ledger) Republish(ctx context.Context, order admin.RepublishOrder, repor
 			return admin.Outcome{}, err
 		}
 	case far:
-		return admin.Outcome{}, fmt.Errorf("%w: this is %s, and the ledger is that of %s", admin.ErrElsewhere, l.Config.Node, order.Node)
+		return admin.Outcome{}, fmt.Errorf("%w: this is %s, but the ledger is on %s", admin.ErrElsewhere, l.Config.Node, order.Node)
 	default:
 		return l.markElsewhere(ctx, order, steps.New(report, order.DryRun))
 	}
@@ -53,14 +52,14 @@ func (l Ledger) Republish(ctx context.Context, order admin.RepublishOrder, repor
 		return admin.Outcome{}, err
 	}
 	s, n := steps.New(report, order.DryRun), len(ids)-len(there)
-	outcome := admin.Outcome{Entries: uint64(n), Text: fmt.Sprintf("%s %s published again in %s", geo.Entries(n), geo.Are(n), l.Config.Region)}
+	outcome := admin.Outcome{Entries: uint64(n), Text: fmt.Sprintf("%s %s republished in %s", geo.Entries(n), geo.Are(n), l.Config.Region)}
 	if s.Dry {
-		outcome.Text = fmt.Sprintf("%s would be published again in %s", geo.Entries(n), l.Config.Region)
+		outcome.Text = fmt.Sprintf("%s would be republished in %s", geo.Entries(n), l.Config.Region)
 	}
 	if len(there) > 0 {
-		outcome.Text += fmt.Sprintf("; %d are in the log already, since their producers have sent them again", len(there))
+		outcome.Text += fmt.Sprintf("; %d are already in the log, because their producers resent them", len(there))
 	}
-	err = s.Do(ctx, "publish again", uint64(len(ids)), "", func(ctx context.Context, done func(uint64)) error {
+	err = s.Do(ctx, "republish", uint64(len(ids)), "", func(ctx context.Context, done func(uint64)) error {
 		var refused []error
 		for i, id := range ids {
 			again, known := there[id]
@@ -70,7 +69,7 @@ func (l Ledger) Republish(ctx context.Context, order admin.RepublishOrder, repor
 				again, err = l.republish(ctx, from, id)
 			}
 			switch {
-			case errors.Is(err, admin.ErrRefused): // the others need not wait for it
+			case errors.Is(err, admin.ErrRefused): // continue with the others
 				refused = append(refused, fmt.Errorf("%s: %w", id, err))
 				continue
 			case err != nil:
@@ -84,14 +83,14 @@ func (l Ledger) Republish(ctx context.Context, order admin.RepublishOrder, repor
 	return outcome, err
 }
 
-// shelf is a ledger as far as publishing again needs it.
+// ledgerStore is a local or remote ledger.
 type shelf interface {
 	Show(ctx context.Context, id string) (ledger.Record, error)
 	Each(ctx context.Context, f ledger.Filter, each func(ledger.Record) error) error
 	MarkRepublished(ctx context.Context, id, as string, at time.Time) error
 }
 
-// pending are the ids that an order means, without those published before.
+// pending returns the selected IDs that have not been republished.
 func pending(ctx context.Context, from shelf, order admin.RepublishOrder) ([]string, error) {
 	var ids []string
 	for _, id := range order.IDs {
@@ -136,8 +135,7 @@ func (l Ledger) republish(ctx context.Context, from shelf, id string) (admin.Rep
 	return again, from.MarkRepublished(ctx, id, again.As, again.At)
 }
 
-// taker finds an own log that takes messages. In a cluster every broker does, for the one that
-// leads the log.
+// writable returns an origin log that accepts messages. In a cluster, any broker forwards them to the leader.
 func (l Ledger) taker(stream string) (*logs.Log, error) {
 	log, err := l.Own(stream)
 	if l.Config.Broker.Brokers <= 1 || !errors.Is(err, admin.ErrElsewhere) {
@@ -151,13 +149,12 @@ func (l Ledger) taker(stream string) (*logs.Log, error) {
 	return nil, err
 }
 
-// PublishAgain is an ordinary publish, byte for byte, so that the broker recognises
-// the key.
+// PublishAgain publishes a record byte for byte, so that the broker deduplicates it by key.
 func (l Ledger) PublishAgain(ctx context.Context, log *logs.Log, record *ledger.Record) (admin.Republished, error) {
 	again := admin.Republished{ID: record.ID, At: time.Now()}
 	subject := string(record.Entry.Subject)
 	if !slices.ContainsFunc(log.Config.Topics, func(t geo.Topic) bool { return t.Matches(subject) }) {
-		return again, fmt.Errorf("%w: %s takes no subject %s: its topics have been changed", admin.ErrRefused, log.ID, subject)
+		return again, fmt.Errorf("%w: %s no longer accepts the subject %s: its topics have changed", admin.ErrRefused, log.ID, subject)
 	}
 	header := republishedHeader(record, true)
 	if int64(len(header)+len(record.Entry.Body)) > l.MaxEntry {
@@ -183,7 +180,7 @@ func (l Ledger) PublishAgain(ctx context.Context, log *logs.Log, record *ledger.
 	return again, nil
 }
 
-// Ack is a broker's answer to a publish.
+// Ack is a broker's reply to a publish.
 type Ack struct {
 	Stream    string
 	Seq       uint64
@@ -191,8 +188,7 @@ type Ack struct {
 	Error     *struct{ Description string }
 }
 
-// Publish brings an entry into an own log as any client does, with its header block byte
-// for byte.
+// Publish publishes to an origin log as a client would, and preserves the header block byte for byte.
 func (l Ledger) Publish(ctx context.Context, log *logs.Log, subject string, header, body []byte) (ack Ack, err error) {
 	ctx, cancel := context.WithTimeout(ctx, publishPatience)
 	defer cancel()
@@ -205,7 +201,7 @@ func (l Ledger) Publish(ctx context.Context, log *logs.Log, subject string, head
 	defer conn.Close()
 	reply, err := conn.Request(ctx, subject, header, body)
 	if errors.Is(err, wire.ErrNoResponders) {
-		return ack, fmt.Errorf("%w: %s takes nothing from producers now: %s", admin.ErrNotReady, log.ID, l.Node.Problem(log))
+		return ack, fmt.Errorf("%w: %s is not accepting messages: %s", admin.ErrNotReady, log.ID, l.Node.Problem(log))
 	}
 	if errors.Is(err, wire.ErrSubject) || errors.Is(err, wire.ErrMaxPayload) {
 		return ack, fmt.Errorf("%w: %w", admin.ErrRefused, err)
@@ -214,13 +210,13 @@ func (l Ledger) Publish(ctx context.Context, log *logs.Log, subject string, head
 		err = json.Unmarshal(reply.Body, &ack)
 	}
 	if err == nil && ack.Error != nil {
-		err = fmt.Errorf("%w: the broker says: %s", admin.ErrRefused, ack.Error.Description)
+		err = fmt.Errorf("%w: the broker replied: %s", admin.ErrRefused, ack.Error.Description)
 	}
 	return ack, err
 }
 
-// republishedHeader is the entry's own header block without what it demanded of the
-// stream in which it stood; keyed, it has the entry's key in it, if there was none.
+// republishedHeader returns the entry's header block without Nats-Expected-* headers. If keyed is set, it adds a
+// message ID where there is none.
 func republishedHeader(record *ledger.Record, keyed bool) []byte {
 	block := record.Entry.Header
 	if block == nil && keyed {
@@ -239,11 +235,11 @@ func republishedHeader(record *ledger.Record, keyed bool) []byte {
 	return slices.Insert(header, first, fmt.Appendf(nil, "%s: %s\r\n", entry.MessageID, record.Key())...)
 }
 
-// markElsewhere takes note of entries that another region has published again.
+// markElsewhere marks entries that another region has republished.
 func (l Ledger) markElsewhere(ctx context.Context, order admin.RepublishOrder, s steps.Steps) (admin.Outcome, error) {
 	n := uint64(len(order.Elsewhere))
-	outcome := admin.Outcome{Entries: n, Text: fmt.Sprintf("%d entries were published again elsewhere", n)}
-	err := s.Do(ctx, "take note", n, "", func(ctx context.Context, done func(uint64)) error {
+	outcome := admin.Outcome{Entries: n, Text: fmt.Sprintf("%d entries were republished elsewhere", n)}
+	err := s.Do(ctx, "mark as republished", n, "", func(ctx context.Context, done func(uint64)) error {
 		for i, again := range order.Elsewhere {
 			err := l.Store.Records.Ledger.MarkRepublished(ctx, again.ID, again.As, again.At)
 			if errors.Is(err, ledger.ErrUnknown) {

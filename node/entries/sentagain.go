@@ -11,19 +11,18 @@ import (
 	"geomq/node/logs"
 )
 
-// maxSentAgain is how many entries of each queue are looked through for those that producers
-// have sent again: they do so within seconds.
+// maxResendScan limits the entries per queue that are searched for resent messages. Producers resend within seconds.
 const maxSentAgain = 100_000
 
-// sentAgain finds entries of a ledger, by their ids there, that their producers have sent again
-// under the same Nats-Msg-Id, as they do when a master died before it had answered. The broker
-// recognises them only for a while. Those of other regions' logs are not looked for.
+// findResent returns, by ledger ID, the entries that producers resent with the same Nats-Msg-Id, as they do when a
+// master fails before replying. The broker deduplicates only within its window. Entries of other regions' logs are not
+// searched.
 func (l Ledger) sentAgain(ctx context.Context, from shelf, ids []string) (map[string]admin.Republished, error) {
-	type life struct { // of a log, that ended with its epoch
+	type life struct {
 		log   geo.LogName
 		epoch uint64
 	}
-	lost := map[life]map[string]string{} // ids by key
+	lost := map[life]map[string]string{} // ledger IDs by key
 	for _, id := range ids {
 		r, err := from.Show(ctx, id)
 		if err != nil {
@@ -45,14 +44,14 @@ func (l Ledger) sentAgain(ctx context.Context, from shelf, ids []string) (map[st
 				continue
 			}
 			if err := l.seek(ctx, log.ID, of.epoch, keys, found); err != nil {
-				return nil, fmt.Errorf("look whether %s has them already: %w", log.ID, err)
+				return nil, fmt.Errorf("search %s for resent messages: %w", log.ID, err)
 			}
 		}
 	}
 	return found, nil
 }
 
-// seek looks for keys behind the end of an epoch of a log.
+// seek searches a log for keys after the end of an epoch.
 func (l Ledger) seek(ctx context.Context, log geo.CommitLog, epoch uint64, keys map[string]string, found map[string]admin.Republished) error {
 	held, err := l.Store.Lookup(ctx, log)
 	if err != nil {

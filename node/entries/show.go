@@ -67,7 +67,7 @@ func sealsOf(ctx context.Context, log logs.Stored, r geo.Range) (map[geo.Block]e
 	return digests, nil
 }
 
-// deletedDigests are those of entries in r that the origin removed on purpose.
+// deletedDigests returns the digests of the entries in r that the origin deleted.
 func deletedDigests(ctx context.Context, log logs.Stored, r geo.Range) (map[geo.Offset]entry.Digest, error) {
 	known, err := log.Store.Records.Deletions.All(ctx, log.ID())
 	if err != nil {
@@ -98,5 +98,5 @@ func (k *Keeper) Entry(ctx context.Context, stream string, offset geo.Offset) (a
 		view.Header, view.Body = bytes.Clone(view.Header), bytes.Clone(view.Body)
 		return view, nil
 	}
-	return admin.EntryView{}, fmt.Errorf("%w: %s holds nothing at offset %d in region %s", admin.ErrNotFound, stream, offset, k.Config.Region)
+	return admin.EntryView{}, fmt.Errorf("%w: %s has no entry at offset %d in region %s", admin.ErrNotFound, stream, offset, k.Config.Region)
 }

@@ -10,11 +10,11 @@ import (
 	"geomq/node/logs"
 )
 
-// traceAtOnce is for how long a log is read before who asked gets an answer; beyond it he asks again.
+// tracePageTimeout limits the scan for one page. The caller then requests the rest.
 const traceAtOnce = 3 * time.Second
 
-// Trace looks for a message in what this region has of a log. Nothing is kept of messages by their
-// ids, so it reads. It doesn't know what groups have done with them.
+// Trace searches this region's copy of a log for a message. It scans, because IDs are not indexed. The result has no
+// information about groups.
 func (k *Keeper) Trace(ctx context.Context, q admin.TraceQuery) (admin.TracePage, error) {
 	log, err := k.Find(ctx, q.Stream)
 	if err != nil {
@@ -44,7 +44,7 @@ func (k *Keeper) Trace(ctx context.Context, q admin.TraceQuery) (admin.TracePage
 	return page, nil
 }
 
-// traced is where a query wants to look, as far as the log goes now.
+// traceRange returns the existing offsets that q selects.
 func traced(ctx context.Context, log logs.Stored, q admin.TraceQuery) (geo.Range, error) {
 	extent, err := log.Extent(ctx)
 	if err != nil {
@@ -72,7 +72,7 @@ func traced(ctx context.Context, log logs.Stored, q admin.TraceQuery) (geo.Range
 	return r, nil
 }
 
-// named tells whether a producer gave an entry that id, also where it is a dead letter by now.
+// hasID reports whether the producer gave e that ID, even if e is now a dead letter.
 func named(e *entry.Entry, id string) bool {
 	return string(entry.Value(e.Header, entry.MessageID)) == id || string(entry.Value(e.Header, entry.ProducersID)) == id
 }

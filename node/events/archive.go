@@ -13,22 +13,22 @@ import (
 	"geomq/geo/control"
 )
 
-// Archive shows recent events to people, and records their orders.
+// Archive serves recent events and records operations.
 type Archive struct {
 	Recent *Recent
 	Log    *slog.Logger
-	// Record writes into the region's control log.
+	// Record appends to the region's control log.
 	Record func(control.Record) (written <-chan struct{})
 }
 
 var _ admin.OrderKeeper = Archive{}
 
-// KeepOrder implements admin.OrderKeeper. Each order has a key of its own: a person who looks
-// back wants to see the one that was broken off, too. Those about regions are rare, and kept for good.
+// KeepOrder implements admin.OrderKeeper. Each operation has its own key, so that interrupted ones remain visible.
+// Region operations are rare and never expire.
 func (a Archive) KeepOrder(r admin.OrderRecord) {
 	payload, err := json.Marshal(r)
 	if err != nil {
-		a.Log.Error("the record of an order can't be written", "order", r.String(), "error", err)
+		a.Log.Error("could not record an operation", "order", r.String(), "error", err)
 		return
 	}
 	kind := control.OrderGiven
@@ -49,7 +49,7 @@ func (a Archive) Events(_ context.Context, after admin.EventCursor, limit int) (
 		shown := admin.Event{
 			Region: e.Origin, Offset: e.Offset, Time: e.At, Node: e.Node, Kind: string(e.Kind), Key: e.Key, Log: e.Log, Text: e.Text,
 		}
-		if e.Kind == control.RegionOrder || e.Kind == control.OrderGiven { // other payloads are between nodes
+		if e.Kind == control.RegionOrder || e.Kind == control.OrderGiven { // other payloads are internal
 			shown.Data = json.RawMessage(e.Payload)
 		}
 		page.Events = append(page.Events, shown)

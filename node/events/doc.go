@@ -1,8 +1,5 @@
-// Package events keeps what the control logs of all regions say, for people who
-// ask what happened.
+// Package events provides the records of all regions' control logs as an event history.
 //
-// Recent holds the newest events in memory; the control logs themselves keep them
-// all. A cursor says up to which offset of each control log somebody has read, so
-// that any node can go on where another one stopped. Recent may be used by any
-// number of goroutines.
+// Recent holds the newest events in memory, and the control logs hold all of them. A cursor has an offset for each
+// control log, so a client can resume on any node. Recent is safe for concurrent use.
 package events

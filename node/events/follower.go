@@ -18,53 +18,52 @@ import (
 )
 
 const (
-	// Remembered is how many events a node keeps in memory.
+	// MaxRecent is the number of events that a node keeps in memory.
 	Remembered = 10_000
-	// gatePause is how often held records are looked at again.
+	// recheckInterval is the interval at which held records are checked.
 	gatePause = time.Second
 )
 
-// Follower reads one region's control log as this region holds it, and puts its records into the
-// Recent, in their order, when the logs that they name have come as far here.
+// Follower reads the local copy of one region's control log. It adds the records to Recent in order, each once the log
+// that it refers to has been replicated that far.
 type Follower struct {
 	Region geo.Region
 	Store  *logs.Store
 	Recent *Recent
 	Log    *slog.Logger
-	// Log by its name, as the node works on it, or nil.
+	// Find returns a running log, or nil.
 	Find func(geo.CommitLog) *logs.Log
-	// Take hears of each record as soon as it is read, and tells whether it is one for people. Let
-	// hears of those when the logs that they name have come as far.
+	// OnRead is called with each record as it is read, and reports whether it is a user-visible event. OnRelease is
+	// called with each such event once its log has caught up.
 	Take func(ctx context.Context, r control.Record) (people bool)
 	Let  func(control.Record)
-	// HasRead hears up to which offset records were taken; 0: they are read again.
+	// HasRead is called with the last offset read, or with 0 when reading restarts.
 	HasRead func(geo.Offset)
 
 	next geo.Offset
 	gate control.Gate
-	// Records that are not in Recent yet, in the order of their offsets: held by
-	// the gate, or behind one that is. A cursor is an offset, so whoever was shown
-	// a record is never shown one in front of it.
+	// pending holds the records that are not yet in Recent, in offset order: those that the gate holds, and all after
+	// them. A cursor is an offset, so events must become visible in order.
 	behind []*placed
 }
 
-// Run reads until ctx ends.
+// Run reads until ctx is cancelled.
 func (f *Follower) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		if err := f.read(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, mirror.ErrNoLog) {
-			f.Log.Debug("reading the control log again", "error", err)
+			f.Log.Debug("could not read the control log, retrying", "error", err)
 		}
 		sleep.For(ctx, gatePause)
 	}
 }
 
-// placed is a record on its way into Recent.
+// pendingRecord is a record that is not yet in Recent.
 type placed struct {
 	control.Placed
-	free bool // the gate has let it go
+	free bool // released by the gate
 }
 
-// read reads until something fails.
+// read reads until an error occurs.
 func (f *Follower) read(ctx context.Context) error {
 	held, err := f.Store.Held(ctx, geo.ControlLog(f.Region))
 	if err != nil {
@@ -72,7 +71,7 @@ func (f *Follower) read(ctx context.Context) error {
 	}
 	reader, err := held.Read(ctx, max(f.next, 1))
 	if errors.Is(err, broker.ErrBeyondEnd) {
-		f.Log.Warn("the control log ends before what was read of it, as if it was made anew: reading all of it again", "next", f.next)
+		f.Log.Warn("the control log is shorter than before, and may have been recreated: rereading it", "next", f.next)
 		f.next, f.gate, f.behind = 1, control.Gate{}, nil
 		f.Recent.Forget(f.Region)
 		f.HasRead(0)
@@ -94,7 +93,7 @@ func (f *Follower) read(ctx context.Context) error {
 	}
 }
 
-// some returns what comes next, or nothing after a pause while records are held.
+// nextBatch returns the next entries. While records are held, it returns none after recheckInterval.
 func (f *Follower) some(ctx context.Context, reader mirror.Reader) ([]entry.Entry, error) {
 	if f.gate.Held() == 0 {
 		return reader.Next(ctx)
@@ -112,7 +111,7 @@ func (f *Follower) take(ctx context.Context, e *entry.Entry) {
 	f.next = e.Offset + 1
 	r, err := control.Decode(e.Body)
 	if err != nil {
-		f.Log.Warn("passed over what is no record", "offset", e.Offset, "error", err)
+		f.Log.Warn("skipping an invalid control log record", "offset", e.Offset, "error", err)
 		return
 	}
 	if !f.Take(ctx, r) {
@@ -144,9 +143,8 @@ func (f *Follower) release(ctx context.Context) {
 	}
 }
 
-// standing is how far this region holds a log. While its broker does not answer
-// it counts as not far enough. Nothing is waited for that may never come: a log
-// that this region does not keep, or whose link is halted until a person comes.
+// position returns how far this region has replicated a log. If the broker does not respond, the log counts as lagging.
+// A log that this region does not hold, or whose link is halted, is not waited for.
 func (f *Follower) standing(ctx context.Context, stream string) control.Standing {
 	id, err := geo.ParseCommitLog(stream)
 	d := f.Find(id)

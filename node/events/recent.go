@@ -14,23 +14,23 @@ import (
 // Event is one record of a control log.
 type Event struct {
 	control.Record
-	// Origin is whose control log it stands in, and Offset where.
+	// Origin and Offset locate the record in a region's control log.
 	Origin geo.Region
 	Offset geo.Offset
 }
 
-// Recent holds the newest events, in the order in which they came to be known here.
+// Recent holds the newest events in order of arrival.
 type Recent struct {
 	most int
 
-	mu     sync.Mutex // guards what follows
-	events []Event    // in the order in which they came to be known here
+	mu     sync.Mutex // guards events
+	events []Event
 }
 
-// NewRecent has room for so many events.
+// NewRecent returns a Recent that holds up to capacity events.
 func NewRecent(most int) *Recent { return &Recent{most: most} }
 
-// Add takes an event. Those of one origin come in the order of their offsets.
+// Add appends an event. The events of one origin must arrive in offset order.
 func (b *Recent) Add(e Event) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -47,8 +47,8 @@ func (b *Recent) Forget(origin geo.Region) {
 	b.events = slices.DeleteFunc(b.events, func(e Event) bool { return e.Origin == origin })
 }
 
-// After returns the events behind a cursor, at most limit of them and the oldest
-// first, and the cursor behind them; more tells that there are others.
+// After returns up to limit events after a cursor, oldest first, and the next cursor. more reports whether further
+// events exist.
 func (b *Recent) After(c admin.EventCursor, limit int) (found []Event, next admin.EventCursor, more bool) {
 	next = admin.EventCursor{}
 	maps.Copy(next, c)
@@ -62,8 +62,8 @@ func (b *Recent) After(c admin.EventCursor, limit int) (found []Event, next admi
 	return found, next, more
 }
 
-// behind returns the events behind a cursor by time. A node that has just begun has read one
-// control log after the other; those of one keep their order, whatever its clock did.
+// sortedAfter returns the events after a cursor, sorted by time, because a starting node reads the control logs one by
+// one. Events of one origin keep their order even if its clock went backwards.
 func (b *Recent) behind(c admin.EventCursor) (found []Event) {
 	type dated struct {
 		Event
@@ -101,8 +101,8 @@ func (b *Recent) Latest(kind control.Kind) (at time.Time) {
 	return at
 }
 
-// Stopped is when the last of a region's nodes was stopped in good order. It is zero where
-// one was not: it runs, or died.
+// Stopped returns when the last node of a region shut down cleanly. It returns zero if a node is running or has
+// crashed.
 func (b *Recent) Stopped(region geo.Region) (at time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

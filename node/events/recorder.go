@@ -9,60 +9,60 @@ import (
 	"geomq/node/marks"
 )
 
-// farewell bounds how long a node that stops writes that it does.
+// stopRecordTimeout limits the wait for the shutdown record.
 const farewell = 2 * time.Second
 
-// Recorder writes what happens at a node into its region's control log.
+// Recorder writes a node's events to its region's control log.
 type Recorder struct {
 	Region geo.Region
 	Node   string
-	// Put writes a record behind all that came before it.
+	// Put queues a record after all earlier ones.
 	Put func(control.Record) (written <-chan struct{})
 }
 
-// Record records what happened just now.
+// Record writes r with the node's name and the current time.
 func (n Recorder) Record(r control.Record) (written <-chan struct{}) {
 	r.Region, r.Node, r.At = n.Region, n.Node, time.Now().UTC()
 	return n.Put(r)
 }
 
-// Started records that the node runs, and how the run before it ended.
+// Started records that the node has started, and how its previous run ended.
 func (n Recorder) Started(version string, before marks.Previous) {
 	n.Record(control.Record{
 		Kind: control.NodeStarted, Key: string(control.NodeStarted) + "/" + n.Node,
-		Text: fmt.Sprintf("node %s is started, version %s%s", n.Node, version, lastRun(before)),
+		Text: fmt.Sprintf("node %s started, version %s%s", n.Node, version, lastRun(before)),
 	})
 }
 
-// lastRun says what was not in order about the run before, or nothing.
+// lastRun describes anything unusual about the previous run, or returns "".
 func lastRun(p marks.Previous) string {
 	switch {
 	case p.Missing:
-		return ", in a new data folder"
+		return ", with a new data directory"
 	case p.Restored:
-		return ", in a data folder that is a copy"
+		return ", with a copied data directory"
 	case p.Clean:
 		return ""
 	case p.SameBoot:
-		return "; it was not stopped before: its process died"
+		return "; unclean shutdown: its process crashed"
 	}
-	return "; it was not stopped before: its machine went down"
+	return "; unclean shutdown: its machine went down"
 }
 
-// Stopped records that the node is being stopped. It waits until that is written, a little.
+// Stopped records that the node is shutting down, and waits briefly for the write.
 func (n Recorder) Stopped() {
 	timer := time.NewTimer(farewell)
 	defer timer.Stop()
 	select {
 	case <-n.Record(control.Record{
 		Kind: control.NodeStopped, Key: string(control.NodeStopped) + "/" + n.Node,
-		Text: fmt.Sprintf("node %s is stopped", n.Node),
+		Text: fmt.Sprintf("node %s stopped", n.Node),
 	}):
 	case <-timer.C:
 	}
 }
 
-// Kept records that entries are part of no log any more.
+// Kept records that entries were moved to the ledger.
 func (n Recorder) Kept(log geo.CommitLog, r geo.Range, entries int, reason string) {
 	n.Record(control.Record{
 		Kind: control.LedgerAdded, Key: fmt.Sprintf("%s/%s/%s/%d", control.LedgerAdded, log.Stream(), n.Region, r.First), Log: log.Stream(),

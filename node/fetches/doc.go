@@ -1,20 +1,19 @@
-// Package fetches brings members of groups those entries that meet a condition.
+// Package fetches delivers the messages that match a filter to members of consumer groups.
 //
-// A member sends a group.Fetch, and gets entries of all logs of the group, each with JetStream's own subject for
-// its acknowledgement. The last answer has none: it is a group.Fetched.
+// A member sends a group.Fetch and receives messages from all of the group's logs, each with JetStream's
+// acknowledgement subject. The final reply is a group.Fetched.
 //
 // # Guarantees
 //
-// Whose turn it isn't waits, as with any request for entries. What doesn't meet the condition is acknowledged, and so
-// is done for the group. An entry that comes for somebody who has gone, or is one too many, is given
-// back at once.
+// A member outside the assigned region waits, as with any pull request. Messages that do not match are acknowledged for
+// the whole group. A message that exceeds the batch, or whose member has disconnected, is returned immediately.
 //
 // # Failure
 //
-// A request is with one node. If that dies the last answer is missing, and the member asks again. What
-// was under way comes again after the group's ack wait.
+// One node handles each request. If it fails, the final reply is missing and the member retries. Messages in flight are
+// redelivered after the group's ack wait.
 //
 // # Concurrency
 //
-// Run belongs to one caller, and waits for all that it has begun.
+// Run has one caller, and waits for all requests that it has started.
 package fetches

@@ -21,50 +21,51 @@ import (
 )
 
 const (
-	// mostFetches is how many members may wait at once.
+	// maxFetches limits concurrent fetch requests.
 	mostFetches = 1000
-	// courierPause is how often a broker is asked that has no way to members yet.
+	// senderRetryInterval is the polling interval while the broker cannot deliver to members yet.
 	courierPause = 100 * time.Millisecond
-	// A request for a first entry lasts for shortWait, and then probes again. Where nothing comes the next
-	// ones last longer, up to longWait: each costs all consumers of the group an answer.
+	// The wait for a first message starts at shortWait and doubles up to longWait, because each probe costs every
+	// consumer of the group a reply.
 	shortWait, longWait = time.Second, 8 * time.Second
 	// probeTimeout is how long a probe may be answered late. A consumer that has reached MaxAckPending does not answer.
 	// probeGrace is how long other consumers may answer after the first one that has a message.
 	probeTimeout, probeGrace = 250 * time.Millisecond, time.Millisecond
 	// pullExpiry ends a pull request whose messages another member has taken since the probe.
 	pullExpiry = 250 * time.Millisecond
-	// mostAhead is how many entries are asked for at once where none before them met the condition.
+	// maxReadAhead limits the batch size while no message matches.
 	mostAhead = 64
 	// replyTimeout is how long a broker may take to end a pull request, or to exempt a delivery from MaxDeliver.
 	replyTimeout = 5 * time.Second
 )
 
-// Config is what entries are fetched with. All fields are needed.
+// Config configures Run. All fields are required.
 type Config struct {
 	Conn *nats.Conn // to a broker of the region
-	// Subject is where members' requests arrive there, followed by the name of a group.
+	// Subject is the prefix of members' requests. The group's name follows it.
 	Subject string
-	// Work is what a group has to do for who listens at inbox.
+	// Work returns the streams of a group that the subscriber of inbox may read.
 	Work func(group, inbox string) Work
-	// Courier finds a way to members.
+	// Sender returns a Sender, or an error if none is available yet.
 	Courier func() (Courier, error)
 }
 
-// Work is where a group has entries.
+// Work lists the streams of a group.
 type Work struct {
-	Group *group.Definition // nil where there is none
-	// Here are the streams whose entries go to this region's members, Elsewhere those whose may yet.
+	Group *group.Definition // nil if the group does not exist
+	// Here lists the streams assigned to this region, and Elsewhere those that may be assigned to it later.
 	Here, Elsewhere []string
 }
 
-// Courier brings entries to members.
+// Sender delivers messages to members.
 type Courier interface {
-	// Hears tells whether anybody listens at inbox, and Bring sends something there.
+	// Hears reports whether inbox has a subscriber, and Bring delivers a message to it.
 	Hears(inbox string) bool
 	Bring(inbox string, m *nats.Msg)
 }
 
-// Run answers members until ctx ends. Every node of a region does that has a way to them; each request goes to one.
+// Run serves fetch requests until ctx is cancelled. It runs on every node that can deliver to members, and each request
+// goes to one node.
 func Run(ctx context.Context, cfg Config) error {
 	for _, err := cfg.Courier(); err != nil; _, err = cfg.Courier() {
 		if !sleep.For(ctx, courierPause) {
@@ -72,13 +73,13 @@ func Run(ctx context.Context, cfg Config) error {
 		}
 	}
 	return requests.Serve(ctx, cfg.Conn, cfg.Subject, mostFetches, func(m *nats.Msg) { cfg.answer(ctx, m) }, func(m *nats.Msg) {
-		refuse(m, fmt.Errorf("%d members wait already: ask again later", mostFetches))
+		refuse(m, fmt.Errorf("%d fetch requests are already waiting: try again later", mostFetches))
 	})
 }
 
 func refuse(m *nats.Msg, why error) {
-	text, _ := json.Marshal(group.Fetched{Error: why.Error()}) // strings and numbers: can't fail
-	_ = m.Respond(text)                                        // the member may be gone
+	text, _ := json.Marshal(group.Fetched{Error: why.Error()}) // cannot fail
+	_ = m.Respond(text)                                        // the member may have disconnected
 }
 
 func (c Config) answer(ctx context.Context, m *nats.Msg) {
@@ -104,7 +105,7 @@ func (c Config) answer(ctx context.Context, m *nats.Msg) {
 	if err := f.run(ctx); err != nil {
 		f.told.Error = err.Error()
 	}
-	text, _ := json.Marshal(f.told) // as above
+	text, _ := json.Marshal(f.told) // cannot fail
 	f.courier.Bring(f.inbox, &nats.Msg{Subject: f.inbox, Data: text})
 }
 
@@ -114,13 +115,13 @@ type fetch struct {
 	courier Courier
 	group   string
 	inbox   string
-	filter  *filter.Filter // nil: all entries are wanted
+	filter  *filter.Filter // nil matches all messages
 	work    Work
 	batch   int
 	told    group.Fetched
 }
 
-// run brings what is there, or the first entries that come until ctx ends.
+// run delivers the available messages, or waits for the first ones until ctx is cancelled.
 func (f *fetch) run(ctx context.Context) error {
 	until, _ := ctx.Deadline()
 	wait := shortWait
@@ -131,10 +132,10 @@ func (f *fetch) run(ctx context.Context) error {
 			begun := time.Now()
 			ready, err = f.probe(ctx, slices.Concat(f.work.Here, f.work.Elsewhere), min(wait, time.Until(until)))
 			if wait = min(2*wait, longWait); err == nil && len(ready) == 0 {
-				sleep.For(ctx, shortWait-time.Since(begun)) // consumers where nobody more can wait say so at once
+				sleep.For(ctx, shortWait-time.Since(begun)) // a consumer that has reached MaxWaiting replies immediately
 			}
 		}
-		for _, at := range rand.Perm(len(ready)) { // so that none waits for the others to be empty
+		for _, at := range rand.Perm(len(ready)) { // random order, so that no stream starves
 			if left := f.batch - f.told.Entries; left > 0 && err == nil {
 				err = f.pull(ready[at], max(left, ahead))
 			}
@@ -151,8 +152,8 @@ func (f *fetch) run(ctx context.Context) error {
 	return nil
 }
 
-// next is JetStream's request for entries. With NoWait it ends where there are no more; with Expires, too, it
-// waits for a first one.
+// pullRequest is a JetStream pull request. With NoWait it ends when no more messages are available. If Expires is also
+// set, it waits for the first one.
 type next struct {
 	Batch    int           `json:"batch"`
 	MaxBytes int           `json:"max_bytes,omitempty"`
@@ -161,7 +162,7 @@ type next struct {
 }
 
 func (f *fetch) request(stream, inbox string, request next) error {
-	data, _ := json.Marshal(request) // numbers: can't fail
+	data, _ := json.Marshal(request) // cannot fail
 	return f.Conn.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+stream+"."+f.group, inbox, data)
 }
 
@@ -226,30 +227,30 @@ func (f *fetch) pull(stream string, n int) error {
 	return nil
 }
 
-// judge brings an entry to the member, acknowledges it, or gives it back.
+// dispatch delivers a message to the member, acknowledges it, or returns it.
 func (f *fetch) judge(m *nats.Msg) {
 	meta, err := m.Metadata()
 	switch {
 	case err != nil: // not from a consumer
 	case f.filter != nil && !f.filter.Matches(headers(m, meta.Sequence.Stream)):
 		f.told.Passed++
-		_ = f.Conn.Publish(m.Reply, nil) // else it comes again, and is judged again
+		_ = f.Conn.Publish(m.Reply, nil) // on failure it is redelivered and filtered again
 	case f.told.Entries < f.batch && f.courier.Hears(f.inbox):
 		f.told.Entries++
 		f.courier.Bring(f.inbox, m)
 	default:
 		if f.work.Group.MaxDeliver > 0 {
-			_, _ = f.Conn.Request(group.BrokenOff(meta.Stream, f.group), fmt.Append(nil, meta.Sequence.Stream), replyTimeout) // else it counts
+			_, _ = f.Conn.Request(group.BrokenOff(meta.Stream, f.group), fmt.Append(nil, meta.Sequence.Stream), replyTimeout) // on failure the delivery counts towards MaxDeliver
 		}
-		_ = f.Conn.Publish(m.Reply, []byte("-NAK")) // else it comes after the ack wait
+		_ = f.Conn.Publish(m.Reply, []byte("-NAK")) // on failure it is redelivered after the ack wait
 	}
 }
 
-// headers are those that the producer gave an entry: a replica has it in another form.
+// headers returns the producer's headers, which a replica stores in another form.
 func headers(m *nats.Msg, offset uint64) filter.Headers {
 	header := m.Header
 	if e, err := entry.FromStored(geo.Offset(offset), []byte(m.Subject), entry.Block(header), m.Data); err == nil {
-		header, _ = nats.DecodeHeadersMsg(e.Header) // what isn't one has no names
+		header, _ = nats.DecodeHeadersMsg(e.Header) // invalid headers count as none
 	}
 	return func(name string) (value string, there bool) {
 		if values := header[name]; len(values) > 0 {

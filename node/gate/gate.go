@@ -1,4 +1,4 @@
-// Package gate keeps producers out of a region's logs for as long as there is a reason to.
+// Package gate tracks the reasons for which publishing to a region's logs is blocked.
 //
 //	region := gate.New()
 //	log := region.Log()
@@ -6,11 +6,11 @@
 //	log.Why() // the disk is full
 //	region.Open(gate.Disk)
 //
-// Whoever has a reason closes the gate for it and opens it for the same, and need not know of
-// other reasons: producers get in when none is left. Whoever fences the logs waits for Changed.
+// Each component closes and opens the gate for its own reason, independently of the others. Publishing resumes when no
+// reason remains. The goroutine that fences logs waits on Changed.
 //
-// A Gate may be used by any number of goroutines. It keeps nothing over a restart: who has a
-// reason finds it again, before logs are opened.
+// A Gate is safe for concurrent use. It is not persisted: after a restart, components close it again before logs are
+// opened.
 package gate
 
 import (
@@ -18,35 +18,35 @@ import (
 	"sync"
 )
 
-// Reason is why producers are kept out.
+// Reason is a cause for blocking producers.
 type Reason int
 
-// The reasons. Where there are several, people are told the first.
+// Reasons, in the order of precedence for reporting.
 const (
-	Removed  Reason = iota // the region was taken out of the deployment
-	Drained                // the region has handed its work over, or is about to
-	Rival                  // a second process of the node has the logs
-	Disk                   // there is no room for more
-	Replicas               // too few other regions have what the log has
+	Removed  Reason = iota // the region was removed from the deployment
+	Drained                // the region is drained or draining
+	Rival                  // a duplicate of this node holds the logs
+	Disk                   // the disk is full
+	Replicas               // too few replicas are in sync
 	reasons
 )
 
-// Gate is one for all logs of a region, or for one of them.
+// Gate blocks publishing to all logs of a region, or to one log.
 type Gate struct {
-	region  *Gate         // nil: it is the region's
-	changed chan struct{} // holds a token when there is another reason, or one less
+	region  *Gate         // nil for the region's gate
+	changed chan struct{} // signals that a reason was added or removed
 
 	mu  sync.Mutex // guards why
 	why [reasons]string
 }
 
-// New is the open gate of a region.
+// New returns an open gate for a region.
 func New() *Gate { return &Gate{changed: make(chan struct{}, 1)} }
 
-// Log is a gate for one of the region's logs, which is closed while the region's is.
+// Log returns a gate for one log, which is also closed while the region's gate is.
 func (g *Gate) Log() *Gate { return &Gate{region: g, changed: g.changed} }
 
-// Close keeps producers out for a reason, which why says to people; without a text it is Open.
+// Close blocks producers for a reason, with the explanation why. An empty why is equivalent to Open.
 func (g *Gate) Close(r Reason, why string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -56,17 +56,17 @@ func (g *Gate) Close(r Reason, why string) {
 	}
 }
 
-// Open says that a reason is gone.
+// Open clears a reason.
 func (g *Gate) Open(r Reason) { g.Close(r, "") }
 
-// For says why the gate is closed for a reason, or nothing.
+// For returns the explanation for a reason, or "" if it does not apply.
 func (g *Gate) For(r Reason) string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.why[r]
 }
 
-// Why says why producers are kept out, or nothing.
+// Why returns why producers are blocked, or "".
 func (g *Gate) Why() string {
 	if g.region != nil {
 		if why := g.region.Why(); why != "" {
@@ -78,10 +78,10 @@ func (g *Gate) Why() string {
 	return cmp.Or(g.why[:]...)
 }
 
-// Changed holds a token when logs may have to be closed or opened. One goroutine receives.
+// Changed signals that logs may need to be fenced or unfenced. It supports one receiver.
 func (g *Gate) Changed() <-chan struct{} { return g.changed }
 
-// Look has the logs compared with their gates, as when one was opened just now.
+// Notify signals Changed, for example after a log has been opened.
 func (g *Gate) Look() {
 	select {
 	case g.changed <- struct{}{}:

@@ -2,23 +2,22 @@ package gate
 
 import "testing"
 
-// TestWhoeverHasAReasonKeepsProducersOut: one reason that is gone lets nobody in past another.
 func TestWhoeverHasAReasonKeepsProducersOut(t *testing.T) {
 	region := New()
 	orders, bills := region.Log(), region.Log()
 	wants := func(when string, inOrders, inBills string, news bool) {
 		t.Helper()
 		if orders.Why() != inOrders || bills.Why() != inBills {
-			t.Errorf("%s: orders are closed since %q, bills since %q", when, orders.Why(), bills.Why())
+			t.Errorf("%s: orders blocked by %q, bills by %q", when, orders.Why(), bills.Why())
 		}
 		select {
 		case <-region.Changed():
 			if !news {
-				t.Errorf("%s: nothing is new, and logs are looked at", when)
+				t.Errorf("%s: unexpected change signal", when)
 			}
 		default:
 			if news {
-				t.Errorf("%s: nobody looks at the logs", when)
+				t.Errorf("%s: no change signal", when)
 			}
 		}
 	}
@@ -29,14 +28,14 @@ func TestWhoeverHasAReasonKeepsProducersOut(t *testing.T) {
 	region.Close(Drained, "us-east is drained")
 	wants("the region is drained with a full disk", "us-east is drained", "us-east is drained", true)
 	region.Close(Drained, "us-east is drained")
-	wants("it is said again", "us-east is drained", "us-east is drained", false)
+	wants("the same reason is repeated", "us-east is drained", "us-east is drained", false)
 	region.Open(Drained)
-	wants("the region is home again", "the disk is full", "the disk is full", true)
+	wants("the region has failed back", "the disk is full", "the disk is full", true)
 	region.Open(Disk)
-	wants("there is room", "eu-west is behind", "", true)
+	wants("the disk has space", "eu-west is behind", "", true)
 	if region.For(Disk) != "" || orders.For(Replicas) == "" {
-		t.Error("a reason is taken for another one")
+		t.Error("reasons are mixed up")
 	}
 	orders.Open(Replicas)
-	wants("all is well", "", "", true)
+	wants("no reason remains", "", "", true)
 }

@@ -43,7 +43,7 @@ func (w conversion) adopt(ctx context.Context, g *group.Definition, state *consu
 	case err != nil:
 		return true, err
 	}
-	// The order has checked this, except for consumers on a slave and those changed since.
+	// The operation has checked this, except for consumers on a slave and those changed since.
 	if why := incompatible(g, w.Log, old.Unsupported, topicsOf(w.Log, old.Settings.Topics)); why != "" {
 		return true, fmt.Errorf("the consumer %s of %s cannot be adopted: %s; change or delete it", old.Settings.Name, w.ID, why)
 	}

@@ -22,7 +22,7 @@ import (
 const (
 	// surveyTimeout is how long a region may take to report its consumers.
 	surveyTimeout = 10 * time.Second
-	// adoptTimeout is how long the order waits for all regions to convert them.
+	// adoptTimeout is how long the operation waits for all regions to convert them.
 	adoptTimeout = 30 * time.Second
 )
 
@@ -97,7 +97,7 @@ func logOf(d admin.Durable) geo.CommitLog {
 	return id
 }
 
-// findDurables returns the consumers that order selects and a stream of their log. Both are nil if there are none.
+// findDurables returns the consumers that op selects and a stream of their log. Both are nil if there are none.
 func (o Adopter) findDurables(ctx context.Context, order admin.AdoptGroupOrder) (found []admin.Durable, log *logs.Log, err error) {
 	found, failed := o.survey(ctx, o.Config.Regions, admin.DurableQuery{Name: order.Name, Team: order.Team, Log: order.Log})
 	var names []string
@@ -192,7 +192,7 @@ func (o Adopter) adoptingDefinition(ctx context.Context, order admin.AdoptGroupO
 		g.SetDelivery(newest.AckWait, newest.Backoff, newest.MaxDeliver, newest.MaxAckPending)
 	}
 	g.Adopt = &group.Adoption{Log: log.ID.Log, Team: order.Team, Before: max(time.Now().UnixNano(), newest.Created.UnixNano())}
-	if exists && known.Adopt != nil { // a repeated order does not find the consumers that are converted already
+	if exists && known.Adopt != nil { // a repeated operation does not find the consumers that are converted already
 		g.Adopt.Push = slices.Clone(known.Adopt.Push)
 	}
 	subjects := map[string]bool{"": true}
@@ -221,7 +221,7 @@ func (o Adopter) adoptingDefinition(ctx context.Context, order admin.AdoptGroupO
 			return nil, err
 		}
 	}
-	// The floors bound what is delivered again if a region fails before it has recorded its exact position.
+	// The committed offsets bound redelivery if a region fails before it has recorded its exact position.
 	for part, floor := range floorsOf(g, found) {
 		g.Starts[part] = group.Start{Life: g.Life, Floor: floor}
 	}
@@ -250,7 +250,7 @@ func (o Adopter) carryProgress(known, g *group.Definition) {
 	}
 }
 
-// floorsOf returns the highest floor among the consumers of each part.
+// floorsOf returns the highest committed offset among the consumers of each part.
 func floorsOf(g *group.Definition, found []admin.Durable) map[group.Part]geo.Offset {
 	floors := map[group.Part]geo.Offset{}
 	for _, d := range found {
@@ -260,7 +260,7 @@ func floorsOf(g *group.Definition, found []admin.Durable) map[group.Part]geo.Off
 	return floors
 }
 
-// adoptionText describes the result of order for the plan.
+// adoptionText describes the result of op for the plan.
 func adoptionText(order admin.AdoptGroupOrder, g *group.Definition, exists bool, on []*logs.Log, found []admin.Durable) string {
 	text := fmt.Sprintf("group %s consumes %s and continues where the consumers of that name are", g.Name, g.Filter())
 	regions := map[string]int{} // by stream

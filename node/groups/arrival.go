@@ -14,24 +14,23 @@ import (
 	"geomq/node/logs"
 )
 
-// A lost region's log grows again: the region is coming back, or a third one had more of
-// it. Groups that work on it here have their members wait first, so that what they have
-// done in other logs can be left out.
+// The replica of a down region's log can grow again, when the region returns or a third region had more of it. Groups
+// that consume it here are paused first, so that messages already processed in other logs can be skipped.
 
 const (
-	// quiet is for how long nothing must have come for the next entry to be a return.
+	// arrivalGap is the idle time after which a new entry starts an arrival.
 	quiet = time.Second
-	// arrivalAtMost is for how long members wait for the rest of what comes.
+	// arrivalTimeout limits how long members are paused for an arrival.
 	arrivalAtMost = 10 * time.Second
 )
 
-// arrival is the return of entries to a replica.
+// arrival tracks a burst of late entries in a replica.
 type arrival struct {
-	newest atomic.Int64 // when entries came last, in nanoseconds since 1970
+	newest atomic.Int64 // time of the last entry, in Unix nanoseconds
 
-	mu    sync.Mutex // guards what follows; held while consumers are paused and resumed
-	began time.Time  // zero: there is none
-	goal  geo.Offset // the log's end at its origin since
+	mu    sync.Mutex // guards the fields below; held while consumers are paused and resumed
+	began time.Time  // zero if no arrival is in progress
+	goal  geo.Offset // the origin's last offset, as reported after began
 }
 
 // arriving is called before entries are written to a replica.
@@ -57,7 +56,7 @@ func (d *served) arriving(ctx context.Context) {
 	}
 }
 
-// awaitArrival has a group's members wait until the log has arrived.
+// awaitArrival pauses a group's consumer until the replica has caught up.
 func (d *served) awaitArrival(ctx context.Context, name string) {
 	d.arrival.mu.Lock()
 	defer d.arrival.mu.Unlock()
@@ -66,12 +65,12 @@ func (d *served) awaitArrival(ctx context.Context, name string) {
 	if err == nil {
 		err = held.PauseConsumer(ctx, name)
 	}
-	if err != nil { // there may be none yet
-		d.Logger.Debug("a consumer does not wait for what comes", "group", name, "error", err)
+	if err != nil { // the consumer may not exist yet
+		d.Logger.Debug("could not pause a consumer while its replica catches up", "group", name, "error", err)
 	}
 }
 
-// resume lets a consumer deliver unless more is arriving.
+// resume resumes a consumer unless an arrival is in progress.
 func (d *served) resume(ctx context.Context, held logs.Stored, name string) error {
 	d.arrival.mu.Lock()
 	defer d.arrival.mu.Unlock()
@@ -81,15 +80,15 @@ func (d *served) resume(ctx context.Context, held logs.Stored, name string) erro
 	return held.ResumeConsumer(ctx, name)
 }
 
-// hasArrived tells whether all is there that was to come, as far as that can be known.
+// hasArrived reports whether the arrival appears to be complete.
 func (d *served) hasArrived() bool {
 	d.arrival.mu.Lock()
 	defer d.arrival.mu.Unlock()
 	return d.arrived()
 }
 
-// arrived needs the lock. The origin knows its end; whoever has more than we from another
-// region may still be getting it.
+// arrived requires mu to be held. Only the origin's last offset is reliable, because another source may still be
+// catching up.
 func (d *served) arrived() bool {
 	a := &d.arrival
 	if a.began.IsZero() {
@@ -106,14 +105,14 @@ func (d *served) arrived() bool {
 	return a.began.IsZero()
 }
 
-// arrivedSince tells whether entries began to return after t.
+// arrivedSince reports whether an arrival began after t.
 func (d *served) arrivedSince(t time.Time) bool {
 	d.arrival.mu.Lock()
 	defer d.arrival.mu.Unlock()
 	return d.arrival.began.After(t)
 }
 
-// arrivals shows replicas to links, and has their duty know when entries come.
+// arrivals wraps the replicas that links write, to detect arriving entries.
 type arrivals struct {
 	*logs.Store
 	log *served

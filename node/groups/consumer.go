@@ -8,36 +8,36 @@ import (
 	"geomq/geo/group"
 )
 
-// consumer is what is known of one group's consumer besides.
+// consumer is the worker's state for one group's consumer.
 type consumer struct {
 	stamp    broker.Stamp
 	acked    broker.Acked
-	revision uint64    // of the definition whose settings it has
-	moved    bool      // it is another one than the broker told: that is asked again
+	revision uint64    // of the definition that it is configured with
+	moved    bool      // the broker's last report is outdated, and must be fetched again
 	paused   time.Time // when this node paused it
-	rests    time.Time // since when it is known to be paused; zero: it isn't
-	members  time.Time // when there were any
+	rests    time.Time // since when it is known to be paused; zero if it is not
+	members  time.Time // when it last had members
 	turn     group.Turn
-	since    time.Time  // when this node saw that turn for the first time
-	seen     bool       // the consumer, since this node looks after it
-	informed bool       // the others had been asked when the newest view was taken
-	passed   bool       // another node has worked with a consumer of its own since
-	leaves   bool       // what was done in other logs, and the consumer has yet to hear of it
-	searched time.Time  // when looking for what is done elsewhere began
-	home     geo.Offset // the log's newest entry when its work was to go home
-	refused  string     // why it can't be looked after
+	since    time.Time  // when this node first saw that assignment
+	seen     bool       // this node has seen the consumer since it became leader
+	informed bool       // other regions had been queried before the latest snapshot
+	passed   bool       // another node has since used its own consumer
+	leaves   bool       // the consumer has yet to skip messages processed in other logs
+	searched time.Time  // when the search for duplicates began
+	home     geo.Offset // the log's last offset when failback became due
+	refused  string     // why it cannot be reconciled
 	retry    time.Time
 	unfit    unfit
 	expiry   expiryMonitor
 	stall    stallMonitor
 	adoption adoptionState
-	// brokenOff is how many deliveries of open entries don't count.
+	// cancelled counts, per unacknowledged offset, the deliveries that are exempt from MaxDeliver.
 	brokenOff map[geo.Offset]int
 }
 
-// held tells whether a member may be at work on an open entry: it has the ack wait for it, and
-// may ask for more time. An entry that is open for longer was left behind. When it was delivered is not
-// written down, but no later than the consumer was active.
+// held reports whether a member may still be processing an unacknowledged message. The member has the ack wait, which
+// it may extend; after that the message counts as abandoned. The delivery time is not stored, but precedes the
+// consumer's last activity.
 func (s *consumer) held(g *group.Definition, active time.Time) bool {
 	wait := g.AckWait
 	if len(g.Backoff) > 0 {
@@ -46,7 +46,7 @@ func (s *consumer) held(g *group.Definition, active time.Time) bool {
 	return !s.acked.Held.IsZero() && min(time.Since(s.acked.Held), time.Since(active)) < wait
 }
 
-// sleeps tells whether a paused consumer can't have changed: members have nothing to finish.
+// quiescent reports whether a paused consumer cannot have changed, because nothing is in flight.
 func (s *consumer) sleeps() bool {
 	nothing := s.stamp != broker.Stamp{} && len(s.acked.Open)+len(s.acked.GivenUp) == 0
 	return nothing && !s.rests.IsZero() && time.Since(s.rests) > finishPatience

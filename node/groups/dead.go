@@ -17,11 +17,11 @@ import (
 	"geomq/node/steps"
 )
 
-// bury publishes what the group's members have given up as dead letters. Until one is
-// acknowledged its entry counts as open, so that no region takes it for done.
+// storeDeadLetters publishes the messages that have reached MaxDeliver as dead letters. Until the dead letter is
+// acknowledged the message stays unacknowledged, so that no region treats it as processed.
 //
-// A failed message is retried later and does not delay the others. After giveUpPatience the rest
-// is left for the next round, so that the log's other groups are served in between.
+// A failed message is retried later and does not delay the others. After deadLetterTimeout the rest is left for the
+// next round, so that the log's other groups are served in between.
 func (w *work) bury(ctx context.Context, g *group.Definition, state *consumer) {
 	if len(state.acked.GivenUp) == 0 && len(state.unfit) == 0 {
 		return
@@ -29,7 +29,7 @@ func (w *work) bury(ctx context.Context, g *group.Definition, state *consumer) {
 	// Messages that have not failed come first, so that slow failures cannot starve them.
 	queue := slices.Clone(state.acked.GivenUp)
 	slices.SortStableFunc(queue, func(a, b geo.Offset) int { return state.unfit[a].retryAt.Compare(state.unfit[b].retryAt) })
-	var left []geo.Offset // the consumer's file says so a little later
+	var left []geo.Offset // the consumer's stored state lags slightly
 	failed, began := unfit{}, time.Now()
 	for _, o := range queue {
 		f := state.unfit[o]
@@ -46,16 +46,16 @@ func (w *work) bury(ctx context.Context, g *group.Definition, state *consumer) {
 		}
 	}
 	if count := len(queue) - len(left); count > 0 {
-		w.Logger.Warn("a consumer group gave entries up: see geomq group dead-letters ls", "group", g.Name, "entries", count)
+		w.Logger.Warn("a consumer group dead-lettered messages: see geomq group dead-letters ls", "group", g.Name, "entries", count)
 	}
 	slices.Sort(left)
 	state.acked.GivenUp, state.unfit = left, failed
 }
 
-// unfitPause is the retry interval for a dead letter that the log refused.
+// refusedRetryInterval is the retry interval for a dead letter that the log refused.
 const unfitPause = time.Minute
 
-// unfit holds the messages whose dead letters could not be stored. They count as not done.
+// storeFailures holds the messages whose dead letters could not be stored. They count as unprocessed.
 type unfit map[geo.Offset]storeFailure
 
 type storeFailure struct {
@@ -85,7 +85,7 @@ func (u unfit) text(group string, log geo.CommitLog) string {
 	if len(offsets) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("group %s gave up %d entries that can't become dead letters, stay here and count as open; the first is offset %d: %v. Work on it by hand, then delete it: geomq log delete %s %d",
+	return fmt.Sprintf("group %s has %d messages that cannot be dead-lettered and remain unacknowledged; the first is offset %d: %v. Process it manually, then delete it: geomq log delete %s %d",
 		group, len(offsets), offsets[0], u[offsets[0]].err, log, offsets[0])
 }
 
@@ -97,11 +97,11 @@ func (w *work) deadLog(g *group.Definition) *logs.Log {
 	return w.keeper.Dead.Log(w.ID.Log)
 }
 
-// buryOne stores the dead letter of a message and then acknowledges the message.
+// storeDeadLetter stores the dead letter of a message and then acknowledges the message.
 func (w *work) buryOne(ctx context.Context, g *group.Definition, o geo.Offset) error {
 	dead := w.deadLog(g)
 	if dead == nil {
-		return fmt.Errorf("%s has no log %s%s; geomq group create with the same settings says why", w.Region, w.ID.Log, deadletters.Suffix)
+		return fmt.Errorf("%s has no log %s%s; geomq group create with the same settings explains why", w.Region, w.ID.Log, deadletters.Suffix)
 	}
 	// There is no entry if retention or an operator has removed it.
 	for e, err := range logs.Entries(ctx, w.held, geo.Range{First: o, Last: o}) {
@@ -118,7 +118,7 @@ func (w *work) buryOne(ctx context.Context, g *group.Definition, o geo.Offset) e
 // DeadLetters implements admin.GroupKeeper.
 func (o Orders) DeadLetters(ctx context.Context, name string, limit int) ([]admin.DeadLetter, error) {
 	all, err := o.Dead.List(ctx, name, limit)
-	if err != nil || len(all) > 0 { // name may also be a producer's: see deadletters.Keeper.Lapse
+	if err != nil || len(all) > 0 { // name may also be a producer's: see deadletters.Store.StoreExpired
 		return all, err
 	}
 	// An empty list is only true if no replica lags.

@@ -1,12 +1,11 @@
-// Package groups looks after consumer groups: the consumers that they have on this node's logs,
-// whose turn it is to work on each, what they give up, and the orders about them.
+// Package groups runs consumer groups: their JetStream consumers on this node's logs, the assignment of each log to a
+// region, dead-lettering, and the admin operations on groups.
 //
-//	keeper := groups.New(groups.Deps{…})
-//	go keeper.Run(ctx)       // tells other regions how far groups are
-//	go keeper.Work(ctx, log) // for each log, while this node leads it
+//	c := groups.New(groups.Deps{…})
+//	go c.Run(ctx)       // syncs group positions with other regions
+//	go c.Work(ctx, log) // for each log, while this node leads it
 //
-// What is to be done next with a consumer is decided by package group, which is pure; what is
-// known of groups stands in positions.Table. A Keeper carries it out with the broker. Who works on
-// a log's groups is one goroutine, on the node that leads the log. Two at once do no harm: an entry
-// may be worked on twice then, and is never left out.
+// The pure package geo/group decides the next step for a consumer, positions.Table holds the shared state, and a
+// Coordinator executes the steps on the broker. One goroutine on a log's leader serves all groups of that log. If two
+// run at once, a message may be processed twice, but is never skipped.
 package groups

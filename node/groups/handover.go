@@ -12,15 +12,14 @@ import (
 )
 
 const (
-	// handOverPatience bounds how long a region that goes waits for its groups: members have
-	// finishPatience, and a consumer that can't be looked after keeps nobody from going.
+	// handOverTimeout limits a departing region's wait for its groups. It exceeds finishTimeout, and keeps a broken
+	// consumer from blocking the departure.
 	handOverPatience = 3 * finishPatience
-	// handOverPause is how often it looks.
-	handOverPause = 50 * time.Millisecond
+	handOverPause    = 50 * time.Millisecond
 )
 
-// HandOver waits until the regions that do this one's work now have its turns, and know how far
-// its members came. The error names a group that has not gone in time.
+// HandOver blocks until this region's assignments have moved to other regions, and those have its positions. The error
+// names a group that did not move in time.
 func (k *Keeper) HandOver(ctx context.Context) error {
 	late := time.Now().Add(handOverPatience)
 	for {
@@ -39,8 +38,8 @@ func (k *Keeper) HandOver(ctx context.Context) error {
 	}
 }
 
-// heirs are the regions whose turn it is to work on logs that others have, too, and that answer.
-// The error names a group whose turn is still here.
+// successors returns the reachable regions that are assigned replicated logs. The error names a group that is still
+// assigned to this region.
 func (k *Keeper) heirs() (heirs []geo.Region, err error) {
 	definitions, _ := k.Positions.Definitions()
 	for _, name := range TakeTurns(definitions) {
@@ -52,7 +51,7 @@ func (k *Keeper) heirs() (heirs []geo.Region, err error) {
 			part := g.PartOf(log.ID, k.Config.Region)
 			worker := k.Positions.Share(positions.Key{Group: name, Part: part}, g.Start(part), log.ID.Origin).Turn.Region
 			if worker == k.Config.Region {
-				return nil, fmt.Errorf("group %s still works on %s here", name, log.ID)
+				return nil, fmt.Errorf("group %s is still consuming %s here", name, log.ID)
 			}
 			if !slices.Contains(heirs, worker) && !slices.Contains(k.Regions.Silent(), worker) {
 				heirs = append(heirs, worker)
@@ -66,7 +65,7 @@ func (k *Keeper) tellHeirs(ctx context.Context, heirs []geo.Region) error {
 	messages, _ := k.Positions.News(positions.Cursor{}, true)
 	for _, heir := range heirs {
 		if err := k.tellAll(ctx, heir, messages); err != nil {
-			return fmt.Errorf("%s has yet to hear how far consumer groups are: %w", heir, err)
+			return fmt.Errorf("%s has not received the consumer groups' positions: %w", heir, err)
 		}
 	}
 	return nil

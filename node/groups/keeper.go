@@ -22,7 +22,7 @@ import (
 	"geomq/node/logs"
 )
 
-// Deps are what a Keeper needs of its node.
+// Deps are the dependencies of a Coordinator.
 type Deps struct {
 	Config    *configs.Config
 	Positions *positions.Table
@@ -33,25 +33,25 @@ type Deps struct {
 	Teams     Teams
 	Log       *slog.Logger
 
-	// Logs are all that the node has, control logs too.
+	// Logs returns all logs of the node, including control logs.
 	Logs func() []*logs.Log
 	// Spread returns the current queues and key of a log at its origin, which an operator may have changed.
 	Spread func(*logs.Log) geo.Spread
 	// Paused reports whether an operator has paused the link of a log.
 	Paused func(*logs.Log) bool
-	// Record writes into the region's control log.
+	// Record appends to the region's control log.
 	Record func(control.Record) (written <-chan struct{})
-	// Tell brings news to a region, or to a node by its name, and returns the answer.
+	// Send sends a position update to a region, or to a node by name, and returns the reply.
 	Tell func(ctx context.Context, to geo.Region, news []byte) (answer []byte, err error)
-	// Begin has the node take up a log that no configuration names.
+	// Begin starts an implicit log on the node.
 	Begin func(configs.Log)
 }
 
-// Regions is what a node knows of regions.
+// Regions provides the state of regions.
 type Regions interface {
-	// Standings is what is decided about them; the channel is closed when there is news.
+	// Standings returns the decided states, and a channel that is closed when they change.
 	Standings() (states.Table, <-chan struct{})
-	// Silent are those that don't answer.
+	// Silent returns the unreachable regions.
 	Silent() []geo.Region
 }
 
@@ -60,16 +60,16 @@ type Peers interface {
 	Holder(ctx context.Context, region geo.Region) (*admin.Client, error)
 }
 
-// Teams knows the rights of teams.
+// Teams provides the permissions of teams.
 type Teams interface {
 	// GroupsOf returns the groups that a team may use.
 	GroupsOf(team string) []string
 }
 
-// Keeper looks after the consumer groups of a node.
+// Coordinator runs the consumer groups of a node.
 type Keeper struct {
 	Deps
-	known chan struct{} // closed when the other regions have told what they know of groups
+	known chan struct{} // closed after the initial position sync with other regions
 	asked sync.Once
 
 	durables durableCache
@@ -81,25 +81,25 @@ type Keeper struct {
 	clients map[string]map[geo.Region]*group.Definition
 }
 
-// New is the Keeper of a node whose logs are not open yet.
+// New returns a Coordinator. It is called before the node's logs are opened.
 func New(deps Deps) *Keeper {
 	return &Keeper{Deps: deps, known: make(chan struct{}), purged: map[string]geo.Offset{}, logs: map[geo.CommitLog]*served{},
 		clients: map[string]map[geo.Region]*group.Definition{}}
 }
 
-// served is a log on which groups may work, and what is known of them there.
+// groupLog is a log and the local status of its groups.
 type served struct {
 	*logs.Log
 	keeper  *Keeper
-	arrival arrival // at a replica
+	arrival arrival // replicas only
 
-	mu       sync.Mutex        // guards what follows
-	problems map[string]string // why a group can't be looked after
+	mu       sync.Mutex        // guards the maps below, which are keyed by group
+	problems map[string]string // why reconciliation fails
 	stuck    map[string]string // why a group is blocked
-	unburied map[string]string // what became no dead letters, and why, by group
-	again    map[string]uint64 // offsets that were given out again, by group
-	made     map[string]bool   // groups that have a consumer, as this node knows
-	waits    map[string]string // for which log a group waits that has strict order
+	unburied map[string]string // why dead letters were refused
+	again    map[string]uint64 // number of processed offsets that were redelivered
+	made     map[string]bool   // the consumer is known to exist
+	waits    map[string]string // the log that an ordered group must finish first
 }
 
 func (k *Keeper) of(log *logs.Log) *served {
@@ -113,10 +113,10 @@ func (k *Keeper) of(log *logs.Log) *served {
 	return s
 }
 
-// Replicas are those of a log that a link writes: members of its groups wait for what comes back.
+// Replicas returns the store for a log's link. It pauses groups while late entries arrive.
 func (k *Keeper) Replicas(log *logs.Log) mirror.Replicas { return arrivals{log.Store, k.of(log)} }
 
-// Undone says what groups gave up of a log and could not be made dead letters, or nothing.
+// RefusedDeadLetters describes the messages of a log that could not be dead-lettered, or returns "".
 func (k *Keeper) Undone(log *logs.Log) string {
 	d := k.of(log)
 	d.mu.Lock()
@@ -124,7 +124,7 @@ func (k *Keeper) Undone(log *logs.Log) string {
 	return strings.Join(slices.Sorted(maps.Values(d.unburied)), "; ")
 }
 
-// define takes in a definition, and the node begins with logs for dead letters that it needs.
+// define applies a definition, and starts the dead-letter logs that it needs.
 func (k *Keeper) define(g *group.Definition) {
 	k.Positions.Define(g)
 	Applications{k}.noteClient(g)
@@ -141,7 +141,7 @@ func (k *Keeper) define(g *group.Definition) {
 	}
 }
 
-// logsOf are the CommitLogs on which a group works in this region.
+// logsOf returns the CommitLogs that a group consumes in this region.
 func (k *Keeper) logsOf(g *group.Definition) (on []*logs.Log) {
 	for _, d := range k.Logs() {
 		if serves(d, g) {
@@ -190,7 +190,8 @@ func (k *Keeper) purgedThrough(log geo.CommitLog) geo.Offset {
 	return k.purged[log.Stream()]
 }
 
-// Streams are the logs of a group, by whether this region works on them; none where there is no such group.
+// Streams returns a group's streams, split by whether they are assigned to this region. g is nil if the group does not
+// exist.
 func (k *Keeper) Streams(name string) (g *group.Definition, here, elsewhere []string) {
 	g, err := k.named(name)
 	if err != nil {

@@ -9,8 +9,7 @@ import (
 	"geomq/geo/group"
 )
 
-// TestAnEntryLeftBehindIsNoMember: who works on an entry acknowledges it or asks for more time
-// within the ack wait.
+// An active member acknowledges a message, or extends the deadline, within the ack wait.
 func TestAnEntryLeftBehindIsNoMember(t *testing.T) {
 	steps := []time.Duration{5 * time.Minute, time.Hour}
 	for _, c := range []struct {
@@ -31,10 +30,10 @@ func TestAnEntryLeftBehindIsNoMember(t *testing.T) {
 		}
 		state.acked.Held = time.Now().Add(-24 * time.Hour)
 		if got := state.held(&group.Definition{AckWait: 30 * time.Second, Backoff: c.backoff}, time.Now().Add(-c.ago)); got != c.want {
-			t.Errorf("%s, with an entry of yesterday: held is %t", c.name, got)
+			t.Errorf("%s, with a day-old message: held is %t", c.name, got)
 		}
 	}
 	if (&consumer{}).held(&group.Definition{AckWait: 24 * time.Hour}, time.Now()) {
-		t.Error("nothing is open, and held")
+		t.Error("held is true without a message in flight")
 	}
 }

@@ -13,24 +13,24 @@ import (
 	"geomq/node/logs"
 )
 
-// checkOrder refuses a group of strict order where entries of one key are in several queues.
+// checkOrder rejects an ordered group on a log that spreads messages over queues without a key.
 func checkOrder(g *group.Definition, on []*logs.Log, spreadOf func(*logs.Log) geo.Spread) error {
 	for _, d := range on {
 		if spread := spreadOf(d); g.Ordered && spread.Several() && spread.Key == 0 && spread.Header == "" {
-			return fmt.Errorf("%w: log %s has several queues and no key, so that there is no order to keep; give it one, such as key: {token: 3}, or one queue",
+			return fmt.Errorf("%w: log %s has several queues and no key, so its messages have no order; give it a key, such as key: {token: 3}, or one queue",
 				admin.ErrRefused, d.ID.Log)
 		}
 	}
 	return nil
 }
 
-// strict is a group's work on a log, for the sake of its order.
+// strict enforces an ordered group's ordering on one log.
 type strict struct {
 	*work
 	group *group.Definition
 }
 
-// waits tells whether the group has to finish another log before it goes on with this one.
+// waits reports whether the group must finish another origin's log first.
 func (w strict) waits(ctx context.Context) (bool, error) {
 	lines, err := w.lines(ctx)
 	first, stream := w.ID, ""
@@ -41,7 +41,7 @@ func (w strict) waits(ctx context.Context) (bool, error) {
 	return stream != "", err
 }
 
-// lines are the logs of all origins for the same queue; none where nobody waits, whatever they hold.
+// lines returns the logs of all origins for this queue, or nil if none can block another.
 func (w strict) lines(ctx context.Context) (lines group.Lines, err error) {
 	g := w.group
 	if !g.Ordered || g.Scope != group.Once {
@@ -69,7 +69,7 @@ func (w strict) lines(ctx context.Context) (lines group.Lines, err error) {
 	return lines, nil
 }
 
-// newest is the last entry of the topics that this region has of a log, and where its copy ends.
+// newest returns the offset of the last local entry that matches topics, and the end of the local copy.
 func newest(ctx context.Context, d *logs.Log, topics geo.Topics) (last, end geo.Offset, err error) {
 	held, err := d.Lookup(ctx)
 	if errors.Is(err, broker.ErrNoLog) {
@@ -85,14 +85,14 @@ func newest(ctx context.Context, d *logs.Log, topics geo.Topics) (last, end geo.
 	return last, extent.Last, err
 }
 
-// ahead is what the group does before it goes on with a log that another region gets from this one. A log
-// that goes home is behind what this region's own one has by now, but for its entries from before.
+// ahead returns what the group must process before it continues with a log that is handed over to next. On failback,
+// the log's new entries come after everything that this region's own log has now.
 func (w strict) ahead(ctx context.Context, state *consumer, next geo.Region) (*group.Ahead, error) {
 	if !w.group.Ordered || next != w.ID.Origin {
 		return w.share(w.group).Ahead, nil
 	}
 	from, err := state.home, error(nil)
-	if from == 0 { // its consumer rested already
+	if from == 0 { // the consumer was already paused
 		from, err = w.held.Newest(ctx, w.group.Filter()...)
 	}
 	for _, d := range w.keeper.logsOf(w.group) {

@@ -20,18 +20,17 @@ import (
 	"geomq/node/steps"
 )
 
-// madePatience is how long an order waits for the consumers in its own region; those in
-// others come when they have read of the group.
+// createTimeout is how long an operation waits for the consumers in its own region. Other regions create theirs when
+// they receive the definition.
 const madePatience = 10 * time.Second
 
 // operatorRevisions is added to the revision of an operator's change, so that it also replaces the changes that
 // applications make meanwhile in a region that is cut off.
 const operatorRevisions = 1000
 
-// madePause is how often it looks.
 const madePause = 50 * time.Millisecond
 
-// Orders are what persons order about consumer groups. It implements admin.GroupKeeper.
+// Operations implements admin.GroupKeeper.
 type Orders struct {
 	*Keeper
 	// ForClient is set if an application, not an operator, makes the changes.
@@ -57,13 +56,13 @@ func (o Orders) CreateGroup(ctx context.Context, order admin.CreateGroupOrder, r
 		return admin.Outcome{}, err
 	}
 	g.GaveUp = o.Dead.GaveUp(known, g)
-	begins := "with the oldest entry that is there"
+	begins := "with the oldest message"
 	switch {
 	case known != nil && !known.Deleted && (!slices.Equal(known.Filter(), g.Filter()) || known.Scope != g.Scope):
-		return admin.Outcome{}, fmt.Errorf("%w: there is a group %s for %s, scope %s; its topic and scope can't be changed: delete it first, or take another name",
+		return admin.Outcome{}, fmt.Errorf("%w: group %s already exists for %s, scope %s; its topic and scope cannot be changed: delete it first, or choose another name",
 			admin.ErrRefused, g.Name, known.Filter(), known.Scope)
 	case known != nil && !known.Deleted:
-		g.Life, g.Starts, begins = known.Life, known.Starts, "where it is"
+		g.Life, g.Starts, begins = known.Life, known.Starts, "at its current position"
 		if known.Client != nil {
 			client := *known.Client
 			client.Managed, g.Client = true, &client
@@ -77,13 +76,13 @@ func (o Orders) CreateGroup(ctx context.Context, order admin.CreateGroupOrder, r
 			}
 		}
 	}
-	ends := "" // an order has all settings, and one that is forgotten is gone
+	ends := "" // an operation replaces all settings, so an omitted one is reset
 	if known != nil && !known.Deleted && known.Ordered && !g.Ordered {
-		ends = "; its strict order ends, unless --ordered is said again"
+		ends = "; it is no longer ordered, unless --ordered is repeated"
 	}
-	outcome := admin.Outcome{Text: fmt.Sprintf("group %s works on %s (%s), and begins %s%s", g.Name, g.Filter(), names(on), begins, ends)}
+	outcome := admin.Outcome{Text: fmt.Sprintf("group %s consumes %s (%s), and begins %s%s", g.Name, g.Filter(), names(on), begins, ends)}
 	s := steps.New(report, order.DryRun)
-	err := o.record(ctx, s, known, g, fmt.Sprintf("group %s works on %s, scope %s%s", g.Name, g.Filter(), g.Scope, ends))
+	err := o.record(ctx, s, known, g, fmt.Sprintf("group %s consumes %s, scope %s%s", g.Name, g.Filter(), g.Scope, ends))
 	if err == nil {
 		err = o.Dead.Await(ctx, s, g, on)
 	}
@@ -107,9 +106,9 @@ func (o Orders) DeleteGroup(ctx context.Context, order admin.DeleteGroupOrder, r
 	}
 	g := *known
 	g.Deleted, g.Starts = true, nil
-	outcome := admin.Outcome{Text: fmt.Sprintf("group %s and its positions are gone in every region", g.Name)}
+	outcome := admin.Outcome{Text: fmt.Sprintf("group %s and its positions are deleted in every region", g.Name)}
 	if order.DryRun {
-		outcome.Text = fmt.Sprintf("group %s and its positions would be gone in every region", g.Name)
+		outcome.Text = fmt.Sprintf("group %s and its positions would be deleted in every region", g.Name)
 	}
 	return outcome, o.record(ctx, steps.New(report, order.DryRun), known, &g, fmt.Sprintf("group %s is deleted", g.Name))
 }
@@ -158,7 +157,7 @@ func revisionBehind(known *group.Definition) uint64 {
 	return known.Revision + 1
 }
 
-// startAtEnd has a new group begin behind what this region has of each log.
+// startAtEnd starts a new group after the local end of each log.
 func (o Orders) startAtEnd(ctx context.Context, g *group.Definition, on []*logs.Log) error {
 	g.Starts = map[group.Part]group.Start{}
 	for _, d := range on {
@@ -177,7 +176,7 @@ func (o Orders) startAtEnd(ctx context.Context, g *group.Definition, on []*logs.
 	return nil
 }
 
-// record writes a definition into the control log, in place of the one that is known.
+// record appends a definition that replaces known to the control log.
 func (o Orders) record(ctx context.Context, s steps.Steps, known, g *group.Definition, text string) error {
 	g.Revision, g.Region = revisionBehind(known), o.Config.Region
 	if known != nil && known.Life == g.Life && g.Adopt == nil {
@@ -187,9 +186,9 @@ func (o Orders) record(ctx context.Context, s steps.Steps, known, g *group.Defin
 		g.Revision += operatorRevisions
 	}
 	same := known != nil && sameSettings(known, g)
-	note := "for every region to read"
+	note := "replicated to every region"
 	if same {
-		note = "it is there already"
+		note = "unchanged"
 	}
 	return s.Do(ctx, "record the group", 1, note, func(ctx context.Context, _ func(uint64)) error {
 		if same {
@@ -219,16 +218,16 @@ func sameSettings(known, g *group.Definition) bool {
 	return reflect.DeepEqual(k, l)
 }
 
-// awaitConsumers returns when members can find the group in this region.
+// awaitConsumers blocks until the group's consumers exist in this region.
 func (o Orders) awaitConsumers(ctx context.Context, s steps.Steps, g *group.Definition, on []*logs.Log) error {
 	ctx, cancel := context.WithTimeout(ctx, madePatience)
 	defer cancel()
-	name := "make its consumers in " + string(o.Config.Region)
-	return s.Do(ctx, name, uint64(len(on)), "the other regions make theirs when they read of it", func(ctx context.Context, done func(uint64)) error {
+	name := "create its consumers in " + string(o.Config.Region)
+	return s.Do(ctx, name, uint64(len(on)), "other regions create theirs when they receive the definition", func(ctx context.Context, done func(uint64)) error {
 		for i, d := range on {
 			for !o.hasConsumer(ctx, d, g.Name) {
 				if !sleep.For(ctx, o.consumerPause()) {
-					return fmt.Errorf("%w: %s has none yet; the group is recorded, and gets it as soon as possible (geomq group show %s)", admin.ErrNotReady, d.ID, g.Name)
+					return fmt.Errorf("%w: %s has no consumer yet; the group is recorded, and the consumer is created as soon as possible (geomq group show %s)", admin.ErrNotReady, d.ID, g.Name)
 				}
 			}
 			done(uint64(i + 1))
@@ -237,8 +236,8 @@ func (o Orders) awaitConsumers(ctx context.Context, s steps.Steps, g *group.Defi
 	})
 }
 
-// consumerPause is how often it is looked whether a group has a consumer: where a broker has to be
-// asked, hundreds of orders that look would keep it from making any.
+// consumerPollInterval is longer in a cluster, where each poll is a broker request: hundreds of polling operations
+// would starve consumer creation.
 func (o Orders) consumerPause() time.Duration {
 	if o.Config.Broker.Clustered() {
 		return 4 * madePause
@@ -246,7 +245,8 @@ func (o Orders) consumerPause() time.Duration {
 	return madePause / 10
 }
 
-// hasConsumer asks the broker where another node may have made the consumer.
+// hasConsumer reports whether the consumer exists. In a cluster it queries the broker, because another node may have
+// created it.
 func (o Orders) hasConsumer(ctx context.Context, log *logs.Log, name string) bool {
 	if made := o.of(log).isMade(name); made || !o.Config.Broker.Clustered() {
 		return made

@@ -14,16 +14,14 @@ import (
 	"geomq/node/groups/repeats"
 )
 
-// Before a group's members get the entries of a log that was taken over, has come home, or
-// grows again after its origin was lost, those whose message the group has finished in
-// another origin's log count as done. What is only under way there is not finished.
+// After a failover or failback, or when the log of a down origin grows again, a group skips the messages that it has
+// already acknowledged in another origin's log. Messages that are only in flight there are not skipped.
 
-// levelPatience is how long this region's copies of the other logs may take to come as
-// far as what is known to be done there.
+// catchUpTimeout limits the wait for the local replicas of other origins to reach the group's positions.
 const levelPatience = 10 * time.Second
 
-// leaveOut adds to p what the group has finished elsewhere and tells whether there was any.
-// ready is false while that can't be told yet.
+// skipDuplicates adds to p the messages that the group has acknowledged in other logs, and reports whether it found
+// any. ready is false if the search is not possible yet.
 func (w *work) leaveOut(ctx context.Context, g *group.Definition, state *consumer, p *group.Progress) (found, ready bool, err error) {
 	if g.Scope != group.Once {
 		return false, true, nil
@@ -43,17 +41,17 @@ func (w *work) leaveOut(ctx context.Context, g *group.Definition, state *consume
 	twice, whole, err := repeats.Find(ctx, w.held, g.Filter(), peers, geo.Ranges(p.Done), g.Start(g.PartOf(w.ID, w.keeper.Config.Region)).Again)
 	w.searching += time.Since(began)
 	if err != nil {
-		return false, false, fmt.Errorf("look for what is done in the logs of other regions: %w", err)
+		return false, false, fmt.Errorf("search other regions' logs for duplicates: %w", err)
 	}
 	if !whole || !level {
-		w.Logger.Warn("there was too little time to look for all that a consumer group has done in the logs of other regions: some of it may be worked on again", "group", g.Name)
+		w.Logger.Warn("the search for duplicates in other regions' logs timed out: a consumer group may process some messages again", "group", g.Name)
 	}
 	if len(twice) == 0 {
 		return false, true, nil
 	}
 	p.Done = p.Done.Union(group.Position(twice))
 	p.Repeats += twice.Len()
-	text := fmt.Sprintf("group %s leaves out %s of %s: it has worked on the same messages in the logs of other regions", g.Name, geo.Entries(twice.Len()), w.ID)
+	text := fmt.Sprintf("group %s skips %s of %s: it has processed the same messages in the logs of other regions", g.Name, geo.Entries(twice.Len()), w.ID)
 	w.Logger.Info(text, "first", twice[0].First, "last", twice[len(twice)-1].Last)
 	w.Record(control.Record{
 		Kind: control.GroupRepeats, Key: w.Key(control.GroupRepeats) + "/" + g.Name, Log: w.ID.Stream(), Text: text,
@@ -61,8 +59,8 @@ func (w *work) leaveOut(ctx context.Context, g *group.Definition, state *consume
 	return true, true, nil
 }
 
-// peers are the other origins' logs with what the group has worked on there. level is false
-// while this region lacks some of that.
+// peers returns the other origins' logs and the offsets processed there. caughtUp is false while a local replica lacks
+// some of them.
 func (w *work) peers(ctx context.Context, g *group.Definition) (peers []repeats.Peer, level bool, err error) {
 	k := w.keeper
 	level = true

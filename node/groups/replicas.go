@@ -18,7 +18,7 @@ import (
 const replicaTimeout = 3 * time.Second
 
 // awaitReplica blocks until the local replica of log has what its origin has now, so that a command does not act on an
-// outdated end. If the origin is silent or was removed, the replica is all that a command can use.
+// outdated end. If the origin is unreachable or was removed, the replica is all that a command can use.
 func (o Orders) awaitReplica(ctx context.Context, log *logs.Log) error {
 	origin, deadline := log.ID.Origin, time.Now().Add(replicaTimeout)
 	retry := func() bool { return time.Now().Before(deadline) && sleep.For(ctx, steps.Pause) }

@@ -19,7 +19,7 @@ func (unreachable) Ask(context.Context, geo.Region, []byte) ([]byte, error) {
 	return nil, errors.New("no responders")
 }
 
-// silentFrom reports us-east as silent from a given time on.
+// silentFrom reports us-east as unreachable from a given time on.
 type silentFrom struct {
 	healthyRegions
 	at time.Time
@@ -38,10 +38,10 @@ func TestAFailedRequestDoesNotProveThatAReplicaIsCurrent(t *testing.T) {
 		silentAfter time.Duration
 		want        error
 	}{
-		"the origin is up":           {"us-east", time.Hour, admin.ErrNotReady},
-		"the origin is silent":       {"us-east", 0, nil},
-		"the origin is found silent": {"us-east", time.Second, nil},
-		"the origin was removed":     {"tokyo", time.Hour, nil},
+		"the origin is up":               {"us-east", time.Hour, admin.ErrNotReady},
+		"the origin is unreachable":      {"us-east", 0, nil},
+		"the origin becomes unreachable": {"us-east", time.Second, nil},
+		"the origin was removed":         {"tokyo", time.Hour, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 	"geomq/node/steps"
 )
 
-// ResetGroup implements admin.GroupKeeper: the group begins a new life on what the order
-// names, at another offset. Every region reads of it, and drops the old position.
+// ResetGroup implements admin.GroupKeeper. The selected parts start a new life at another offset, and every region
+// discards their old positions.
 func (o Orders) ResetGroup(ctx context.Context, order admin.ResetGroupOrder, report admin.Report) (admin.Outcome, error) {
 	if err := o.Lead.Elsewhere(); err != nil {
 		return admin.Outcome{}, err
@@ -61,13 +61,13 @@ func (o Orders) ResetGroup(ctx context.Context, order admin.ResetGroupOrder, rep
 				return admin.Outcome{}, err
 			}
 			outcome.Entries += again
-			move := fmt.Sprintf("%s goes from offset %d to %d", part, from.Floor()+1, floor+1)
+			move := fmt.Sprintf("%s moves from offset %d to %d", part, from.Floor()+1, floor+1)
 			moves = append(moves, move)
-			report(admin.Step{Name: move, State: admin.StepPlanned, Note: fmt.Sprintf("at most %d entries again, %d left out", again, skipped)})
+			report(admin.Step{Name: move, State: admin.StepPlanned, Note: fmt.Sprintf("at most %d messages redelivered, %d skipped", again, skipped)})
 		}
 	}
 	if len(moves) == 0 {
-		return admin.Outcome{}, fmt.Errorf("%w: group %s does not work on that; see geomq group show %s", admin.ErrBadRequest, g.Name, g.Name)
+		return admin.Outcome{}, fmt.Errorf("%w: group %s does not consume that log; see geomq group show %s", admin.ErrBadRequest, g.Name, g.Name)
 	}
 	outcome.Text = fmt.Sprintf("group %s: %s", g.Name, strings.Join(moves, "; "))
 	if err := o.record(ctx, steps.New(report, order.DryRun), known, &g, outcome.Text); err != nil || order.DryRun {
@@ -79,8 +79,7 @@ func (o Orders) ResetGroup(ctx context.Context, order admin.ResetGroupOrder, rep
 	return outcome, nil
 }
 
-// moved counts the entries that a group gets again when it goes on behind floor, and those
-// that it never gets; offsets without an entry are none.
+// moved counts the messages that are redelivered and skipped when a group resumes after floor. Holes are not counted.
 func moved(ctx context.Context, held logs.Stored, from group.Position, floor geo.Offset) (again, skipped uint64, err error) {
 	last := from.Last()
 	if last <= floor {
@@ -94,21 +93,21 @@ func moved(ctx context.Context, held logs.Stored, from group.Position, floor geo
 	return again, 0, err
 }
 
-// mayBeLike refuses a region whose position a group can't take over: where one region
-// works at a time, all have the same.
+// checkLike returns an error if the group cannot copy the position of region. A group with scope once has the same
+// position everywhere.
 func (o Orders) mayBeLike(g *group.Definition, region geo.Region) error {
 	switch {
 	case region == "":
 		return nil
 	case !slices.Contains(o.Config.Regions, region):
-		return fmt.Errorf("%w: %s is no region, nor another place to go on at; see geomq group reset --help", admin.ErrBadRequest, region)
+		return fmt.Errorf("%w: %s is neither a region nor a position; see geomq group reset --help", admin.ErrBadRequest, region)
 	case g.Scope == group.Once:
-		return fmt.Errorf("%w: group %s has one position in all regions, so there is none of %s to go on at; name a time or an offset", admin.ErrBadRequest, g.Name, region)
+		return fmt.Errorf("%w: group %s has one position in all regions, so it cannot be reset to that of %s; specify a time or an offset", admin.ErrBadRequest, g.Name, region)
 	}
 	return nil
 }
 
-// parts are those of a group's work on the log: in one region, or in all.
+// parts returns a group's parts on the log, in one region or in all.
 func parts(d *logs.Log, g *group.Definition, region geo.Region) []group.Part {
 	var parts []group.Part
 	for _, r := range d.Config.Regions {
@@ -119,7 +118,7 @@ func parts(d *logs.Log, g *group.Definition, region geo.Region) []group.Part {
 	return slices.Compact(parts)
 }
 
-// resetTo is the offset behind which a group goes on on a log, and the log's end.
+// resetTo returns the offset after which the group resumes, and the log's last offset.
 func (o Orders) resetTo(ctx context.Context, held logs.Stored, g *group.Definition, order admin.ResetGroupOrder) (floor, end geo.Offset, err error) {
 	extent, err := held.Extent(ctx)
 	if err != nil {

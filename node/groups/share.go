@@ -17,20 +17,19 @@ import (
 )
 
 const (
-	// File is where a node keeps what it knows of groups, in its data folder.
+	// File stores the group positions in a node's data directory.
 	File = "groups.json"
-	// newsPause parts two messages to a region about the positions of groups.
+	// syncInterval is the minimum interval between position updates to a region.
 	newsPause = 300 * time.Millisecond
-	// relayPause is how often what was heard is told on.
+	// relayInterval is the interval at which other regions' updates are relayed.
 	relayPause = 10 * time.Second
-	// newsPatience is how long a region may take to hear news.
+	// sendTimeout limits one position update.
 	newsPatience = 3 * time.Second
-	// askedPatience is how long a node that starts waits for regions that could know
-	// whose turn it is.
+	// initialSyncTimeout is how long a starting node waits for the assignments known to other regions.
 	askedPatience = 5 * time.Second
 )
 
-// TakeTurns are the groups of which one region works at a time.
+// ScopeOnce returns the names of the groups with scope once, which consume each log in one region at a time.
 func TakeTurns(known []*group.Definition) (names []string) {
 	for _, g := range known {
 		if !g.Deleted && g.Scope == group.Once {
@@ -40,8 +39,8 @@ func TakeTurns(known []*group.Definition) (names []string) {
 	return names
 }
 
-// Rest has all consumers rest whose groups take turns: another region may have got theirs
-// meanwhile.
+// PauseAll pauses the consumers of all groups with scope once, because their logs may have been assigned to another
+// region.
 func (k *Keeper) Rest(ctx context.Context) {
 	known, _ := k.Positions.Definitions()
 	for _, log := range k.Logs() {
@@ -49,17 +48,17 @@ func (k *Keeper) Rest(ctx context.Context) {
 	}
 }
 
-// Pause has the consumers of groups on a log rest, as far as there are any.
+// Pause pauses the existing consumers of the named groups on a log.
 func Pause(ctx context.Context, log *logs.Log, groups []string) {
 	if len(groups) == 0 {
 		return
 	}
 	held, err := log.Lookup(ctx)
 	if err != nil {
-		log.Logger.Debug("consumers do not rest", "error", err)
+		log.Logger.Debug("could not pause consumers", "error", err)
 		return
 	}
-	consumers, _ := held.Consumers(ctx) // those that don't show are paused without a look
+	consumers, _ := held.Consumers(ctx) // unlisted consumers are paused unconditionally
 	for _, group := range groups {
 		c, listed := consumers[group]
 		if c.Paused {
@@ -70,29 +69,29 @@ func Pause(ctx context.Context, log *logs.Log, groups []string) {
 				continue
 			}
 		}
-		if err := held.PauseConsumer(ctx, group); err != nil { // there may be none
-			log.Logger.Debug("a consumer does not rest", "group", group, "error", err)
+		if err := held.PauseConsumer(ctx, group); err != nil { // the consumer may not exist
+			log.Logger.Debug("could not pause a consumer", "group", group, "error", err)
 		}
 	}
 }
 
-// serves tells whether a group works on the log.
+// serves reports whether g consumes the log.
 func serves(d *logs.Log, g *group.Definition) bool {
 	return !d.ID.Control() && g.Consumes(d.Config.Topics)
 }
 
-// Define takes a definition out of a control log.
+// Define applies a definition from a control log.
 func (k *Keeper) Define(r control.Record) {
 	d, err := group.Decode([]byte(r.Payload))
 	if err != nil {
-		k.Log.Warn("passed over the definition of a consumer group", "key", r.Key, "error", err)
+		k.Log.Warn("skipping an invalid consumer group definition", "key", r.Key, "error", err)
 		return
 	}
 	k.define(d)
 }
 
-// sharers are whom this node tells how far groups are: the other regions, in a cluster the
-// own region's other nodes with them, and a master's slaves by their names.
+// syncTargets returns the recipients of position updates: the other regions, this region if it is a cluster, and a
+// master's slaves by name.
 func (k *Keeper) sharers() (sharers []geo.Region) {
 	for _, region := range k.Config.Regions {
 		if region != k.Config.Region || k.Config.Broker.Clustered() {
@@ -102,8 +101,8 @@ func (k *Keeper) sharers() (sharers []geo.Region) {
 	return append(sharers, lead.Siblings(k.Config)...)
 }
 
-// Run tells others how far groups are until ctx ends, and hears it from them. A
-// slave only hears: what it would tell of its region is old.
+// Run exchanges group positions with other nodes until ctx is cancelled. A slave only receives, because its own
+// positions are stale.
 func (k *Keeper) Run(ctx context.Context) {
 	var telling sync.WaitGroup
 	defer telling.Wait()
@@ -154,12 +153,12 @@ func (k *Keeper) save() {
 		return
 	}
 	if err := k.Positions.Save(filepath.Join(k.Config.Data, File)); err != nil {
-		k.Log.Warn("could not write down how far consumer groups are", "error", err)
+		k.Log.Warn("could not save consumer group positions", "error", err)
 	}
 }
 
-// ask fetches all positions from a region, and retries until it has them or ctx is cancelled:
-// unasked, a region sends only the positions that change.
+// fetchPositions fetches all positions from a region, and retries until it has them or ctx is cancelled. Otherwise a
+// region sends only the positions that change.
 func (k *Keeper) ask(ctx context.Context, region geo.Region) {
 	for after := (*positions.Key)(nil); ctx.Err() == nil; {
 		attempt, cancel := context.WithTimeout(ctx, askedPatience)
@@ -180,8 +179,8 @@ func (k *Keeper) ask(ctx context.Context, region geo.Region) {
 	}
 }
 
-// tell tells one region what is new, until ctx ends. A slave is told what was heard
-// as soon: it may be the next to answer for it.
+// sendUpdates sends changes to one region until ctx is cancelled. A slave also receives relayed updates immediately,
+// because it may become master.
 func (k *Keeper) tell(ctx context.Context, region geo.Region, stirred <-chan struct{}) {
 	var told positions.Cursor
 	relayed, sibling := time.Now(), slices.Contains(lead.Siblings(k.Config), region)
@@ -190,7 +189,7 @@ func (k *Keeper) tell(ctx context.Context, region geo.Region, stirred <-chan str
 		messages, next := k.Positions.News(told, all)
 		err := k.tellAll(ctx, region, messages)
 		if err != nil {
-			k.Log.Debug("could not tell how far consumer groups are, trying again", "to", region, "error", err)
+			k.Log.Debug("could not send consumer group positions, retrying", "to", region, "error", err)
 			sleep.For(ctx, newsPause)
 			continue
 		}

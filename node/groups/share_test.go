@@ -13,8 +13,7 @@ import (
 	"geomq/node/lead"
 )
 
-// TestANodeBeginsToTellManyRegions in a deployment of 40, all at once: the race detector notices
-// what they share.
+// Starting the senders for 40 regions at once lets the race detector find shared state.
 func TestANodeBeginsToTellManyRegions(t *testing.T) {
 	cfg := &configs.Config{Region: "r0", Data: t.TempDir()}
 	for i := range 40 {
@@ -38,7 +37,7 @@ func TestANodeBeginsToTellManyRegions(t *testing.T) {
 		case to := <-asked:
 			all[to] = true
 		case <-ctx.Done():
-			t.Fatalf("only %v have heard something", all)
+			t.Fatalf("only %v were contacted", all)
 		}
 	}
 	cancel()

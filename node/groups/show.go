@@ -57,7 +57,7 @@ func (k *Keeper) shares(name string) []positions.Share {
 	})
 }
 
-// standsStill says why nobody works on a part whose turn is self's; nothing where somebody may.
+// awaitingFailback explains why a part assigned to self is stalled until a failback, or returns "".
 func standsStill(self geo.Region, s positions.Share, table states.Table) string {
 	serves := func(r geo.Region) bool { return table.Of(r).StandIn == r }
 	back := slices.IndexFunc(s.Members, func(r geo.Region) bool { return table.Of(r).State == states.Returning })
@@ -65,7 +65,7 @@ func standsStill(self geo.Region, s positions.Share, table states.Table) string 
 		return ""
 	}
 	home := s.Members[back]
-	return fmt.Sprintf("group %s stands still on %s: its work is in %s, its members are in %s; they get it when %s has caught up and been well for a while, or now: geomq failback %s",
+	return fmt.Sprintf("group %s is stalled on %s: it is assigned to %s, but its members are in %s; it fails back when %s has caught up and been healthy for a while, or now with: geomq failback %s",
 		s.Group, s.Part, self, home, home, home)
 }
 
@@ -122,8 +122,7 @@ func (k *Keeper) describe(g *group.Definition) admin.Group {
 	return shown
 }
 
-// showProblem keeps why a group can't be looked after for the admin API; nothing
-// where it can.
+// setProblem stores a group's reconciliation error for the admin API. An empty text clears it.
 func (d *served) showProblem(group, text string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -132,8 +131,8 @@ func (d *served) showProblem(group, text string) {
 	}
 }
 
-// showStuck stores why a group is blocked and which of its dead letters were refused. It reports
-// whether either was set before.
+// setStuck stores why a group is blocked and which of its dead letters were refused. It reports whether either was set
+// before.
 func (d *served) showStuck(group, stuck, refused string) (was bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -163,7 +162,7 @@ func (d *served) clearReports() {
 	clear(d.waits)
 }
 
-// showMade keeps whether a group has a consumer for who waits for it.
+// setCreated stores whether a group has a consumer.
 func (d *served) showMade(group string, made bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -172,14 +171,14 @@ func (d *served) showMade(group string, made bool) {
 	}
 }
 
-// isMade tells whether this node knows that a group has a consumer.
+// isCreated reports whether the group is known to have a consumer.
 func (d *served) isMade(group string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.made[group]
 }
 
-// showWaits keeps which log a group has to finish before it goes on with this one, or nothing.
+// setWaitsFor stores the log that a group must finish first. An empty name clears it.
 func (d *served) showWaits(group, first string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -188,7 +187,7 @@ func (d *served) showWaits(group, first string) {
 	}
 }
 
-// tell adds what this node knows of a group's work on the log besides.
+// annotate adds this node's status of the group to part.
 func (d *served) tell(group string, part *admin.GroupPart) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -196,7 +195,7 @@ func (d *served) tell(group string, part *admin.GroupPart) {
 	part.Stuck = cmp.Or(part.Stuck, d.stuck[group], d.unburied[group])
 }
 
-// addAgain counts offsets that are given out again although they were done.
+// addRedelivered counts processed offsets that are delivered again.
 func (d *served) addAgain(group string, offsets uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

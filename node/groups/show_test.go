@@ -12,10 +12,10 @@ import (
 	"geomq/node/logs"
 )
 
-// TestAGroupWaitsForItsMembersRegion: us-east is back and has members; eu-west still does its work.
+// us-east is back and has members, but eu-west is still assigned its log.
 func TestAGroupWaitsForItsMembersRegion(t *testing.T) {
-	const want = "group BILLING stands still on ORDERS@us-east: its work is in eu-west, its members are in us-east; " +
-		"they get it when us-east has caught up and been well for a while, or now: geomq failback us-east"
+	const want = "group BILLING is stalled on ORDERS@us-east: it is assigned to eu-west, but its members are in us-east; " +
+		"it fails back when us-east has caught up and been healthy for a while, or now with: geomq failback us-east"
 	for _, c := range []struct {
 		name, members string
 		turn          geo.Region
@@ -24,11 +24,11 @@ func TestAGroupWaitsForItsMembersRegion(t *testing.T) {
 		still         bool
 	}{
 		{"members are in us-east only", "us-east", "eu-west", 5, states.Returning, true},
-		{"nothing is left", "us-east", "eu-west", 0, states.Returning, false},
-		{"the stand-in has members", "eu-west us-east", "eu-west", 5, states.Returning, false},
-		{"another region has, and gets the work", "ap-south us-east", "eu-west", 5, states.Returning, false},
-		{"another region tells of it", "us-east", "ap-south", 5, states.Returning, false},
-		{"us-east was lost with its members", "us-east", "eu-west", 5, states.Down, false},
+		{"no backlog", "us-east", "eu-west", 0, states.Returning, false},
+		{"the failover region has members", "eu-west us-east", "eu-west", 5, states.Returning, false},
+		{"a third region has members", "ap-south us-east", "eu-west", 5, states.Returning, false},
+		{"assigned to a third region", "us-east", "ap-south", 5, states.Returning, false},
+		{"us-east is down", "us-east", "eu-west", 5, states.Down, false},
 	} {
 		s := positions.Share{Key: positions.Key{Group: "BILLING", Part: "ORDERS@us-east"}, Backlog: positions.Backlog{Left: c.left}}
 		s.Progress = group.Progress{Turn: group.Turn{Region: c.turn}}

@@ -70,7 +70,7 @@ func countBacklog(w *work, g *group.Definition, state *consumer, c broker.Consum
 		case !fresh || !link.Origin:
 			b.Unknown = fmt.Sprintf("the replica in %s is not receiving from %s", v.Self, w.ID.Origin)
 		case lag > 0:
-			b.Unknown = fmt.Sprintf("the replica in %s is behind", v.Self)
+			b.Unknown = fmt.Sprintf("the replica in %s is lagging", v.Self)
 		}
 		// Without newer messages elsewhere, as after the loss of the origin, nothing is held up.
 		if floor := v.Progress.Done.Floor(); floor > v.End && link.Head.Last > floor {

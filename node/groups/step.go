@@ -15,22 +15,19 @@ import (
 )
 
 const (
-	// finishPatience is how long members have to finish what they got before the turn
-	// goes to another region.
+	// finishTimeout is how long members may finish their messages before the assignment moves to another region.
 	finishPatience = 5 * time.Second
-	// stayPatience is for how long requests of members may be with a paused consumer:
-	// clients ask anew after 30 s at the latest, if nobody has told them otherwise.
+	// pullLifetime is how long a pull request may remain in a paused consumer. By default, clients renew it within 30
+	// s.
 	stayPatience = 35 * time.Second
-	// stillPause is how long a consumer must have been paused before its file tells what
-	// is open.
+	// settleDelay is how long a consumer must be paused before its stored state is accurate.
 	stillPause = 250 * time.Millisecond
 )
 
-// noTurn is the number of none.
+// noTurn marks a consumer that has no assignment.
 const noTurn = ^uint64(0)
 
-// view is what the next step depends on. What this region's members have done is part of
-// the progress already.
+// view returns the input of group.Next. Its progress includes the local members' acknowledgements.
 func (w *work) view(g *group.Definition, state *consumer, c broker.Consumer, exists bool) (positions.Share, group.View) {
 	k := w.keeper
 	share := w.share(g)
@@ -39,7 +36,7 @@ func (w *work) view(g *group.Definition, state *consumer, c broker.Consumer, exi
 		Done: group.Except(state.acked.Last, state.acked.Undone()), Open: len(state.acked.Open),
 	}
 	progress := share.Progress
-	if exists && !state.seen { // a master's, who may have been a slave meanwhile
+	if exists && !state.seen { // an elected master may have been a slave in the meantime
 		state.seen, state.passed = true, w.keeper.Config.Broker.Elects() && !here.Done.Covers(progress.Done)
 	}
 	if state.passed || state.leaves {
@@ -71,7 +68,7 @@ func (w *work) view(g *group.Definition, state *consumer, c broker.Consumer, exi
 	return share, view
 }
 
-// step does what is next and returns the progress behind it.
+// step executes the next step and returns the resulting progress.
 func (w *work) step(ctx context.Context, g *group.Definition, state *consumer, v group.View) (group.Progress, error) {
 	next, p := group.Next(v), v.Progress
 	if next == group.Rest {
@@ -102,14 +99,14 @@ func (w *work) step(ctx context.Context, g *group.Definition, state *consumer, v
 			return p, nil
 		}
 		if p.Owes(v.Self) {
-			return w.compare(g, p, v.Own()), nil // it is kept before the consumer forgets what it has done
+			return w.compare(g, p, v.Own()), nil // saved before the consumer's state is reset
 		}
 		if _, ready, err := w.leaveOut(ctx, g, state, &p); !ready {
 			return p, err
 		}
 		p, state.moved = p.Give(v.Own()), true
 		err := w.serve(ctx, g, p, &v.Here)
-		state.stamp, state.acked = broker.Stamp{}, broker.Acked{}     // they are of before
+		state.stamp, state.acked = broker.Stamp{}, broker.Acked{}     // outdated
 		p.Expiry.Deliveries, p.Expiry.Version = 0, p.Expiry.Version+1 // the consumer counts from 0 again
 		state.passed, state.leaves = state.passed && err != nil, state.leaves && err != nil
 		return p, err
@@ -126,18 +123,17 @@ func (w *work) step(ctx context.Context, g *group.Definition, state *consumer, v
 	case group.Take:
 		p = p.Take(v.Self)
 	}
-	w.Logger.Info("the work of a consumer group moves", "group", g.Name, "from", v.Progress.Turn.Region, "to", p.Turn.Region, "turn", p.Turn.Number)
+	w.Logger.Info("a consumer group is reassigned", "group", g.Name, "from", v.Progress.Turn.Region, "to", p.Turn.Region, "turn", p.Turn.Number)
 	return p, nil
 }
 
-// compare counts what this region's members and those of others have both worked on, since
-// this region was given up.
+// compare counts the messages that both this region and another one have processed since this region was declared down.
 func (w *work) compare(g *group.Definition, p group.Progress, here group.Position) group.Progress {
 	next, twice := p.Compare(here)
 	if len(twice) == 0 {
 		return next
 	}
-	text := fmt.Sprintf("group %s worked on %s of %s in two regions: %s was given up, and had done them, too",
+	text := fmt.Sprintf("group %s processed %s of %s in two regions: %s was declared down, but had also processed them",
 		g.Name, geo.Entries(next.Twice-p.Twice), w.ID, w.keeper.Config.Region)
 	w.Logger.Warn(text, "first", twice[0].First, "last", twice.Last())
 	w.Record(control.Record{
@@ -152,11 +148,11 @@ func (w *work) occupied(g *group.Definition, state *consumer) bool {
 	if !state.leaves || w.keeper.Config.Broker.Clustered() {
 		return false
 	}
-	state.moved = true // members come and go
+	state.moved = true // pull requests change
 	return w.consumers[g.Name].Inside > 0 && time.Since(state.rests) < stayPatience
 }
 
-// knows tells whether this node has asked the others whose turn it is.
+// knows reports whether the initial sync of assignments has finished.
 func (w *work) knows(g *group.Definition) bool {
 	if g.Scope == group.Everywhere {
 		return true
@@ -169,7 +165,7 @@ func (w *work) knows(g *group.Definition) bool {
 	}
 }
 
-// serve gives a paused consumer the group's position and lets it deliver.
+// serve moves a paused consumer to the group's position and resumes it.
 func (w *work) serve(ctx context.Context, g *group.Definition, p group.Progress, here *group.Here) (err error) {
 	again := uint64(0)
 	if c := w.consumers[g.Name]; !c.New || len(p.Done)+len(here.Done) > 0 {
@@ -183,13 +179,13 @@ func (w *work) serve(ctx context.Context, g *group.Definition, p group.Progress,
 	}
 	if err == nil {
 		w.addAgain(g.Name, again)
-		w.Logger.Info("a consumer group works here", "group", g.Name, "behind", p.Done.Floor(), "turn", p.Turn.Number, "again", again)
+		w.Logger.Info("a consumer group is active in this region", "group", g.Name, "behind", p.Done.Floor(), "turn", p.Turn.Number, "again", again)
 	}
 	return err
 }
 
-// prime gives a paused consumer the group's position, and tells how much of it comes again. Same
-// tells that nothing of a life before is left of it.
+// prime moves a paused consumer to the group's position, and returns the number of processed offsets that will be
+// redelivered. same reports that the consumer has no state from an earlier life.
 func (w *work) prime(ctx context.Context, g *group.Definition, p group.Progress, same bool) (again uint64, err error) {
 	extent, err := w.held.Extent(ctx)
 	if err == nil && !same {
@@ -201,9 +197,8 @@ func (w *work) prime(ctx context.Context, g *group.Definition, p group.Progress,
 	return w.held.PrimeConsumer(ctx, g.Name, geo.Ranges(p.Done.Within(extent.Last)))
 }
 
-// forget has the consumer's old state gone for good, before its position is given: while it
-// is reset the server may be writing that state, which then stays on file. What was done in
-// a life before counts no more.
+// forget discards the consumer's state from an earlier life. It then waits, because the server may be writing the old
+// state during the reset, which would remain on disk.
 func (w *work) forget(ctx context.Context, g *group.Definition, p group.Progress) error {
 	err := w.held.ResetConsumer(ctx, g.Name, p.Done.Floor())
 	sleep.For(ctx, stillPause)

@@ -7,10 +7,10 @@ import (
 	"geomq/node/groups/positions"
 )
 
-// Traces says what groups have done with single entries, as this region knows.
+// Traces reports the groups' state of individual messages, as known in this region.
 type Traces struct{ *Keeper }
 
-// Of tells how far each group is that has to work on an entry.
+// Of returns the state of e in each group that consumes it.
 func (k Traces) Of(e *admin.TracedEntry) (all []admin.TracedGroup) {
 	log, err := geo.ParseCommitLog(e.Log)
 	if err != nil {

@@ -18,37 +18,35 @@ import (
 )
 
 const (
-	// groupPause is how often consumers of groups are looked at, newsTogether how long news of
-	// groups wait for more: each log hears all of them.
+	// roundInterval is the interval between reconciliation rounds. batchDelay coalesces changes, because each one wakes
+	// the workers of all logs.
 	groupPause   = 300 * time.Millisecond
 	newsTogether = 10 * time.Millisecond
-	// listPause is how often the broker is asked about them; between that, the state that
-	// it keeps on file tells enough.
+	// listInterval is the interval between consumer listings. In between, the state on disk is sufficient.
 	listPause = 2 * time.Second
-	// idlePause is the same where no member has done anything for as long as that.
+	// idleInterval replaces listInterval once members have been idle for that long.
 	idlePause = 5 * time.Second
-	// memberPatience is for how long a region without anybody who waits or works still
-	// counts as one with members.
+	// memberTimeout is how long a region counts as having members after their last activity.
 	memberPatience = 10 * time.Second
 	// heldGrace is how long a member still counts after the ack wait of its last message has passed.
 	heldGrace = 2 * time.Second
 )
 
-// work looks after the consumers of groups on one log, on the node that leads it.
+// logWorker reconciles the groups' consumers on one log. It runs on the log's leader.
 type work struct {
 	*served
-	all, on   []*group.Definition // that are known, and those of groups that work on the log
+	all, on   []*group.Definition // all known groups, and those that consume the log
 	held      logs.Stored
 	end       geo.Offset
-	ended     time.Time     // when end was asked for alone
-	listed    time.Time     // when consumers was asked for; zero: it has to be again
-	stirred   time.Time     // when a member did something
+	ended     time.Time     // when end was last refreshed without a listing
+	listed    time.Time     // when consumers was listed; zero forces a refresh
+	stirred   time.Time     // last member activity
 	searching time.Duration // spent in this round on searching for duplicates
 	consumers map[string]broker.Consumer
 	known     map[string]*consumer
 }
 
-// Work looks after the groups of a log that this node leads until ctx ends. Without any it waits.
+// Work reconciles the groups of a log that this node leads, until ctx is cancelled.
 func (k *Keeper) Work(ctx context.Context, log *logs.Log) {
 	d := k.of(log)
 	if d.ID.Control() {
@@ -88,11 +86,11 @@ func (k *Keeper) Work(ctx context.Context, log *logs.Log) {
 	}
 }
 
-// restPatience bounds how long consumers are told to rest.
+// pauseTimeout limits pauseOnExit.
 const restPatience = time.Second
 
-// leave has the consumers of a master rest that is none any more: the next one has its own,
-// and members that are still connected here must not work on the same.
+// pauseOnExit pauses the consumers of a former master. The new master has its own, and members that are still connected
+// here must not process the same messages.
 func (w *work) leave() {
 	if !w.keeper.Config.Broker.Elects() || w.held.CommitLog == nil {
 		return
@@ -104,13 +102,12 @@ func (w *work) leave() {
 			continue
 		}
 		if err := w.held.PauseConsumer(ctx, name); err != nil {
-			w.Logger.Debug("a consumer does not rest", "group", name, "error", err)
+			w.Logger.Debug("could not pause a consumer", "group", name, "error", err)
 		}
 	}
 }
 
-// round looks at all groups, or at those of which there is news, and tells whether there is any
-// to look at again.
+// round reconciles all groups, or only those that have changed, and reports whether any group needs further rounds.
 func (w *work) round(ctx context.Context, definitions []*group.Definition, all bool) (any bool) {
 	if !slices.Equal(definitions, w.all) {
 		w.all, w.on = definitions, nil
@@ -144,7 +141,7 @@ func (w *work) round(ctx context.Context, definitions []*group.Definition, all b
 	return any
 }
 
-// problem keeps why a group's consumer can't be looked after, and logs it once.
+// problem stores a consumer's reconciliation error, and logs it once.
 func (w *work) problem(ctx context.Context, g *group.Definition, state *consumer, err error) {
 	if ctx.Err() != nil {
 		return
@@ -167,7 +164,7 @@ func (w *work) problem(ctx context.Context, g *group.Definition, state *consumer
 	if text := err.Error(); text != state.refused {
 		state.refused = text
 		w.showProblem(g.Name, text)
-		w.Logger.Warn("could not look after a consumer group, trying again", "group", g.Name, "error", err)
+		w.Logger.Warn("could not reconcile a consumer group, retrying", "group", g.Name, "error", err)
 	}
 }
 
@@ -199,7 +196,7 @@ func (w *work) warn(kind control.Kind, name, text string) {
 	w.Record(control.Record{Kind: kind, Key: w.Key(kind) + "/" + name, Log: w.ID.Stream(), Text: text})
 }
 
-// list asks the broker about the log and its consumers, unless that was done lately.
+// list refreshes the log's extent and consumers, unless that was done recently.
 func (w *work) list(ctx context.Context) error {
 	pause := listPause
 	if time.Since(w.stirred) > idlePause {
@@ -221,8 +218,8 @@ func (w *work) list(ctx context.Context) error {
 	}
 	consumers := w.consumers
 	if w.keeper.Config.Broker.Clustered() {
-		// A cluster's list waits for every consumer, including a reader's that exists only on a failed broker. So asked
-		// looks up each group's consumer by name.
+		// A cluster's list waits for every consumer, including a reader's that exists only on a failed broker. So
+		// consumerInfo looks up each group's consumer by name.
 		for _, state := range w.known {
 			state.moved = true
 		}
@@ -233,7 +230,7 @@ func (w *work) list(ctx context.Context) error {
 	return nil
 }
 
-// asked is the group's consumer as the broker has it.
+// consumerInfo returns the broker's state of a group's consumer.
 func (w *work) asked(ctx context.Context, name string, state *consumer) (c broker.Consumer, exists bool, err error) {
 	if state.moved {
 		c, err = w.held.Consumer(ctx, name)
@@ -252,7 +249,7 @@ func (w *work) asked(ctx context.Context, name string, state *consumer) (c broke
 	return c, exists, nil
 }
 
-// one looks at one group's consumer and takes the next step with it.
+// reconcile examines one group's consumer and executes its next step.
 func (w *work) one(ctx context.Context, g *group.Definition, state *consumer) error {
 	c, exists, err := w.asked(ctx, g.Name, state)
 	if err != nil {
@@ -272,7 +269,7 @@ func (w *work) one(ctx context.Context, g *group.Definition, state *consumer) er
 	}
 	if exists && c.Shut && !c.Paused {
 		state.moved = true
-		return w.held.PauseConsumer(ctx, g.Name) // as a whole; then it goes on from there
+		return w.held.PauseConsumer(ctx, g.Name) // pause it fully, and continue from that state
 	}
 	if exists && state.revision != g.Revision {
 		if err := w.make(ctx, g, state); err != nil {
@@ -289,7 +286,7 @@ func (w *work) one(ctx context.Context, g *group.Definition, state *consumer) er
 	} else if c.Waiting > 0 {
 		state.members = time.Now()
 	} else if state.held(g, c.Active) && time.Since(state.members) > memberPatience-heldGrace {
-		state.members = time.Now().Add(heldGrace - memberPatience) // the ack wait has been its time
+		state.members = time.Now().Add(heldGrace - memberPatience) // the ack wait replaces memberTimeout
 	} else if c.Active.After(state.members) {
 		state.members = c.Active
 	}
@@ -329,7 +326,7 @@ func (w *work) hasMembersElsewhere(g *group.Definition) bool {
 	return slices.ContainsFunc(w.share(g).Members, func(r geo.Region) bool { return r != w.Region && table.Of(r).StandIn == r })
 }
 
-// reach asks anew where the log ends if the turn is here and others have done more.
+// refreshEnd rereads the log's end if the log is assigned here and the group's position is beyond it.
 func (w *work) reach(ctx context.Context, g *group.Definition) error {
 	share := w.share(g)
 	if share.Turn.Region != w.keeper.Config.Region || share.Done.Floor() <= w.end || time.Since(w.ended) < groupPause {
@@ -340,7 +337,7 @@ func (w *work) reach(ctx context.Context, g *group.Definition) error {
 	return err
 }
 
-// make creates the group's consumer, or gives it the settings of the group.
+// ensureConsumer creates the group's consumer, or updates its settings.
 func (w *work) make(ctx context.Context, g *group.Definition, state *consumer) error {
 	if err := w.Store.Broker.ProtectGroup(g.Name); err != nil {
 		return err
@@ -368,7 +365,7 @@ func consumerConfig(g *group.Definition) broker.ConsumerConfig {
 	}
 }
 
-// read takes in what members have acknowledged, if that is another than before.
+// read loads the consumer's acknowledgements if they have changed.
 func (w *work) read(state *consumer, c broker.Consumer, exists bool) error {
 	if !exists {
 		state.stamp, state.acked = broker.Stamp{}, broker.Acked{}
@@ -391,7 +388,7 @@ func (w *work) read(state *consumer, c broker.Consumer, exists bool) error {
 	return err
 }
 
-// share is what is known of the group's work on the log.
+// share returns the group's state on the log.
 func (w *work) share(g *group.Definition) positions.Share {
 	here := w.keeper.Config.Region
 	part, first := g.PartOf(w.ID, here), w.ID.Origin

@@ -18,46 +18,45 @@ import (
 )
 
 const (
-	// sharePause is how often a broker looks whether it leads more than others.
+	// balanceInterval is the interval between checks for uneven leadership.
 	sharePause = 10 * time.Second
-	// leavePause is how often one that is drained hands over what came back to it.
+	// drainInterval is the interval at which a drained broker transfers leadership that it has regained.
 	leavePause = time.Second
-	// drainPatience bounds how long an order to drain tries.
+	// drainTimeout limits a drain operation.
 	drainPatience = 30 * time.Second
-	// leadPatience bounds how long a node that stops hands over its leads: what is left
-	// is taken from it a second later.
+	// leaveTimeout limits the transfer during shutdown. Other brokers take over the rest a second later.
 	leadPatience = 3 * time.Second
 )
 
-// Deps are what a Keeper needs of its node.
+// Deps are the dependencies of a Balancer.
 type Deps struct {
 	Config *configs.Config
 	Broker *broker.Broker
 	Disk   *space.Space
 	Log    *slog.Logger
-	// Nodes are those of the region that are heard of, this one too.
+	// Nodes returns the region's live nodes, including this one.
 	Nodes func() []gossip.Node
-	// Ask reaches the admin API of another one.
+	// Dial returns an admin client for another node.
 	Ask func(gossip.Node) (*admin.Client, error)
-	// Unready says which of the node's own logs are not open, or nothing.
+	// Unready returns an error if any of the node's own logs is not open.
 	Unready func() error
 }
 
-// Keeper hands over what a node's broker leads. It implements admin.Drainer.
+// Balancer transfers the leadership of a node's broker. It implements admin.Drainer.
 type Keeper struct {
 	Deps
 	drain drain
 }
 
-// New is the Keeper of a node that is not drained.
+// New returns a Balancer for a node that is not drained.
 func New(deps Deps) *Keeper { return &Keeper{Deps: deps} }
 
-// Drained is since when the broker has been drained; zero: it works.
+// Drained returns when the drain began, or zero if the broker is not drained.
 func (k *Keeper) Drained() time.Time { return k.drain.since() }
 
-// drain says whether the node's broker is being drained. The zero drain says no.
+// drain is the broker's drain state. The zero value is not drained.
 type drain struct {
-	mu    sync.Mutex // guards what follows
+	mu    sync.Mutex // guards began
 	began time.Time
 }
 
@@ -67,7 +66,7 @@ func (d *drain) since() time.Time {
 	return d.began
 }
 
-// set begins or ends it; one that has begun keeps its time.
+// set starts or ends the drain. A drain in progress keeps its start time.
 func (d *drain) set(on bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -82,14 +81,14 @@ func (d *drain) set(on bool) {
 // The steps of a drain.
 const (
 	stepLeave = "send clients to other brokers"
-	stepLeads = "hand over what it leads"
-	stepAgain = "let it work again"
+	stepLeads = "transfer its leadership"
+	stepAgain = "return it to service"
 )
 
 // Drain implements admin.Drainer.
 func (k *Keeper) Drain(ctx context.Context, order admin.DrainOrder, report admin.Report) (admin.Outcome, error) {
 	if order.Node != k.Config.Node {
-		return admin.Outcome{}, fmt.Errorf("%w: this is node %s, not %s; geomq broker ls lists those that run", admin.ErrElsewhere, k.Config.Node, order.Node)
+		return admin.Outcome{}, fmt.Errorf("%w: this is node %s, not %s; geomq broker ls lists the running nodes", admin.ErrElsewhere, k.Config.Node, order.Node)
 	}
 	if order.Undo {
 		return k.undrain(order, report)
@@ -99,31 +98,30 @@ func (k *Keeper) Drain(ctx context.Context, order admin.DrainOrder, report admin
 		return admin.Outcome{}, fmt.Errorf("%w: no other broker of %s is ready to take over from %s; nothing was changed", admin.ErrRefused, k.Config.Region, k.Config.Node)
 	}
 	if order.DryRun {
-		report(admin.Step{Name: stepLeave, State: admin.StepPlanned, Note: "gateways do so gently"})
+		report(admin.Step{Name: stepLeave, State: admin.StepPlanned, Note: "gateways move them gracefully"})
 		report(admin.Step{Name: stepLeads, State: admin.StepPlanned})
 		return admin.Outcome{Text: fmt.Sprintf("%s would hand over to %d other brokers", k.Config.Node, len(fit))}, nil
 	}
 	k.drain.set(true)
-	report(admin.Step{Name: stepLeave, State: admin.StepDone, Note: "gateways do so gently, from now on"})
+	report(admin.Step{Name: stepLeave, State: admin.StepDone, Note: "gateways now move them gracefully"})
 	if err := k.handOver(ctx, fit, report); err != nil {
 		report(admin.Step{Name: stepLeads, State: admin.StepFailed, Note: err.Error()})
 		return admin.Outcome{}, err
 	}
-	return admin.Outcome{Text: fmt.Sprintf("%s leads nothing any more and may be stopped; it works again once it is started, or with --undo", k.Config.Node)}, nil
+	return admin.Outcome{Text: fmt.Sprintf("%s no longer leads anything and may be stopped; it returns to service when it is restarted, or with --undo", k.Config.Node)}, nil
 }
 
 func (k *Keeper) undrain(order admin.DrainOrder, report admin.Report) (admin.Outcome, error) {
 	if order.DryRun {
 		report(admin.Step{Name: stepAgain, State: admin.StepPlanned})
-		return admin.Outcome{Text: k.Config.Node + " would work again"}, nil
+		return admin.Outcome{Text: k.Config.Node + " would return to service"}, nil
 	}
 	k.drain.set(false)
 	report(admin.Step{Name: stepAgain, State: admin.StepDone})
-	return admin.Outcome{Text: k.Config.Node + " works again; it gets its share of leads within a minute or so"}, nil
+	return admin.Outcome{Text: k.Config.Node + " is back in service; leadership is rebalanced within about a minute"}, nil
 }
 
-// handOver tries until the broker leads nothing, since others may still be catching
-// up, or elect somebody themselves.
+// handOver retries until the broker leads nothing, because others may still be catching up or electing a leader.
 func (k *Keeper) handOver(ctx context.Context, fit fitness, report admin.Report) error {
 	for late := time.Now().Add(drainPatience); ; {
 		err := k.Broker.HandOver(ctx, fit.has, func(done, total int) {
@@ -137,7 +135,7 @@ func (k *Keeper) handOver(ctx context.Context, fit fitness, report admin.Report)
 			return nil
 		}
 		if time.Now().After(late) {
-			return fmt.Errorf("%w: %w; gateways send its clients elsewhere all the same, and it goes on trying", admin.ErrNotReady, err)
+			return fmt.Errorf("%w: %w; gateways still route its clients elsewhere, and it keeps trying", admin.ErrNotReady, err)
 		}
 		if !sleep.For(ctx, leavePause/4) {
 			return errors.Join(ctx.Err(), err)
@@ -145,9 +143,8 @@ func (k *Keeper) handOver(ctx context.Context, fit fitness, report admin.Report)
 	}
 }
 
-// Share keeps leads spread evenly over the region's brokers: one that has two
-// more than another gives it one. While it is drained, or its disk is full, it gives
-// away all it gets.
+// Run balances leadership across the region's brokers: a broker that leads two streams more than another transfers one.
+// A broker that is drained or has a full disk transfers all.
 func (k *Keeper) Share(ctx context.Context) {
 	if !k.Config.Broker.Clustered() {
 		return
@@ -158,7 +155,7 @@ func (k *Keeper) Share(ctx context.Context) {
 			continue
 		}
 		looked = time.Now()
-		fit := sync.OnceValue(func() fitness { return k.fitToLead(ctx) }) // which takes their whole status
+		fit := sync.OnceValue(func() fitness { return k.fitToLead(ctx) }) // lazily, because it fetches their full status
 		var err error
 		if !drained {
 			_, err = k.Broker.EvenOut(ctx, func(node string) bool { return fit().has(node) })
@@ -166,13 +163,12 @@ func (k *Keeper) Share(ctx context.Context) {
 			err = k.Broker.HandOver(ctx, fit().has, func(int, int) {})
 		}
 		if err != nil && ctx.Err() == nil {
-			k.Log.Debug("could not hand over a lead, trying again", "error", err)
+			k.Log.Debug("could not transfer leadership, retrying", "error", err)
 		}
 	}
 }
 
-// Leave hands over what the broker leads before it stops: others would notice
-// only by its silence.
+// Leave transfers leadership before the broker stops, so that others need not wait for a timeout.
 func (k *Keeper) Leave() {
 	if !k.Config.Broker.Clustered() {
 		return
@@ -181,20 +177,19 @@ func (k *Keeper) Leave() {
 	defer cancel()
 	fit := k.fitToLead(ctx)
 	if len(fit) == 0 {
-		return // the whole region stops
+		return // the whole region is stopping
 	}
 	if err := k.Broker.HandOver(ctx, fit.has, func(int, int) {}); err != nil {
-		k.Log.Info("stopping while this broker still leads something: others take it over in a second", "error", err)
+		k.Log.Info("stopping while this broker is still a leader: others take over in a second", "error", err)
 	}
 }
 
-// fitness are the brokers that may be given a lead.
+// candidates is the set of brokers that may become leaders.
 type fitness map[string]bool
 
 func (f fitness) has(node string) bool { return f[node] }
 
-// fitToLead are the other brokers of the region whose nodes say that they are ready,
-// and have room on their disks.
+// fitToLead returns the region's other brokers that are ready and have free disk space.
 func (k *Keeper) fitToLead(ctx context.Context) fitness {
 	ctx, cancel := context.WithTimeout(ctx, leavePause)
 	defer cancel()
@@ -203,7 +198,7 @@ func (k *Keeper) fitToLead(ctx context.Context) fitness {
 	})
 }
 
-// others are the other nodes of the region that answer and are as they should be.
+// others returns the region's other reachable nodes that satisfy should.
 func (k *Keeper) others(ctx context.Context, should func(*admin.Client) bool) fitness {
 	fit := fitness{}
 	var mu sync.Mutex
@@ -229,18 +224,18 @@ func (k *Keeper) others(ctx context.Context, should func(*admin.Client) bool) fi
 	return fit
 }
 
-// hasRoom tells whether a node's disk is in one of these states.
+// diskIn reports whether a node's disk is in one of the states.
 func hasRoom(ctx context.Context, node *admin.Client, states ...admin.DiskState) bool {
 	status, err := node.Status(ctx, admin.ScopeLocal)
 	return err == nil && !slices.ContainsFunc(status.Disks, func(d admin.Disk) bool { return !slices.Contains(states, d.State) })
 }
 
-// Possible tells whether another broker could take over now.
+// Possible reports whether another broker could take over now.
 func (k *Keeper) Possible(ctx context.Context) bool {
 	return k.Config.Broker.Clustered() && len(k.fitToLead(ctx)) > 0
 }
 
-// RoomElsewhere tells whether another node of the region answers, and has room on its disk.
+// SpaceElsewhere reports whether another reachable node of the region has free disk space.
 func (k *Keeper) RoomElsewhere(ctx context.Context) bool {
 	return len(k.others(ctx, func(node *admin.Client) bool { return hasRoom(ctx, node, admin.DiskOK) })) > 0
 }

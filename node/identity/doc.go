@@ -1,4 +1,4 @@
-// Package identity is what a node shows others, and how it speaks to them: with TLS, or in clear
-// where nothing is configured or tls.optional lets it. It says when a certificate, or a gossip key,
-// needs somebody.
+// Package identity manages a node's TLS certificate and its TLS settings towards other nodes. Connections are plaintext
+// if TLS is not configured, or as a fallback with tls.optional. The package reports problems with the certificate and
+// the gossip key.
 package identity

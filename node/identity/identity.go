@@ -22,15 +22,15 @@ import (
 	"geomq/geo/sleep"
 )
 
-// Keeper knows a node's certificate, and who is spoken to without.
+// Manager holds a node's certificate and tracks its plaintext links.
 type Keeper struct {
-	*certs.Identity // nil: nothing is encrypted
+	*certs.Identity // nil without TLS
 	cfg             *configs.Config
 	log             *slog.Logger
 	clear           inClear
 }
 
-// New is what the configuration has the node show others.
+// New loads the configured certificate, if any.
 func New(cfg *configs.Config, log *slog.Logger) (*Keeper, error) {
 	id, err := load(cfg)
 	return &Keeper{Identity: id, cfg: cfg, log: log}, err
@@ -42,7 +42,7 @@ func load(cfg *configs.Config) (*certs.Identity, error) {
 	}
 	id, err := certs.Load(certs.Files{Cert: cfg.TLS.Cert, Key: cfg.TLS.Key, CA: cfg.TLS.CA})
 	if err == nil && id.Host() == "" {
-		err = fmt.Errorf("%w: %s names no host (subject alternative name); make one with all names by which others reach this node", certs.ErrFiles, cfg.TLS.Cert)
+		err = fmt.Errorf("%w: %s has no host name (subject alternative name); create a certificate with all names by which others reach this node", certs.ErrFiles, cfg.TLS.Cert)
 	}
 	if err == nil {
 		err = errors.Join(append(id.Faults(), id.Speaks(cfg.Region))...)
@@ -53,7 +53,7 @@ func load(cfg *configs.Config) (*certs.Identity, error) {
 	return id, nil
 }
 
-// Towards is how the node connects to others; nil where nothing is encrypted.
+// ClientTLS returns the configuration for outgoing connections, or nil without TLS.
 func (k *Keeper) Towards() *tls.Config {
 	if k.Identity == nil {
 		return nil
@@ -61,8 +61,8 @@ func (k *Keeper) Towards() *tls.Config {
 	return k.Client()
 }
 
-// Gateway has clients speak TLS with the gateway as with the broker, and the gateway with
-// brokers as a node does. The caller adds the Secret.
+// Gateway returns the gateway's TLS settings: the broker's towards clients, and the node's towards brokers. The caller
+// adds the Secret.
 func (k *Keeper) Gateway() gateway.TLS {
 	if k.Identity == nil {
 		return gateway.TLS{}
@@ -74,13 +74,14 @@ func (k *Keeper) Gateway() gateway.TLS {
 	return gateway.TLS{Server: k.Server(clients), Backend: k.Client(), Optional: k.cfg.TLS.Optional}
 }
 
-// inClear knows which brokers links reach without TLS, and why. The zero inClear is ready.
+// plaintextLinks records the brokers that links reach without TLS, and why. The zero value is ready for use.
 type inClear struct {
 	mu  sync.Mutex
 	why map[string]string // by address
 }
 
-// Spoke notes how a link has reached a broker; it is nil where nothing may go in clear.
+// OnConnect returns a callback that records whether a link fell back to plaintext. It is nil unless tls.optional is
+// set.
 func (k *Keeper) Spoke() func(address string, why error) {
 	if !k.cfg.TLS.Optional {
 		return nil
@@ -89,17 +90,17 @@ func (k *Keeper) Spoke() func(address string, why error) {
 		text := ""
 		switch {
 		case errors.Is(why, nats.ErrSecureConnWanted):
-			text = "it speaks no TLS yet"
+			text = "it does not support TLS yet"
 		case why != nil:
 			text = why.Error()
 		}
 		if k.clear.note(address, text) {
-			k.log.Warn("a link speaks in clear, since tls.optional lets it; it would fail otherwise", "broker", address, "reason", text)
+			k.log.Warn("a link fell back to plaintext, as tls.optional allows", "broker", address, "reason", text)
 		}
 	}
 }
 
-// note tells whether why is news, and a reason.
+// note stores why, and reports whether it is a new, non-empty reason.
 func (c *inClear) note(address, why string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -122,7 +123,7 @@ func (c *inClear) list() (all []string) {
 	return all
 }
 
-// Show is how the node's stands, for the admin API.
+// Show returns the certificate's status for the admin API.
 func (k *Keeper) Show() []admin.Certificate {
 	if k.Identity == nil {
 		return nil
@@ -137,8 +138,7 @@ func (k *Keeper) Show() []admin.Certificate {
 	return []admin.Certificate{shown}
 }
 
-// Watch tells once what a person should see to with the node's certificate, and
-// when that has been done; and of strangers who were refused.
+// Watch reports each certificate problem and its resolution once, and reports rejected clients.
 func (k *Keeper) Watch(ctx context.Context, members func() *gossip.Members, record func(control.Record) (written <-chan struct{})) {
 	told, came := "", strangers{told: map[certs.Stranger]time.Time{}}
 	for {
@@ -150,10 +150,10 @@ func (k *Keeper) Watch(ctx context.Context, members func() *gossip.Members, reco
 		if text != told {
 			told = text
 			if text == "" {
-				text = fmt.Sprintf("the certificate of node %s is good again", k.cfg.Node)
-				k.log.Info("the node's certificate is good again")
+				text = fmt.Sprintf("the certificate of node %s is OK again", k.cfg.Node)
+				k.log.Info("the node's certificate is OK again")
 			} else {
-				k.log.Warn("the node's certificate needs somebody", "problem", text)
+				k.log.Warn("the node's certificate needs attention", "problem", text)
 			}
 			record(control.Record{Kind: control.NodeCertificate, Key: string(control.NodeCertificate) + "/" + k.cfg.Node, Text: text})
 		}
@@ -163,12 +163,11 @@ func (k *Keeper) Watch(ctx context.Context, members func() *gossip.Members, reco
 	}
 }
 
-// strangeKey is for how long a node says that somebody's gossip had another key: nodes try
-// again more often.
+// otherKeyWindow is how long gossip with a wrong key is reported. Nodes retry more often than that.
 const strangeKey = time.Minute
 
-// OtherKey tells of gossip that is refused on account of its key, as that of a node whose file
-// has another one: the two never hear of each other, and nobody else can say why.
+// OtherKey reports gossip that was rejected because of its key. Nodes with different keys never discover each other, so
+// nothing else can explain the problem.
 func OtherKey(node string, members *gossip.Members) []string {
 	if members == nil {
 		return nil
@@ -177,5 +176,5 @@ func OtherKey(node string, members *gossip.Members) []string {
 	if from == "" || time.Since(at) > strangeKey {
 		return nil
 	}
-	return []string{fmt.Sprintf("%s refuses gossip from %s, which is not encrypted with its key: if a node of this deployment runs there, write the same gossip.key into both files; else close the port to strangers", node, from)}
+	return []string{fmt.Sprintf("%s rejects gossip from %s, which is not encrypted with its key: if that is a node of this deployment, set the same gossip.key on both; otherwise close the port to outside hosts", node, from)}
 }

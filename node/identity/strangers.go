@@ -11,29 +11,29 @@ import (
 )
 
 const (
-	// toldFor is for how long nothing more is said of a stranger who comes again.
+	// reportWindow is how long repeated rejections of a client are not reported.
 	toldFor = time.Hour
-	// mostTold is how many are told of in that time: whoever knocks from everywhere fills no log.
+	// maxReported limits the reports per window, so that a flood cannot fill the log.
 	mostTold = 50
 )
 
 const otherKey = "its gossip is not encrypted with this deployment's key"
 
-// strangers tells people of those who were refused. It belongs to the goroutine of Watch.
+// rejections tracks the reported clients. It is owned by Watch.
 type strangers struct {
 	told map[certs.Stranger]time.Time
-	// key is when gossip with another key was heard last.
+	// key is when gossip with another key was last seen.
 	key time.Time
 }
 
-// Refused notes who was refused at an address for err, if that is about a certificate.
+// Refused records that address was rejected, if err is a certificate error.
 func (k *Keeper) Refused(address string, err error) {
 	if k.Identity != nil {
 		k.Identity.Refused(address, err)
 	}
 }
 
-// tellOfStrangers records those who are new.
+// reportRejections records newly rejected clients.
 func (k *Keeper) tellOfStrangers(s *strangers, members *gossip.Members, record func(control.Record) <-chan struct{}) {
 	var came []certs.Stranger
 	if k.Identity != nil {
@@ -52,7 +52,7 @@ func (k *Keeper) tellOfStrangers(s *strangers, members *gossip.Members, record f
 			continue
 		}
 		s.told[one] = now
-		k.log.Warn("refused a stranger", "host", one.Host, "reason", one.Why)
+		k.log.Warn("rejected an unauthenticated client", "host", one.Host, "reason", one.Why)
 		record(control.Record{
 			Kind: control.StrangerRefused, Key: string(control.StrangerRefused) + "/" + k.cfg.Node + "/" + one.Host,
 			Text: fmt.Sprintf("node %s refused %s: %s", k.cfg.Node, one.Host, one.Why),

@@ -30,7 +30,7 @@ type sender struct {
 	failingSince, retryAt time.Time
 }
 
-// run executes the tasks of this region, and of the regions that it stands in for, until ctx is cancelled.
+// run executes the tasks of this region, and of the regions that it has taken over, until ctx is cancelled.
 func (s *sender) run(ctx context.Context) {
 	previous, _ := s.keeper.Regions.Standings()
 	var awake, adopted time.Time

@@ -16,8 +16,9 @@ import (
 // decideTimeout bounds the wait for a message's outcome. Forwarding and confirming take additional time.
 const decideTimeout = 2500 * time.Millisecond
 
-// say commits or drops a message, and returns its outcome. Unless subject is empty, it must be the message's. The request
-// goes directly to the region that publishes the message. If that fails, it is recorded here and reaches that region by a link.
+// submit commits or drops a message, and returns its outcome. Unless subject is empty, it must be the message's. The
+// request goes directly to the region that publishes the message. If that fails, it is recorded here and reaches that
+// region by a link.
 func (w *work) say(ctx context.Context, word later.Word, p later.Place, subject string) later.Answer {
 	request := peerRequest{Word: word, Place: p, Subject: subject}
 	if !slices.Contains(w.Config.Regions, p.Origin) {

@@ -15,10 +15,10 @@ import (
 	"geomq/node/logs"
 )
 
-// Most is how many messages may wait in all regions together; tests have it be less.
+// MaxPending limits the pending messages of all regions together. Tests lower it.
 var Most = 4_000_000
 
-// Deps are what a Keeper needs of its node.
+// Deps are the dependencies of a Scheduler.
 type Deps struct {
 	Region  geo.Region
 	Broker  *broker.Broker
@@ -28,31 +28,31 @@ type Deps struct {
 	ManualFailover bool
 	// Removed returns the regions that were removed from the deployment.
 	Removed func() []geo.Region
-	// Named is what the configuration says of a log.
+	// Named returns the configuration of a log.
 	Named func(geo.LogName) (log configs.Log, named bool)
-	// Logs are all that the node has.
+	// Logs returns all logs of the node.
 	Logs func() []*logs.Log
-	// Bury makes a dead letter of a message of a log whose producer never said what is to become of it; from is where it
-	// waited.
+	// DeadLetter stores a transactional message that its producer neither committed nor rolled back. from locates the
+	// pending message.
 	Bury func(ctx context.Context, log geo.LogName, producer, from string, e *entry.Entry) error
 }
 
-// Peers sends a request to any node of another region, which passes it to Keeper.Relay.
+// Peers sends a request to any node of another region, which passes it to Scheduler.Relay.
 type Peers interface {
 	Put(ctx context.Context, to geo.Region, m *nats.Msg) ([]byte, error)
 }
 
-// Regions is what a node knows of regions.
+// Regions provides the state of regions.
 type Regions interface {
-	// Standings is what is decided about them; the channel is closed when there is news.
+	// Standings returns the decided states, and a channel that is closed when they change.
 	Standings() (states.Table, <-chan struct{})
-	// Silent are those that don't answer.
+	// Silent returns the unreachable regions.
 	Silent() []geo.Region
-	// Learn returns when what others have decided is known here, or they don't answer.
+	// Learn blocks until the decisions of all reachable regions are known here.
 	Learn(context.Context)
 }
 
-// Keeper has messages wait.
+// Scheduler stores delayed and transactional messages, and delivers them when they are due.
 type Keeper struct {
 	Deps
 
@@ -60,10 +60,10 @@ type Keeper struct {
 	works []*work    // of logs that this node leads
 }
 
-// New is a Keeper that has yet to work on anything.
+// New returns an idle Scheduler.
 func New(deps Deps) *Keeper { return &Keeper{Deps: deps} }
 
-// Work has messages wait in a log until ctx ends. A log that isn't for that is left alone.
+// Work delivers the pending messages in log until ctx is cancelled. It returns at once for other kinds of log.
 func (k *Keeper) Work(ctx context.Context, log *logs.Log) {
 	name, is := log.Config.Awaited()
 	for is && ctx.Err() == nil {
@@ -88,7 +88,7 @@ func (k *Keeper) all() []*work {
 	return k.works
 }
 
-// of is the work on messages that wait in a log; nil where this node doesn't lead it.
+// of returns the worker for a log of pending messages, or nil if this node does not lead it.
 func (k *Keeper) of(log geo.LogName) *work {
 	works := k.all()
 	if at := slices.IndexFunc(works, func(w *work) bool { return w.ID.Log == log }); at >= 0 {

@@ -16,13 +16,14 @@ import (
 	"geomq/node/logs"
 )
 
-// Orders are a Keeper's for the admin API. It implements admin.LaterKeeper.
+// Operations implements admin.LaterKeeper.
 type Orders struct{ *Keeper }
 
-// lateAfter is how long something may be due before a person is told.
+// lateAfter is the lateness from which a problem is reported.
 const lateAfter = 30 * time.Second
 
-// Show tells how much waits in a log; nil where this node doesn't know. Who sends it knows whether any is late.
+// Show returns the pending messages of a log, or nil if this node does not lead it. Only the region that publishes them
+// reports lateness.
 func (k *Keeper) Show(log *logs.Log) *admin.Waiting {
 	w := k.of(log.ID.Log)
 	if w == nil {
@@ -50,7 +51,7 @@ func (w *work) status(origin geo.Region) *admin.Waiting {
 	return shown
 }
 
-// Undone describes why the messages of a log are late or cannot be dropped, or returns "".
+// Problem describes why the messages of a log are late or cannot be dropped, or returns "".
 func (k *Keeper) Undone(log *logs.Log) string {
 	w := k.of(log.ID.Log)
 	if w == nil || !log.IsOwn() { // in a cluster, status shows each log as its leader sees it
@@ -69,7 +70,7 @@ func (w *work) problem() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.missing = slices.DeleteFunc(w.missing, func(r geo.Region) bool { return slices.Contains(settled, r) }); len(w.missing) > 0 {
-		return fmt.Sprintf("a drop was answered with 504, because %s: start the region, or give it up with geomq failover --force --from %s", explainMissing(w.missing), w.missing[0])
+		return fmt.Sprintf("a drop was answered with 504, because %s: start the region, or declare it down with geomq failover --force --from %s", explainMissing(w.missing), w.missing[0])
 	}
 	return ""
 }
@@ -108,7 +109,7 @@ func (o Orders) Later(ctx context.Context, name string, limit int) (list admin.L
 	return list, nil
 }
 
-// one lists a message of a stream if it waits, or tells what has become of it.
+// listOne lists a single message if it is pending, or returns its outcome.
 func (k *Keeper) one(ctx context.Context, stream, name string) (list admin.LaterList, err error) {
 	log, _, _ := strings.Cut(stream, "@")
 	w := k.of(geo.LogName(log))
@@ -120,7 +121,7 @@ func (k *Keeper) one(ctx context.Context, stream, name string) (list admin.Later
 		return list, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
 	}
 	if w.known(place.Origin) < place.Offset {
-		return list, fmt.Errorf("%w: %s has read of no message at %s", admin.ErrNotFound, w.Region, name)
+		return list, fmt.Errorf("%w: %s has not read a message at %s", admin.ErrNotFound, w.Region, name)
 	}
 	w.mu.Lock()
 	m, waits := w.machine.Find(place)
@@ -136,7 +137,8 @@ func (k *Keeper) one(ctx context.Context, stream, name string) (list admin.Later
 	return admin.LaterList{Waiting: 1, Messages: []admin.LaterMessage{shown}}, err
 }
 
-// means tells whether what a person names is a region's log of messages that wait for another one; all are where it is empty.
+// selects reports whether name refers to the log of pending messages id, or to its target log. An empty name selects
+// all.
 func means(name string, awaits geo.LogName, id geo.CommitLog) bool {
 	log, origin, one := strings.Cut(name, "@")
 	return name == "" || (log == string(awaits) || log == string(id.Log)) && (!one || origin == string(id.Origin))
@@ -145,18 +147,18 @@ func means(name string, awaits geo.LogName, id geo.CommitLog) bool {
 func (k *Keeper) nowhere(name string) error {
 	for _, log := range k.Logs() {
 		if awaits, is := log.Config.Awaited(); is && means(name, awaits, log.ID) {
-			return fmt.Errorf("%w: it doesn't lead the log in which messages wait", admin.ErrElsewhere)
+			return fmt.Errorf("%w: this node does not lead the log of delayed messages", admin.ErrElsewhere)
 		}
 	}
 	named, _, _ := strings.Cut(name, "@")
 	if log, known := k.Named(geo.LogName(named)); known && len(log.Regions) > 0 && !slices.Contains(log.Regions, k.Region) {
 		return fmt.Errorf("%w: %s does not have %s: ask a node of %s, with --admin", admin.ErrNotFound, k.Region, named, log.Regions[0])
 	}
-	return fmt.Errorf("%w: no messages wait for %s in %s: give the log the option later, or see geomq log ls", admin.ErrNotFound, cmp.Or(name, "any log"), k.Region)
+	return fmt.Errorf("%w: delayed messages are not enabled for %s in %s: give the log the option later, or see geomq log ls", admin.ErrNotFound, cmp.Or(name, "any log"), k.Region)
 }
 
-// deleted is where a region's log has no entries on purpose; nothing where that can't be told. The machine knows
-// messages from there until they are due.
+// deleted returns the deleted offsets of a region's log, or nil on error. The machine keeps such messages until they
+// are due.
 func (w *work) deleted(ctx context.Context, region geo.Region) geo.Ranges {
 	held, err := w.Store.Lookup(ctx, w.of(region))
 	if err != nil {
@@ -166,11 +168,12 @@ func (w *work) deleted(ctx context.Context, region geo.Region) geo.Ranges {
 	if err != nil {
 		return nil
 	}
-	explained, _ := held.Explained(ctx, extent.Epochs) // else they are left out when they are read
+	explained, _ := held.Explained(ctx, extent.Epochs) // on error they are skipped when read
 	return explained.Add(geo.Range{First: 1, Last: max(extent.First, 1) - 1})
 }
 
-// soonest are those messages of a region that are due first, and how many there are, but for deleted ones.
+// soonest returns up to limit messages of a region that are due first, and the total count. Deleted messages are
+// excluded.
 func (w *work) soonest(region geo.Region, most int, deleted geo.Ranges) (some []later.Waiting, count int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -218,9 +221,9 @@ func (o Orders) DropLater(ctx context.Context, order admin.DropLaterOrder, repor
 	place := later.Place{Origin: id.Origin, Offset: order.Offset}
 	if order.DryRun {
 		if !w.waits(place) {
-			return admin.Outcome{}, fmt.Errorf("%w: no message waits at %s: see geomq later ls", admin.ErrNotFound, w.called(place))
+			return admin.Outcome{}, fmt.Errorf("%w: no message is pending at %s: see geomq later ls", admin.ErrNotFound, w.called(place))
 		}
-		return admin.Outcome{Entries: 1, Text: w.called(place) + " would never come"}, nil
+		return admin.Outcome{Entries: 1, Text: w.called(place) + " would be dropped"}, nil
 	}
 	answer := w.say(ctx, later.Drop, place, "")
 	switch {
@@ -231,9 +234,9 @@ func (o Orders) DropLater(ctx context.Context, order admin.DropLaterOrder, repor
 	case answer.Error != nil:
 		return admin.Outcome{}, fmt.Errorf("%w: %s", admin.ErrRefused, answer.Error.Description)
 	case answer.Outcome == later.Sent:
-		return admin.Outcome{}, fmt.Errorf("%w: %s was sent before", admin.ErrRefused, w.called(place))
+		return admin.Outcome{}, fmt.Errorf("%w: %s was already delivered", admin.ErrRefused, w.called(place))
 	case answer.Outcome == later.Lapsed:
-		return admin.Outcome{}, fmt.Errorf("%w: %s became a dead letter before: see geomq group dead-letters", admin.ErrRefused, w.called(place))
+		return admin.Outcome{}, fmt.Errorf("%w: %s was already dead-lettered: see geomq group dead-letters", admin.ErrRefused, w.called(place))
 	}
-	return admin.Outcome{Entries: 1, Text: w.called(place) + " was dropped, and never comes"}, nil
+	return admin.Outcome{Entries: 1, Text: w.called(place) + " was dropped, and will not be delivered"}, nil
 }

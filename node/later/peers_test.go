@@ -26,10 +26,10 @@ func TestOnlyRegionsThatAnOperatorGaveUpAreAbandoned(t *testing.T) {
 		forced, stopped bool // of us-east
 		silent, want    []geo.Region
 	}{
-		"failed over":                 {silent: []geo.Region{"us-east"}},
-		"forced, and still answering": {forced: true, want: []geo.Region{"us-east"}},
-		"stopped, and back":           {stopped: true},
-		"stopped, and another silent": {stopped: true, silent: []geo.Region{"us-east", "ap-south"}, want: []geo.Region{"us-east"}},
+		"failed over":                      {silent: []geo.Region{"us-east"}},
+		"forced, and still answering":      {forced: true, want: []geo.Region{"us-east"}},
+		"stopped, and back":                {stopped: true},
+		"stopped, and another unreachable": {stopped: true, silent: []geo.Region{"us-east", "ap-south"}, want: []geo.Region{"us-east"}},
 	} {
 		table := states.Table{"us-east": {Region: "us-east", State: states.Down, StandIn: "eu-west", Forced: c.forced, Stopped: c.stopped}}
 		w := &work{

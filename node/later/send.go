@@ -20,11 +20,11 @@ import (
 )
 
 const (
-	// sendPatience is how long messages may take to be read, and then to be acknowledged.
+	// sendTimeout limits reading a batch of messages, and then waiting for its acknowledgements.
 	sendPatience = 5 * time.Second
-	// againPause is before one is sent again that wasn't.
+	// resendDelay is the delay before a failed message is retried.
 	againPause = time.Second
-	// readers is how many messages are read at once.
+	// readers is the number of messages that are read concurrently.
 	readers = 8
 	// orderTimeout is how long a message that fails although its log is open holds back the messages after it.
 	orderTimeout = 10 * time.Second
@@ -143,7 +143,7 @@ func (s *sender) publish(ctx context.Context, places []later.Place, ordered bool
 	return results
 }
 
-// final tells whether a refusal would be the same again.
+// final reports whether err is permanent.
 func final(err error) bool {
 	var answer *jetstream.APIError
 	return errors.As(err, &answer) && refusals.Of(answer.Code, uint16(answer.ErrorCode), answer.Description) == refusals.Final ||
@@ -199,8 +199,8 @@ func (s *sender) send(ctx context.Context, places []later.Place, ordered bool) [
 	return failed
 }
 
-// message is one that waited, as it comes into the log: under its producer's id, or under one that is the same wherever
-// it is sent.
+// message returns a pending message in the form in which it is published. Without a producer's ID it gets one that is
+// the same in every region.
 func (s *sender) message(ctx context.Context, p later.Place) (*nats.Msg, error) {
 	e, err := s.published(ctx, p)
 	if err != nil {
@@ -214,7 +214,7 @@ func (s *sender) message(ctx context.Context, p later.Place) (*nats.Msg, error) 
 		}
 	}
 	for name := range m.Header {
-		if strings.HasPrefix(strings.ToLower(name), "nats-") && name != entry.MessageID { // said to the log where it waited
+		if strings.HasPrefix(strings.ToLower(name), "nats-") && name != entry.MessageID { // these applied to the log of pending messages
 			delete(m.Header, name)
 		}
 	}
@@ -226,7 +226,7 @@ func (s *sender) message(ctx context.Context, p later.Place) (*nats.Msg, error) 
 	return m, nil
 }
 
-// insist writes a record of what has happened, however long that takes. A node that stops tries once more.
+// mustRecord writes a record, and retries until it succeeds. During shutdown it makes one last attempt.
 func (s *sender) insist(ctx context.Context, r later.Record) {
 	for len(r.Messages) > 0 {
 		_, err := s.write(context.WithoutCancel(ctx), r)
@@ -240,7 +240,7 @@ func (s *sender) insist(ctx context.Context, r later.Record) {
 	}
 }
 
-// bury makes a dead letter of a message.
+// deadLetter stores a message as a dead letter.
 func (s *sender) bury(ctx context.Context, p later.Place) error {
 	e, err := s.published(ctx, p)
 	if errors.Is(err, errGone) {

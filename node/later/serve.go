@@ -22,7 +22,7 @@ import (
 const (
 	// maxRequests is the maximum number of commits, drops and questions in flight.
 	maxRequests = 10_000
-	// moreHeader is what messages get more, in bytes, when they come into their log.
+	// headerReserve is the space for the headers that are added on delivery.
 	moreHeader = 512
 )
 
@@ -32,7 +32,7 @@ type server struct {
 	acks string // prefixed to a client's reply subject to receive the log's acknowledgement
 }
 
-// serve hears clients until ctx ends.
+// serve handles client requests until ctx is cancelled.
 func (s *server) serve(ctx context.Context) {
 	log, _ := s.keeper.Named(s.name)
 	s.acks = nats.NewInbox() + "."
@@ -40,9 +40,9 @@ func (s *server) serve(ctx context.Context) {
 		for {
 			sub, err := s.keeper.Broker.Conn().QueueSubscribe(subject, "geomq", hear)
 			if err == nil {
-				return func() { _ = sub.Unsubscribe() } // fails only on a connection that is gone
+				return func() { _ = sub.Unsubscribe() } // fails only on a closed connection
 			}
-			s.Logger.Warn("clients can't have messages wait, trying again", "error", err)
+			s.Logger.Warn("could not subscribe to delayed messages, retrying", "error", err)
 			if !sleep.For(ctx, pause) {
 				return func() {}
 			}
@@ -69,17 +69,17 @@ func (s *server) serve(ctx context.Context) {
 	s.stopping = true // callbacks may outlive their subscriptions
 }
 
-// pass hands what the log answers on to the client: the server lets nobody name the reply subject of a client in another
-// account, as teams are.
+// relayAck forwards the log's acknowledgement to the client. The server does not allow using the reply subject of a
+// client in another account, such as a team's, directly.
 func (s *server) pass(ctx context.Context, ack *nats.Msg) {
 	m := &nats.Msg{Reply: ack.Subject[len(s.acks):], Sub: ack.Sub}
-	if len(ack.Data) == 0 { // nobody listens
-		respond(m, refusal(later.CodeClosed, 503, "%s takes nothing now: try again", s.ID))
+	if len(ack.Data) == 0 { // no responders
+		respond(m, refusal(later.CodeClosed, 503, "%s is not accepting messages: try again", s.ID))
 		return
 	}
 	var stored jetstream.PubAck
 	if json.Unmarshal(ack.Data, &stored) != nil || !stored.Duplicate {
-		_ = m.Respond(ack.Data) // the client may be gone
+		_ = m.Respond(ack.Data) // the client may have disconnected
 		return
 	}
 	// Without a reply the outcome is unknown to the client, which retries.
@@ -110,7 +110,7 @@ func (s *server) droppedBefore(originals ...later.Place) *later.Refusal {
 	return nil
 }
 
-// hear takes a message that is to wait, or a word about one.
+// handle processes a delayed message, a commit or a drop.
 func (s *server) hear(ctx context.Context, m *nats.Msg) {
 	if m.Header.Get(later.SayCommit) != "" && m.Header.Get(later.SayDrop) != "" {
 		respond(m, refusal(later.CodeTerms, 400, "give it one of the headers %s and %s, not both", later.SayCommit, later.SayDrop))
@@ -134,21 +134,21 @@ func (s *server) hear(ctx context.Context, m *nats.Msg) {
 	if m.Reply != "" {
 		held.Reply = s.acks + m.Reply
 	}
-	_ = s.keeper.Broker.Conn().PublishMsg(held) // a client that hears nothing sends it again
+	_ = s.keeper.Broker.Conn().PublishMsg(held) // the client retries if it gets no reply
 }
 
 func respond(m *nats.Msg, answer later.Answer) {
 	if m.Reply == "" {
 		return
 	}
-	_ = m.Respond(encode(answer)) // the client may be gone
+	_ = m.Respond(encode(answer)) // the client may have disconnected
 }
 
 func refusal(code uint16, status int, text string, args ...any) later.Answer {
 	return later.Answer{Error: &later.Refusal{Code: status, ErrCode: code, Description: fmt.Sprintf(text, args...)}}
 }
 
-// refuses says why a message can't wait, or nothing.
+// validate returns why a message cannot be accepted, or nil.
 func (s *server) refuses(m *nats.Msg) *later.Refusal {
 	terms, err := later.ParseTerms(m.Header.Get)
 	if err == nil {
@@ -159,13 +159,13 @@ func (s *server) refuses(m *nats.Msg) *later.Refusal {
 		return refusal(later.CodeTerms, 400, "%v", err).Error
 	}
 	if room := int(s.keeper.Broker.MaxPayload()) - broker.Reserve - moreHeader - len(m.Subject); m.Size()-len(m.Subject)-len(m.Reply) > room {
-		return refusal(refusals.TooLarge, 400, "message size exceeds maximum allowed: one that waits may have %d bytes, headers included", room).Error
+		return refusal(refusals.TooLarge, 400, "message size exceeds maximum allowed: a delayed message may have %d bytes, headers included", room).Error
 	}
 	if n := s.count(); n >= Most {
-		return refusal(later.CodeTooMany, 503, "%d messages wait for their time already, and no more may: publish again when some have come", n).Error
+		return refusal(later.CodeTooMany, 503, "the limit of %d pending messages is reached: publish again when some have been delivered", n).Error
 	}
 	if why := whyClosed(s.Log); why != "" {
-		return refusal(later.CodeClosed, 503, "%s takes nothing now: %s", s.ID, why).Error
+		return refusal(later.CodeClosed, 503, "%s is not accepting messages: %s", s.ID, why).Error
 	}
 	fingerprint := terms.Fingerprint(m.Header.Get(entry.MessageID), m.Subject[len(later.Before):], m.Data)
 	s.mu.Lock()
@@ -178,12 +178,12 @@ func whyClosed(log *logs.Log) string {
 	now := log.Now()
 	why := cmp.Or(log.Gate.Why(), now.Fenced)
 	if why == "" && !now.Open {
-		return "it is being opened"
+		return "it is recovering"
 	}
 	return why
 }
 
-// count is how many messages wait in all regions.
+// count returns the number of pending messages in all regions.
 func (s *server) count() (n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -193,7 +193,7 @@ func (s *server) count() (n int) {
 	return n
 }
 
-// said has a client's word count for a message that is to come under a subject, and answers what has become of it.
+// handleDecision applies a client's commit or drop to the named message, and returns the outcome.
 func (s *server) said(ctx context.Context, word later.Word, name, subject string) later.Answer {
 	place, err := later.ParsePlace(name, s.ID.Log)
 	if err != nil {

@@ -164,7 +164,7 @@ func (w *work) worker(table states.Table, origin geo.Region) geo.Region {
 	return worker
 }
 
-// tell keeps why something that is due can't be done.
+// reportError records why due work failed, and logs new errors.
 func (w *work) tell(err error) {
 	w.mu.Lock()
 	news := w.trouble.meet(err, time.Now())

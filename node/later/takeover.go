@@ -64,7 +64,8 @@ func (s *sender) mayPublish(origin geo.Region) bool {
 	return origin == s.Region || s.claim > 0 && s.claim == s.openClaim(s.Region)
 }
 
-// acquireClaim registers this region as a stand-in at a quorum, and reads the drops that the quorum has confirmed so far.
+// acquireClaim registers this region as a failover region at a quorum, and reads the drops that the quorum has
+// confirmed so far.
 func (s *sender) acquireClaim(ctx context.Context) (err error) {
 	claim := s.openClaim(s.Region)
 	if claim == 0 {
@@ -75,7 +76,7 @@ func (s *sender) acquireClaim(ctx context.Context) (err error) {
 	replies := s.callAll(ctx, peerRequest{Word: later.Claim, Place: later.Place{Origin: s.Region, Offset: claim}})
 	witnesses := append(slices.Sorted(maps.Keys(replies)), s.Region)
 	if !s.quorum().Claimed(witnesses) {
-		return fmt.Errorf("%s cannot take over, because of the regions %s only %s answered, and the others may have dropped messages: start them, or give them up with geomq failover --force",
+		return fmt.Errorf("%s cannot take over, because of the regions %s only %s answered, and the others may have dropped messages: start them, or declare them down with geomq failover --force",
 			s.Region, geo.Names(s.Config.Regions), geo.Names(witnesses))
 	}
 	for _, reply := range replies {
@@ -95,7 +96,7 @@ func (s *sender) release(ctx context.Context) {
 }
 
 // remoteEnds returns the end of the most complete copy of each log. It needs answers from a majority, or from all
-// reachable regions that an operator has not given up.
+// reachable regions that an operator has not declared down.
 func (s *sender) remoteEnds(ctx context.Context) (ends map[geo.Region]geo.Offset, err error) {
 	if ends, err = s.localEnds(ctx); err != nil {
 		return nil, err
@@ -142,8 +143,8 @@ func (s *sender) catchUp(ctx context.Context, ends map[geo.Region]geo.Offset) er
 	return nil
 }
 
-// unrecorded are the messages that stand in the logs into which they were to come, although none of the regions has
-// written so down.
+// unrecorded returns the messages that are already in their target logs, although no region has recorded their
+// delivery.
 func (s *sender) unrecorded(ctx context.Context) (found []later.Place, err error) {
 	for _, log := range s.keeper.Logs() {
 		s.mu.Lock()
@@ -157,7 +158,7 @@ func (s *sender) unrecorded(ctx context.Context) (found []later.Place, err error
 			if log.IsOwn() {
 				return nil, err
 			}
-			continue // it is not here
+			continue // no local replica
 		}
 		some, err := s.arrived(ctx, held, since)
 		if err != nil {
@@ -168,7 +169,7 @@ func (s *sender) unrecorded(ctx context.Context) (found []later.Place, err error
 	return found, nil
 }
 
-// arrived are the messages that came into a log close behind a moment, and still wait as far as is known.
+// arrived returns the messages that entered a log shortly after since, but are still considered pending.
 func (s *sender) arrived(ctx context.Context, held logs.Stored, since time.Time) (found []later.Place, err error) {
 	extent, err := held.Extent(ctx)
 	if err != nil {
@@ -186,7 +187,7 @@ func (s *sender) arrived(ctx context.Context, held logs.Stored, since time.Time)
 		if err != nil || !s.waits(place) && !s.report(place).InFlight {
 			continue
 		}
-		if m, err := s.published(ctx, place); err == nil && string(m.Subject) == string(e.Subject) { // else anybody has written that header
+		if m, err := s.published(ctx, place); err == nil && string(m.Subject) == string(e.Subject) { // otherwise a client forged the header
 			found = append(found, place)
 		}
 	}

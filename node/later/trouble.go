@@ -2,17 +2,17 @@ package later
 
 import "time"
 
-// troubleLasts is how long ago trouble may have been met for the last time, and still be told of: what failed is tried
-// again sooner. Others may be sent meanwhile.
+// failureTTL is how long a failure is reported after its last occurrence. Retries happen sooner, and other messages may
+// succeed in between.
 const troubleLasts = 10 * time.Second
 
-// trouble is why something that is due can't be done.
+// failureState tracks a recurring error.
 type trouble struct {
 	why         string
 	since, last time.Time
 }
 
-// meet tells whether err is news.
+// observe records err and reports whether it is new.
 func (t *trouble) meet(err error, now time.Time) (news bool) {
 	text := err.Error()
 	news = text != t.why
@@ -23,7 +23,7 @@ func (t *trouble) meet(err error, now time.Time) (news bool) {
 	return news
 }
 
-// now says why something can't be done, and for how long that has been so; nothing where all can.
+// now returns the current error and its duration, or "" if there is none.
 func (t *trouble) now(now time.Time) (why string, lasts time.Duration) {
 	if now.Sub(t.last) > troubleLasts {
 		return "", 0

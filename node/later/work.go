@@ -20,28 +20,27 @@ import (
 )
 
 const (
-	// pause is before something that failed is tried again.
 	pause = 200 * time.Millisecond
 	// upkeepInterval is the time between two runs of retention.
 	upkeepInterval = 10 * time.Second
 )
 
-// work is one log's, on the node that leads it.
+// logWorker serves one log of pending messages. It runs on the log's leader.
 type work struct {
-	*logs.Log // this region's, in which messages wait
+	*logs.Log // this region's log of pending messages
 	keeper    *Keeper
-	name      geo.LogName // of the log into which they come
+	name      geo.LogName // of the target log
 	beside    sync.WaitGroup
 	loaded    chan struct{} // closed once the machine has read what this region stored at the start
 
-	mu          sync.Mutex // guards what follows
+	mu          sync.Mutex // guards the fields below
 	machine     later.Machine
 	progress    chan struct{} // closed and replaced whenever the machine has read entries
 	trouble     trouble
 	unconfirmed int          // drops that were answered with 504 for lack of a quorum
 	missing     []geo.Region // the regions that the last of them lacked
 	requests    int          // in flight
-	stopping    bool         // no goroutine may be added to beside
+	stopping    bool         // no goroutine may be added to wg
 }
 
 // errReplaced reports that a log's stream was created again, for example by a repair.
@@ -76,7 +75,8 @@ func (w *work) run(ctx context.Context) {
 	(&sender{work: w}).run(ctx)
 }
 
-// sources returns the regions whose logs are read. A removed region's log has the outcomes that it recorded as a stand-in.
+// sources returns the regions whose logs are read. A removed region's log has the outcomes that it recorded as a
+// failover region.
 func (w *work) sources() []geo.Region {
 	return slices.Compact(slices.Sorted(slices.Values(append(w.keeper.Removed(), w.Config.Regions...))))
 }
@@ -98,7 +98,7 @@ func (w *work) upkeep(ctx context.Context) {
 	}
 }
 
-// of is the log in which messages of a region wait.
+// of returns a region's log of pending messages.
 func (w *work) of(region geo.Region) geo.CommitLog {
 	return geo.CommitLog{Log: w.ID.Log, Queue: geo.SoleQueue, Origin: region}
 }
@@ -155,7 +155,7 @@ func (w *work) read(ctx context.Context, id geo.CommitLog, created *time.Time) e
 	}
 }
 
-// take reads entries; what is behind old is news.
+// ingest feeds entries to the machine. Only questions after offset old are sent to producers.
 func (w *work) take(ctx context.Context, region geo.Region, some []entry.Entry, old geo.Offset) {
 	var asks []later.Place
 	w.mu.Lock()
@@ -163,7 +163,7 @@ func (w *work) take(ctx context.Context, region geo.Region, some []entry.Entry, 
 		e := &some[i]
 		r, ok := w.record(e)
 		if !ok {
-			w.Logger.Warn("passed over what says nothing of waiting messages", "region", region, "offset", e.Offset)
+			w.Logger.Warn("skipping an invalid entry in the log of delayed messages", "region", region, "offset", e.Offset)
 		}
 		w.machine.Take(region, e.Offset, r)
 		if r.Word == later.Ask && e.Offset > old {
@@ -181,7 +181,7 @@ func (w *work) take(ctx context.Context, region geo.Region, some []entry.Entry, 
 // hold returns the record of a stored message.
 func (w *work) hold(e *entry.Entry, subject string) later.Record {
 	terms, err := later.ParseTerms(func(name string) string { return string(entry.Value(e.Header, name)) })
-	if err != nil { // terms of a newer version must not hold the message back
+	if err != nil { // options of a newer version must not hold the message back
 		terms = later.Terms{At: e.When()}
 	}
 	r := terms.Hold(e.When())
@@ -191,7 +191,7 @@ func (w *work) hold(e *entry.Entry, subject string) later.Record {
 	return r
 }
 
-// record is what an entry says.
+// record decodes an entry.
 func (w *work) record(e *entry.Entry) (later.Record, bool) {
 	if subject, is := later.Subject(string(e.Subject)); is {
 		return w.hold(e, subject), true
@@ -209,8 +209,8 @@ var (
 	errNoMessage = errors.New("the entry is not a message")
 )
 
-// published is what waits at a place, as its producer sent it. One that this region has yet to get again, since its copy
-// is being mended, is no errGone.
+// published returns the message at p as its producer sent it. An entry that is missing during a repair does not yield
+// errGone.
 func (w *work) published(ctx context.Context, p later.Place) (e entry.Entry, err error) {
 	held, err := w.Store.Lookup(ctx, w.of(p.Origin))
 	if err == nil {
@@ -234,10 +234,10 @@ func (w *work) published(ctx context.Context, p later.Place) (e entry.Entry, err
 	return e, nil
 }
 
-// called is how people and clients name a message.
+// messageName returns the name by which users and clients refer to a message.
 func (w *work) called(p later.Place) string { return string(w.ID.Log) + "@" + p.String() }
 
-// spawn runs a request in a goroutine. It returns false if there are too many, or the work is stopping.
+// spawn runs a request in a goroutine. It returns false if there are too many, or the worker is stopping.
 func (w *work) spawn(request func()) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -8,17 +8,17 @@ import (
 	"geomq/node/logs"
 )
 
-// Cluster is the Lead where a region's brokers are one cluster: each log is led by one of them, and
-// what is to be done once for the region is done by who leads the log that it is about.
+// Cluster is the Lead for a region whose brokers form a cluster. Each log has a leader, which also runs the
+// once-per-region tasks for that log.
 type Cluster struct {
 	Alone
 	Node string
-	// First names the region's first node that answers.
+	// First returns the region's first reachable node.
 	First func() string
 }
 
-// Writes implements Lead. The work for a replica that has yet to be created is done by the
-// region's first node that answers. While nothing is known all stays as it is.
+// Writes implements Lead. The region's first reachable node is responsible for a replica that does not exist yet. If
+// the leader cannot be determined, the previous answer stands.
 func (c Cluster) Writes(ctx context.Context, log *logs.Log) bool {
 	leader, err := log.Store.Broker.Leader(ctx, log.ID)
 	if errors.Is(err, broker.ErrNoLog) {

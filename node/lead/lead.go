@@ -1,13 +1,11 @@
-// Package lead tells the jobs of a node whether it is the one of its region that may do them.
+// Package lead tells a node's jobs whether this node is the one in its region that should run them.
 //
-// A log has one writer at a time. Who that is depends on how the region's brokers stand to each
-// other: a broker alone writes everything (Alone), in a cluster whoever leads a log's stream
-// writes it (Cluster), and where nodes have brokers of their own the elected master writes all
-// logs. Jobs ask a Lead and need not know which of these it is.
+// A log has one writer at a time, which depends on the region's topology. A single broker writes all logs (Alone). In a
+// cluster, the leader of a log's stream writes it (Cluster). Among standalone brokers, the elected master writes all
+// logs. Jobs use a Lead and are independent of the topology.
 //
-// A Lead may be used by any number of goroutines. What it says is true for a moment: two nodes may
-// take themselves for the one for a second, and the log's fence and expected offset let one of
-// them win.
+// A Lead is safe for concurrent use. Its answers may be briefly stale: two nodes can both act as the writer for a
+// second, and the log's fence and expected offset then let only one succeed.
 package lead
 
 import (
@@ -20,28 +18,28 @@ import (
 	"geomq/node/logs"
 )
 
-// Lead is a node's part among those of its region.
+// Lead describes a node's leadership within its region.
 type Lead interface {
-	// Writes tells whether this node may do a log's work now. It may have to ask others.
+	// Writes reports whether this node is the log's writer. It may make network calls.
 	Writes(ctx context.Context, log *logs.Log) bool
-	// While runs work whenever, and for as long as, this node does what only one node of the
-	// region may do. It returns when ctx has ended.
+	// While runs work whenever this node is responsible for the region's singleton tasks, and cancels it when that
+	// ends. It blocks until ctx is cancelled.
 	While(ctx context.Context, work func(context.Context))
-	// Cover returns when the log may have these epochs, and entries up to some way behind last,
-	// whatever becomes of this node then.
+	// Cover durably reserves the epochs, and some offsets after last, for the log. It blocks until the reservation
+	// would survive the loss of this node.
 	Cover(ctx context.Context, log geo.CommitLog, epochs geo.Epochs, last geo.Offset) error
-	// Facts adds to what is known of a log that this node opens.
+	// Facts adds leadership information to the input of a log's recovery.
 	Facts(*opening.Facts)
-	// Elsewhere says that another node has to carry out an order about the region, or nothing.
+	// Elsewhere returns an error if another node must execute operations on the region.
 	Elsewhere() error
-	// Show adds to a log's status what is to be said of its leader and its copies.
+	// Show adds the leader and the copies to a log's status.
 	Show(log *logs.Log, status *admin.Log)
 }
 
-// HandedOver is why a log's tail is in doubt whose writer is a new one.
+// HandedOver is the reason for an unclean tail after a change of master. It is stored in the shutdown marker.
 const HandedOver = "its master is a new one"
 
-// Alone is the Lead of a region with one broker.
+// Alone is the Lead for a region with one broker.
 type Alone struct{}
 
 // Writes implements Lead.
@@ -62,7 +60,7 @@ func (Alone) Elsewhere() error { return nil }
 // Show implements Lead.
 func (Alone) Show(*logs.Log, *admin.Log) {}
 
-// Siblings are the other nodes of a region whose nodes elect their master.
+// Siblings returns the other nodes of a region that elects its master.
 func Siblings(cfg *configs.Config) (siblings []geo.Region) {
 	for _, name := range cfg.Broker.Nodes {
 		if name != cfg.Node {

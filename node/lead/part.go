@@ -9,61 +9,61 @@ import (
 	"geomq/geo/gateway"
 )
 
-// Part is what a node asks besides: it plays the part, and its jobs only ask about it.
+// Role is the full leadership interface that the node drives. Jobs use only Lead.
 type Part interface {
 	Lead
 	Clients
 	admin.Promoter
-	// Run plays the part until ctx ends.
+	// Run performs the role until ctx is cancelled.
 	Run(ctx context.Context)
-	// Settled tells whether it is known who leads the region.
+	// Settled reports whether the region's leader is known.
 	Settled() bool
-	// Within does work that may not go on when the node's part changes: its context ends then.
-	// Between two parts nothing is done.
+	// Within runs work with a context that is cancelled when the node's role changes. Between two roles it does
+	// nothing.
 	Within(ctx context.Context, work func(context.Context))
-	// Full says why the region can't have so many logs more, or nothing.
+	// Full returns why the region cannot hold that many more logs, or "".
 	Full(more int) string
-	// Problems are what keeps others from leading the region together with this node, and Copies
-	// what is wrong with its copies of the region's own logs.
+	// Problems returns conflicts with the region's other nodes. Copies returns the problems of this node's copies of
+	// the region's own logs.
 	Problems() []string
 	Copies() []admin.Trouble
 }
 
-// Clients is where clients may go.
+// Clients decides which node serves clients.
 type Clients interface {
-	// Permit says why no producers may be let in here, or nothing.
+	// Permit returns an error if this node must not accept producers.
 	Permit() error
-	// Unready says why clients should go to another node, or nothing.
+	// Unready returns an error if clients should use another node.
 	Unready() error
-	// Changed is closed when that may have changed; nil where it never does.
+	// Changed returns a channel that is closed when those answers may have changed, or nil if they never do.
 	Changed() <-chan struct{}
-	// Lease is for how much longer this node is master; false where none is elected.
+	// Lease returns the remaining time of this node's master lease. elected is false in a region without elections.
 	Lease() (left time.Duration, elected bool)
-	// Stand says of brokers whether a gateway may take clients to them.
+	// Annotate marks the brokers to which a gateway may route clients.
 	Stand(entries []gateway.Entry) []gateway.Entry
 }
 
-// Run implements Part.
+// Run implements Role.
 func (Alone) Run(context.Context) {}
 
 // Promote implements admin.Promoter.
 func (Alone) Promote(_ context.Context, order admin.PromoteOrder, _ admin.Report) (admin.Outcome, error) {
-	return admin.Outcome{}, fmt.Errorf("%w: the nodes of %s elect no master: they are one cluster", admin.ErrRefused, order.Region)
+	return admin.Outcome{}, fmt.Errorf("%w: the nodes of %s form a cluster, and do not elect a master", admin.ErrRefused, order.Region)
 }
 
-// Settled implements Part.
+// Settled implements Role.
 func (Alone) Settled() bool { return true }
 
-// Within implements Part.
+// Within implements Role.
 func (Alone) Within(ctx context.Context, work func(context.Context)) { work(ctx) }
 
-// Full implements Part.
+// Full implements Role.
 func (Alone) Full(int) string { return "" }
 
-// Problems implements Part.
+// Problems implements Role.
 func (Alone) Problems() []string { return nil }
 
-// Copies implements Part.
+// Copies implements Role.
 func (Alone) Copies() []admin.Trouble { return nil }
 
 // Permit implements Clients.
@@ -78,5 +78,5 @@ func (Alone) Changed() <-chan struct{} { return nil }
 // Lease implements Clients.
 func (Alone) Lease() (time.Duration, bool) { return 0, false }
 
-// Stand implements Clients.
+// Annotate implements Clients.
 func (Alone) Stand(entries []gateway.Entry) []gateway.Entry { return entries }

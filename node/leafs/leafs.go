@@ -1,11 +1,10 @@
-// Package leafs watches the NATS servers that are attached to a node as leaf nodes.
+// Package leafs monitors the NATS servers that are connected to a node as leaf nodes.
 //
-//	keeper := leafs.New(leafs.Deps{…})
-//	go keeper.Run(ctx)
-//	keeper.Show() // as they were seen last
+//	m := leafs.New(leafs.Deps{…})
+//	go m.Run(ctx)
+//	m.Show() // result of the last poll
 //
-// What they do to logs besides publishing is for a person to see: status says it. A Keeper may be used by any
-// number of goroutines.
+// The status reports any effect that they have on logs other than publishing. A Monitor is safe for concurrent use.
 package leafs
 
 import (
@@ -21,10 +20,9 @@ import (
 	"geomq/geo/sleep"
 )
 
-// pause lies between two looks.
 const pause = 10 * time.Second
 
-// Deps are what a Keeper needs of its node.
+// Deps are the dependencies of a Monitor.
 type Deps struct {
 	Config *configs.Config
 	Broker *broker.Broker
@@ -32,32 +30,32 @@ type Deps struct {
 	Log    *slog.Logger
 }
 
-// Keeper knows them.
+// Monitor polls the broker for its leaf nodes.
 type Keeper struct {
 	Deps
 
-	mu  sync.Mutex // guards what follows
+	mu  sync.Mutex // guards all
 	all []admin.Leaf
 }
 
-// New is the Keeper of a node that has not looked yet.
+// New returns a Monitor.
 func New(deps Deps) *Keeper { return &Keeper{Deps: deps} }
 
-// Show is what a status says of them.
+// Show returns the result of the last poll.
 func (k *Keeper) Show() []admin.Leaf {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.all
 }
 
-// Run looks until ctx ends.
+// Run polls until ctx is cancelled.
 func (k *Keeper) Run(ctx context.Context) {
 	for k.Config.Listen.Leaf != "" && ctx.Err() == nil {
 		seen, err := k.Broker.Leafs(ctx, k.Topics())
 		if err == nil {
 			k.note(seen)
 		} else if ctx.Err() == nil {
-			k.Log.Warn("could not look after leaf nodes, trying again", "error", err)
+			k.Log.Warn("could not list leaf nodes, retrying", "error", err)
 		}
 		sleep.For(ctx, pause)
 	}

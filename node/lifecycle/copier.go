@@ -14,7 +14,7 @@ import (
 
 // ControlLog is the local region's control log.
 type ControlLog interface {
-	// Insist writes r unless permit rejects it, given the current record of its key.
+	// PutReliable writes r unless permit rejects it, given the current record of its key.
 	Insist(r control.Record, permit func(last control.Record, at geo.Offset) bool) (done <-chan struct{})
 }
 

@@ -12,19 +12,19 @@ import (
 )
 
 const (
-	// AskLimit bounds one question where a log stands.
+	// QueryTimeout limits one query for a log's state.
 	AskLimit = 800 * time.Millisecond
-	// AskPatience bounds one to a region that leaves questions unanswered, as on a slow path: a
-	// connection alone takes several round trips.
+	// SlowQueryTimeout limits a query to a region that has not been answering. On a slow path, connecting alone takes
+	// several round trips.
 	AskPatience = 5 * time.Second
-	// AskWait is how long a node that begins waits for others that may know better.
+	// StartupWait is how long a starting node waits for other nodes that may have newer state.
 	AskWait = time.Second
 )
 
-// ErrToldLess says that a region did not tell all the deletions that it knows.
-var ErrToldLess = errors.New("it did not tell its deletions")
+// ErrIncompleteDeletions indicates that a region did not return all the deletions that it knows.
+var ErrToldLess = errors.New("it did not return its deletions")
 
-// AskAll asks regions where they stand, all at once: each may take its time.
+// QueryAll queries regions concurrently for their state of the log.
 func (l *Log) AskAll(ctx context.Context, regions []geo.Region) (told map[geo.Region]mirror.Standing, silent map[geo.Region]error) {
 	ctx, cancel := context.WithTimeout(ctx, AskPatience)
 	defer cancel()
@@ -50,7 +50,7 @@ func (l *Log) AskAll(ctx context.Context, regions []geo.Region) (told map[geo.Re
 	return told, silent
 }
 
-// DeletionsBehind are at least one.
+// DeletionsAfter fetches a region's deletions numbered above after. It returns at least one, or an error.
 func (l *Log) DeletionsBehind(ctx context.Context, region geo.Region, after uint64) ([]geo.Deletion, error) {
 	ctx, cancel := context.WithTimeout(ctx, AskPatience)
 	defer cancel()
@@ -59,10 +59,10 @@ func (l *Log) DeletionsBehind(ctx context.Context, region geo.Region, after uint
 		return nil, fmt.Errorf("%w: %w", ErrToldLess, err)
 	}
 	if len(some) == 0 {
-		return nil, fmt.Errorf("%w behind number %d", ErrToldLess, after)
+		return nil, fmt.Errorf("%w after number %d", ErrToldLess, after)
 	}
 	return some, nil
 }
 
-// OfOneLog tells whether two epoch tables can be the same log's.
+// EpochsCompatible reports whether two epoch tables can belong to the same log.
 func OfOneLog(a, b geo.Epochs) bool { return a.Extends(b) || b.Extends(a) }

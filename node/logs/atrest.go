@@ -9,24 +9,22 @@ import (
 	"geomq/node/ends"
 )
 
-// atRest is what AtRest returns.
+// idleCache is the log that CacheWhileIdle returns.
 type atRest struct {
 	Stored
 	tail *ends.Tail
 
 	asked    bool
 	extent   geo.Extent
-	known    bool // unsealed is what the broker would say
+	known    bool // unsealed is valid
 	unsealed geo.Block
 }
 
-// AtRest is a log of this region as its sealer sees it. Most logs of a region
-// rest most of the time: while the tail watch sees the log where the sealer has
-// seen it last, nothing is asked again. One goroutine uses it.
+// CacheWhileIdle wraps an origin log for its sealer. Most logs are idle most of the time, so the broker is not queried
+// again while tail shows the extent that the sealer saw last. The result is not safe for concurrent use.
 func AtRest(held Stored, tail *ends.Tail) mirror.OriginLog { return &atRest{Stored: held, tail: tail} }
 
-// Extent may be that of two seconds ago; there is less to seal then than there could
-// be.
+// Extent may be up to two seconds old, which only delays sealing.
 func (l *atRest) Extent(ctx context.Context) (geo.Extent, error) {
 	if seen, ok := l.tail.Lately(); ok && l.asked && sameExtent(seen, l.extent) {
 		return l.extent, nil
@@ -44,14 +42,13 @@ func sameExtent(a, b geo.Extent) bool {
 	return a.First == b.First && a.Last == b.Last && slices.Equal(a.Epochs, b.Epochs)
 }
 
-// Read is what a sealer does that has something to do: it wants to know then how
-// the log is at that moment, and not how it was.
+// Read invalidates the cache, because a sealer that has work to do needs the current state.
 func (l *atRest) Read(ctx context.Context, from geo.Offset) (mirror.Reader, error) {
 	l.asked = false
 	return l.Stored.Read(ctx, from)
 }
 
-// Unsealed asks once for each extent.
+// Unsealed queries the broker once per extent.
 func (l *atRest) Unsealed(ctx context.Context) (geo.Block, error) {
 	if l.known {
 		return l.unsealed, nil

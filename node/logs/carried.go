@@ -5,16 +5,15 @@ import (
 	"time"
 )
 
-// Carried is how many bytes have come to a copy, and how many of them in a second lately.
+// RateMeter derives a recent rate from a copy's total of received bytes.
 type Carried struct {
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the fields below
 	bytes  uint64
 	at     time.Time
 	second uint64
 }
 
-// Note takes in what has come in all. Looks that follow each other at
-// once count as one.
+// Sample records the current total. Samples less than half a second apart are ignored.
 func (c *Carried) Note(bytes uint64, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -29,7 +28,7 @@ func (c *Carried) Note(bytes uint64, now time.Time) {
 	c.bytes, c.at = bytes, now
 }
 
-// Lately is what came in the last second.
+// Rate returns the bytes per second between the last two samples.
 func (c *Carried) Lately() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()

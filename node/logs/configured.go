@@ -8,19 +8,19 @@ import (
 	"geomq/geo"
 )
 
-// Configured says what the configuration of a node has its region's logs be.
+// Configured provides the settings of a region's logs according to a node's configuration.
 type Configured struct {
 	*configs.Config
-	// Logs are those that its configuration names by now.
+	// Logs returns the logs that are currently configured.
 	Logs func() []configs.Log
-	// Made are the logs that no configuration names: for dead letters, and those of buckets.
+	// Implicit returns the logs that no configuration names: dead-letter logs and bucket logs.
 	Made func() []configs.Log
 }
 
-// All are the logs of the configuration, and the others.
+// All returns the configured and the implicit logs.
 func (c Configured) All() []configs.Log { return slices.Concat(c.Logs(), c.Made()) }
 
-// Named finds one of them.
+// Named returns the log with the given name.
 func (c Configured) Named(name geo.LogName) (log configs.Log, known bool) {
 	for _, list := range []func() []configs.Log{c.Logs, c.Made} {
 		logs := list()
@@ -33,12 +33,12 @@ func (c Configured) Named(name geo.LogName) (log configs.Log, known bool) {
 	return configs.Log{}, false
 }
 
-// Own are those that this region writes.
+// Own returns the logs that this region writes.
 func (c Configured) Own() []configs.Log {
 	return slices.DeleteFunc(c.All(), func(l configs.Log) bool { return !slices.Contains(l.Origins(), c.Region) })
 }
 
-// Topics are those that this region's producers publish to.
+// Topics returns the topics that this region's producers publish to.
 func (c Configured) Topics() (topics []geo.Topic) {
 	for _, log := range c.Own() {
 		topics = append(topics, log.Topics...)
@@ -46,13 +46,13 @@ func (c Configured) Topics() (topics []geo.Topic) {
 	return topics
 }
 
-// History is how many entries of each subject a log keeps; 0: all.
+// History returns how many entries per subject a log keeps; 0 means all.
 func (c Configured) History(name geo.LogName) int {
 	log, _ := c.Named(name)
 	return log.History
 }
 
-// Copies is how many brokers of this region keep a copy of a log.
+// Copies returns how many brokers of this region store a log.
 func (c Configured) Copies(name geo.LogName) int {
 	if name == geo.ControlLog(c.Region).Log {
 		return c.RecordCopies()
@@ -63,7 +63,7 @@ func (c Configured) Copies(name geo.LogName) int {
 	return 1
 }
 
-// CopiesOf is how many brokers of this region keep a copy of what log describes.
+// CopiesOf returns how many brokers of this region store a log with the given settings.
 func (c Configured) CopiesOf(log configs.Log) int {
 	if log.Mode != configs.ModeSync {
 		return 1
@@ -71,7 +71,7 @@ func (c Configured) CopiesOf(log configs.Log) int {
 	return cmp.Or(log.Copies, c.Broker.Copies())
 }
 
-// RecordCopies is how many brokers of the region keep geomq's own records.
+// RecordCopies returns how many brokers of the region store geomq's internal records.
 func (c Configured) RecordCopies() int {
 	if !c.Broker.Clustered() {
 		return 1
@@ -79,9 +79,8 @@ func (c Configured) RecordCopies() int {
 	return c.Broker.Copies()
 }
 
-// Flushes tells whether entries of a log are on this node's disk before they are
-// acknowledged. Several brokers have one policy for all logs; and what isn't configured
-// is as safe as the safest log.
+// Flushes reports whether entries of a log are synced to this node's disk before they are acknowledged. A cluster has
+// one policy for all logs, and an unconfigured log gets the strictest policy in use.
 func (c Configured) Flushes(id geo.CommitLog) bool {
 	if !c.SomeFlushed() {
 		return false
@@ -90,10 +89,10 @@ func (c Configured) Flushes(id geo.CommitLog) bool {
 	return c.Broker.Clustered() || !known || log.Flush == configs.FlushSync
 }
 
-// SomeFlushed tells whether some log is to be on the disk before entries are acknowledged. That is decided when
-// the broker starts.
+// SomeFlushed reports whether any log must be synced to disk before entries are acknowledged. This is fixed when the
+// broker starts.
 func (c Configured) SomeFlushed() bool {
-	for i := range c.Config.Logs { // without copying them: each log asks each second
+	for i := range c.Config.Logs { // avoids copying: called every second for every log
 		if c.Config.Logs[i].Flush == configs.FlushSync {
 			return true
 		}

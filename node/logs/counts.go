@@ -12,29 +12,29 @@ import (
 	"geomq/geo"
 )
 
-// counts remembers how many entries of each log the ledger has.
+// counts caches the number of ledger entries per log.
 type counts struct {
 	journal *broker.Journal
 
-	// Of who counts.
+	// Only the caller of Count uses these fields.
 	at   time.Time
-	last uint64 // record of the journal
+	last uint64 // the journal's last record
 
-	Changed atomic.Bool // records were removed since
+	Changed atomic.Bool // records were removed since the last count
 
 	mu   sync.Mutex                   // guards sums
-	sums map[geo.CommitLog]ledger.Sum // not changed in place
+	sums map[geo.CommitLog]ledger.Sum // copy on write
 }
 
-// Counted is what the ledger held of each log when it was counted last.
+// Counted returns the result of the last Count.
 func (c *counts) Counted() map[geo.CommitLog]ledger.Sum {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.sums
 }
 
-// Count counts the ledger unless that was done lately, or nothing has been written
-// since; one goroutine calls it at a time. What can't be counted is as it was.
+// Count recounts the ledger, unless it did so recently or nothing has changed. On error the previous counts remain. It
+// must not be called concurrently.
 func (c *counts) Count(ctx context.Context, l *ledger.Ledger) {
 	if time.Since(c.at) < countPause {
 		return

@@ -1,11 +1,10 @@
-// Package logs is what a node keeps of its region's logs, as its jobs see it: the broker's
-// streams (Store, Stored), what is recorded beside them (Records), and the reason for each offset
-// that holds no entry.
+// Package logs gives a node's features access to the region's logs: the broker's streams (Store, Stored), the records
+// stored beside them (Records), and the reason for each offset that has no entry.
 //
 //	held, err := store.Lookup(ctx, id)
 //	for e, err := range logs.Entries(ctx, held, geo.Range{First: 1, Last: 100}) { … }
 //
-// Everything may be used by any number of goroutines. Nothing is remembered of a stream: each
-// call asks the broker, so a Stored stays good when its log is led by another one. Errors of the
-// broker have the names that links act on (mirror.ErrNoLog and its like).
+// The package is safe for concurrent use. No stream state is cached: each call queries the broker, so a Stored remains
+// valid when its log's leader changes. Broker errors are translated to those that links act on, such as
+// mirror.ErrNoLog.
 package logs

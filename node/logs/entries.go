@@ -12,16 +12,15 @@ import (
 )
 
 const (
-	// readPatience bounds how long entries that are there may take to come.
+	// readTimeout limits the wait for entries that exist.
 	readPatience = 3 * time.Second
-	// readTries is how often reading is begun anew where nothing comes.
+	// maxReadAttempts is how often a stalled read is attempted.
 	readTries = 3
 )
 
-var ErrStill = errors.New("the log was changed while it was read, or its broker stands still: read it again")
+var ErrStill = errors.New("the log changed while it was being read, or its broker has stalled: read it again")
 
-// Entries reads the part of r that log holds. It does not wait for what has yet to
-// be written.
+// Entries yields the entries of log in r. It does not wait for entries that have not been written yet.
 func Entries(ctx context.Context, log Stored, r geo.Range) iter.Seq2[*entry.Entry, error] {
 	return func(yield func(*entry.Entry, error) bool) {
 		extent, err := log.Extent(ctx)
@@ -34,7 +33,7 @@ func Entries(ctx context.Context, log Stored, r geo.Range) iter.Seq2[*entry.Entr
 		for tries := 1; s.next <= s.last; tries++ {
 			err := s.read(ctx)
 			if tries < readTries && errors.Is(err, ErrStill) && ctx.Err() == nil {
-				continue // a new Reader knows what is left
+				continue // a new Reader sees which entries remain
 			}
 			if err != nil {
 				yield(nil, err)
@@ -44,14 +43,14 @@ func Entries(ctx context.Context, log Stored, r geo.Range) iter.Seq2[*entry.Entr
 	}
 }
 
-// entryScan is where a reading of entries stands.
+// entryScan is the state of one call of Entries.
 type entryScan struct {
 	log        Stored
 	next, last geo.Offset
 	yield      func(*entry.Entry, error) bool
 }
 
-// read yields entries until there are no more, or nobody wants more.
+// read yields entries until the range ends or yield returns false.
 func (s *entryScan) read(ctx context.Context) error {
 	reader, err := s.log.CommitLog.Read(ctx, s.next, s.log.Store.Window)
 	if err != nil {
@@ -73,16 +72,16 @@ func (s *entryScan) read(ctx context.Context) error {
 	return nil
 }
 
-// someEntries waits for entries, but not for those that have yet to be written:
-// it returns none where a log ends in holes, or nothing is left of it.
+// nextStored returns the next stored entries without waiting for new ones. It returns none if the log ends in holes or
+// is empty.
 func someEntries(ctx context.Context, reader *broker.Reader) ([]entry.Entry, error) {
-	// What the broker promised may have been removed since.
+	// The entries that the broker announced may have been removed since.
 	ctx, cancel := context.WithTimeoutCause(ctx, readPatience, ErrStill)
 	defer cancel()
 	return reader.NextStored(ctx)
 }
 
-// Present are the offsets of r that hold an entry.
+// Present returns the offsets of r that have an entry.
 func (l Stored) Present(ctx context.Context, r geo.Range) (geo.Ranges, error) {
 	extent, err := l.Extent(ctx)
 	if err != nil {
@@ -95,7 +94,7 @@ func (l Stored) Present(ctx context.Context, r geo.Range) (geo.Ranges, error) {
 	return missing.Without(r), err
 }
 
-// EachDigest pairs the offsets of a log in r with the digests of their entries.
+// EachDigest calls each with every entry of log in r and its digest.
 func EachDigest(ctx context.Context, log Stored, r geo.Range, each func(*entry.Entry, entry.Digest) error) error {
 	var hasher entry.Hasher
 	for e, err := range Entries(ctx, log, r) {

@@ -8,23 +8,21 @@ import (
 	"geomq/geo"
 )
 
-// Generation is how one region's log is spread over its queues, from one decision about that
-// to the next.
+// Generation is one version of the queue layout of a region's log.
 type Generation struct {
 	Log    geo.LogName `json:"log"`
 	Number uint64      `json:"generation"`
 	Spread geo.Spread  `json:"spread"`
-	// Former are the queues that the log had before. Those that Spread doesn't have are
-	// closed.
+	// Former lists the queues of earlier generations. Those that are not in Spread are closed.
 	Former []geo.Queue `json:"former,omitempty"`
 }
 
-// Next is the generation behind g.
+// Next returns the generation after g.
 func (g Generation) Next(s geo.Spread) Generation {
 	return Generation{Log: g.Log, Number: g.Number + 1, Spread: s, Former: g.Queues()}
 }
 
-// Queues are all that the log has ever had.
+// Queues returns all queues that the log has ever had.
 func (g Generation) Queues() []geo.Queue {
 	all := slices.Clone(g.Former)
 	for _, id := range g.Spread.CommitLogs(g.Log, "") {
@@ -35,7 +33,7 @@ func (g Generation) Queues() []geo.Queue {
 	return all
 }
 
-// CommitLogs are all that the log has ever had in a region that writes it.
+// CommitLogs returns all CommitLogs that the log has ever had in region origin.
 func (g Generation) CommitLogs(origin geo.Region) (all []geo.CommitLog) {
 	for _, queue := range g.Queues() {
 		all = append(all, geo.CommitLog{Log: g.Log, Queue: queue, Origin: origin})
@@ -43,14 +41,14 @@ func (g Generation) CommitLogs(origin geo.Region) (all []geo.CommitLog) {
 	return all
 }
 
-// Key names the generation in the region's journal.
+// Key returns the generation's key in the region's journal.
 func (g Generation) Key() string { return fmt.Sprintf("%s/%d", g.Log, g.Number) }
 
-// WholeKey is that of the record that all queues have come to the generation.
+// CompleteKey returns the key of the record that all queues have reached the generation.
 func (g Generation) WholeKey() string { return g.Key() + "/whole" }
 
-// Encode is the generation as it is recorded and told.
+// Encode returns the generation's stored and transmitted form.
 func (g Generation) Encode() []byte {
-	text, _ := json.Marshal(g) // names and numbers: can't fail
+	text, _ := json.Marshal(g) // strings and numbers: cannot fail
 	return text
 }

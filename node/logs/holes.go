@@ -8,11 +8,9 @@ import (
 	"geomq/geo/entry"
 )
 
-// Unexplained are the offsets between the log's first and last one that hold no entry
-// here though nothing explains it: no epoch skips them, no recorded deletion names
-// them, and no operator gave them up. A power cut leaves such a hole where the file
-// of an older block was not on the disk yet and that of a newer one was. It says
-// nothing of a compacted log, whose entries replace each other.
+// Unexplained returns the offsets within the log's extent that have no local entry for no recorded reason: no epoch
+// skips them, no deletion names them, and no operator accepted their loss. A power cut leaves such a hole if a newer
+// block file reached the disk and an older one did not. It returns nothing for a compacted log.
 func (l Stored) Unexplained(ctx context.Context) (geo.Ranges, error) {
 	if l.ID().Compacted() {
 		return nil, nil
@@ -32,7 +30,7 @@ func (l Stored) Unexplained(ctx context.Context) (geo.Ranges, error) {
 	return geo.Minus(missing, explained), nil
 }
 
-// Explained are the offsets of which is known why they hold no entry.
+// Explained returns the offsets that have a recorded reason for having no entry.
 func (l Stored) Explained(ctx context.Context, epochs geo.Epochs) (geo.Ranges, error) {
 	gaps, err := l.Gaps(ctx)
 	if err != nil {
@@ -45,8 +43,7 @@ func (l Stored) Explained(ctx context.Context, epochs geo.Epochs) (geo.Ranges, e
 	return geo.Union(epochs.Skipped(), gaps, geo.Deleted(deleted)), nil
 }
 
-// Lacking is what lacking tells, but for blocks that are patched: they are served as
-// they should be.
+// Lacking is like Unexplained but omits patched blocks, which are served correctly.
 func (l Stored) Lacking(ctx context.Context) (geo.Ranges, error) {
 	lacking, err := l.Unexplained(ctx)
 	if err != nil || len(lacking) == 0 {
@@ -63,8 +60,7 @@ func (l Stored) Lacking(ctx context.Context) (geo.Ranges, error) {
 	return geo.Minus(lacking, patched), nil
 }
 
-// EraseDeleted removes entries whose deletion was recorded before a crash kept
-// them from being removed.
+// EraseDeleted removes entries whose deletion was recorded but interrupted by a crash.
 func (l Stored) EraseDeleted(ctx context.Context) error {
 	known, err := l.Store.Records.Deletions.All(ctx, l.ID())
 	if err != nil || len(known) == 0 {
@@ -87,12 +83,12 @@ func (l Stored) EraseDeleted(ctx context.Context) error {
 		}
 	}
 	if err := l.DeleteEntries(ctx, left); err != nil {
-		return fmt.Errorf("remove what was deleted: %w", err)
+		return fmt.Errorf("remove deleted entries: %w", err)
 	}
 	return nil
 }
 
-// SkipTo makes holes behind last, the end of a log that is fenced, up to through.
+// SkipTo turns the offsets after last, the end of a fenced log, up to through into holes.
 func (l Stored) SkipTo(ctx context.Context, last, through geo.Offset) error {
 	appender, err := l.Append(ctx, last, func(geo.Offset) {})
 	if err != nil {
@@ -102,8 +98,7 @@ func (l Stored) SkipTo(ctx context.Context, last, through geo.Offset) error {
 	return appender.Skip(ctx, through)
 }
 
-// Nothing are the deletions, without their numbers, of offsets at which nobody has an entry: they
-// have the digest of nothing.
+// EmptyDeletions returns unnumbered deletions with zero digests, for offsets at which no holder has an entry.
 func Nothing(at geo.Ranges) (planned []geo.Deletion) {
 	for _, offset := range geo.OffsetsOf(at) {
 		block := geo.BlockOf(offset)

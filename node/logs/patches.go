@@ -14,18 +14,18 @@ import (
 	"geomq/mirror/scrub"
 )
 
-// Patches keeps the patches of one log in a journal that all logs share. A patch
-// is written under keys of its own before its block's key leads to it, so that a
-// crash leaves the old one, the new one or none; what is missing is fetched again.
+// Patches stores the patches of one log in a journal that all logs share. The parts of a patch are written under their
+// own keys before the block's key points to them, so a crash leaves the old patch, the new one, or none. A missing
+// patch is fetched again.
 type Patches struct {
 	journal *broker.Journal
 	log     geo.CommitLog
 }
 
-// PatchesOf are those of one log.
+// PatchesOf returns the patches of a log.
 func (r *Records) PatchesOf(log geo.CommitLog) Patches { return Patches{r.patches, log} }
 
-// patchPlace is what stands under a block's key.
+// patchRef is the value of a block's key.
 type patchPlace struct {
 	ID    string `json:"id"`
 	Parts int    `json:"parts"`
@@ -105,8 +105,7 @@ func (p Patches) Blocks(ctx context.Context) ([]geo.Block, error) {
 	return blocks, err
 }
 
-// Drop implements scrub.Patches. The block's key goes first: parts that nothing
-// leads to do no harm.
+// Drop implements scrub.Patches. The block's key is removed first, since unreferenced parts are harmless.
 func (p Patches) Drop(ctx context.Context, block geo.Block) error {
 	place, seq, err := p.place(ctx, block)
 	if seq == 0 {

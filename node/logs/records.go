@@ -20,25 +20,24 @@ const (
 	ledgerJournal    = "LEDGER"
 	patchesJournal   = "PATCHES"
 	queuesJournal    = "QUEUES"
-	// countPause is for how long counts of the ledger may be used again: to count
-	// is to read it.
+	// countInterval is how long ledger counts are cached, since counting reads the whole ledger.
 	countPause = 10 * time.Second
 )
 
-// Records are what a cluster keeps beside its logs.
+// Records are the journals that a cluster stores beside its logs.
 type Records struct {
 	region    geo.Region
 	Deletions *deletions.Journal
 	Ledger    *ledger.Ledger
 	Counts    counts
 	patches   *broker.Journal
-	// Generations says how logs are spread over their queues.
+	// Generations records the queue layouts of the logs.
 	Generations *broker.Journal
-	// Added hears of entries that are in the ledger from then on.
+	// Added is called after entries were added to the ledger.
 	Added func(log geo.CommitLog, r geo.Range, entries int, reason string)
 }
 
-// OpenRecords opens the journals, which are made where they are missing.
+// OpenRecords opens the journals, creating them if necessary.
 func OpenRecords(ctx context.Context, b *broker.Broker, region geo.Region, replicas int) (*Records, error) {
 	open := func(name string) (*broker.Journal, error) {
 		return b.OpenJournal(ctx, broker.JournalConfig{Name: name, Replicas: replicas, Flush: true})
@@ -67,7 +66,7 @@ func OpenRecords(ctx context.Context, b *broker.Broker, region geo.Region, repli
 	return r, nil
 }
 
-// ledgerStore keeps a ledger in a journal.
+// ledgerStore stores a ledger in a journal.
 type ledgerStore struct{ journal *broker.Journal }
 
 func (s ledgerStore) PutAll(ctx context.Context, all iter.Seq2[string, []byte], taken func(ledger.Stored, []byte) error) error {
@@ -89,7 +88,7 @@ func stored(r broker.Record) ledger.Stored {
 	return ledger.Stored{Seq: r.Seq, Key: r.Key, Data: r.Data}
 }
 
-// Forget drops what is kept beside a replica that is going to be made anew.
+// Forget removes the records of a replica that is about to be rebuilt.
 func (r *Records) Forget(ctx context.Context, id geo.CommitLog) error {
 	kept := r.PatchesOf(id)
 	blocks, err := kept.Blocks(ctx)
@@ -104,9 +103,8 @@ func (r *Records) Forget(ctx context.Context, id geo.CommitLog) error {
 	return r.Deletions.Drop(ctx, id)
 }
 
-// retire takes entries out of a log: into the ledger first, then out of its
-// stream. What is in the ledger already stays as it is. Records of a control log are
-// nobody's entries, and could not be published again.
+// retire copies entries to the ledger and then removes them from the log's stream. Existing ledger records are not
+// changed. Records of a control log are only removed, since they are not user messages and cannot be republished.
 func (r *Records) retire(ctx context.Context, log Stored, taken geo.Range, reason string) error {
 	if log.ID().Control() {
 		there, err := log.Present(ctx, taken)
@@ -122,8 +120,8 @@ func (r *Records) retire(ctx context.Context, log Stored, taken geo.Range, reaso
 	return log.DeleteEntries(ctx, kept)
 }
 
-// keep puts entries of a log into the ledger and returns their offsets. Without
-// an error that is all there are: whoever removes them then loses nothing.
+// copyToLedger copies entries of a log to the ledger and returns their offsets. If there is no error it has copied all
+// of them, so they can be removed safely.
 func (r *Records) keep(ctx context.Context, log Stored, taken geo.Range, reason string) (kept []geo.Offset, err error) {
 	kept, unread, err := r.KeepReadable(ctx, log, taken, reason)
 	if err == nil && len(unread) > 0 {
@@ -135,8 +133,7 @@ func (r *Records) keep(ctx context.Context, log Stored, taken geo.Range, reason 
 	return kept, nil
 }
 
-// KeepReadable puts those entries into the ledger that can be read; unread are the
-// others that are there.
+// CopyReadable copies the readable entries to the ledger. unread lists the entries that exist but could not be read.
 func (r *Records) KeepReadable(ctx context.Context, log Stored, taken geo.Range, reason string) (kept []geo.Offset, unread geo.Ranges, err error) {
 	extent, err := log.Extent(ctx)
 	if err != nil {
@@ -162,8 +159,8 @@ func (r *Records) KeepReadable(ctx context.Context, log Stored, taken geo.Range,
 	return kept, unread, nil
 }
 
-// EachReadable reads what can be read of the entries in r. Where reading stands
-// still it goes on behind the offset at which it does, a few times.
+// EachReadable calls each with the readable entries in r. If reading stalls at an offset, it skips that offset, up to a
+// few times.
 func EachReadable(ctx context.Context, log Stored, r geo.Range, each func(*entry.Entry) bool) error {
 	next := r.First
 	for range readTries {
@@ -191,8 +188,8 @@ func EachReadable(ctx context.Context, log Stored, r geo.Range, each func(*entry
 	return nil
 }
 
-// NotAmong are the offsets of taken that hold an entry and are not among those that
-// were read. A broker of a cluster may be behind the one that leads.
+// NotAmong returns the offsets of taken that have an entry and are not in read. A broker of a cluster may lag behind
+// the leader.
 func NotAmong(ctx context.Context, log Stored, taken geo.Range, read []geo.Offset) (unread geo.Ranges, err error) {
 	there, err := log.Present(ctx, taken)
 	if err != nil {

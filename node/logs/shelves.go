@@ -8,14 +8,14 @@ import (
 	"geomq/mirror/scrub"
 )
 
-// shelves are those of a cluster's logs, as far as they have been opened.
+// overlays holds the open patch overlays of a cluster's logs.
 type shelves struct {
 	mu  sync.Mutex
 	all map[geo.CommitLog]*scrub.Shelf
 }
 
-// serve shows a log with its patches. Until its shelf is open it is shown as it
-// is stored: mirror.Prove lets nothing out that is damaged.
+// serve returns a log with its patches applied. Until its overlay is open, the log is served as stored; mirror.Prove
+// withholds corrupt entries.
 func (s *shelves) serve(id geo.CommitLog, held mirror.HeldLog) mirror.HeldLog {
 	s.mu.Lock()
 	defer s.mu.Unlock()

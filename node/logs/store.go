@@ -11,26 +11,26 @@ import (
 	"geomq/node/ends"
 )
 
-// Store shows the broker to links the way package mirror wants to see it.
+// Store adapts the broker to the interfaces of package mirror.
 type Store struct {
 	Broker *broker.Broker
-	// Window is how many bytes a reader may have under way.
+	// Window is how many bytes a reader may have in flight.
 	Window int
-	// Replicas is how many brokers keep a copy.
+	// Replicas returns how many brokers store a log.
 	Replicas func(geo.LogName) int
-	// History is how many entries of each subject a log keeps; 0: all.
+	// History returns how many entries per subject a log keeps; 0 means all.
 	History func(geo.LogName) int
-	// Home is the broker that is to keep a sole copy.
+	// Home returns the broker that should store a log's only copy.
 	Home func(context.Context, geo.CommitLog) string
-	// Creatable is nil where a replica may be made.
+	// Creatable returns nil if a replica may be created.
 	Creatable func(geo.CommitLog) error
 	Records   *Records
 	Shelves   shelves
-	// Tail is what is known of the end of a log of this region, nil for others'.
+	// Tail returns the cached extent of a log of this region, or nil for other regions' logs.
 	Tail func(geo.CommitLog) *ends.Tail
 }
 
-// Held implements mirror.Holder: sources read patched blocks as they should be.
+// Held implements mirror.Holder. The returned log has its patches applied.
 func (c *Store) Held(ctx context.Context, id geo.CommitLog) (mirror.HeldLog, error) {
 	held, err := c.Lookup(ctx, id)
 	if err != nil {
@@ -39,8 +39,7 @@ func (c *Store) Held(ctx context.Context, id geo.CommitLog) (mirror.HeldLog, err
 	return c.Shelves.serve(id, held), nil
 }
 
-// Open implements mirror.Replicas. A session begins without what one that was
-// broken off while it made holes has left behind.
+// Open implements mirror.Replicas. It removes the fillers that a session left if it was interrupted while making holes.
 func (c *Store) Open(ctx context.Context, id geo.CommitLog) (mirror.Replica, error) {
 	log, err := c.Lookup(ctx, id)
 	if err != nil {
@@ -54,7 +53,7 @@ func (c *Store) Lookup(ctx context.Context, id geo.CommitLog) (Stored, error) {
 	return c.Of(log), Translate(err)
 }
 
-// Of shows a stream with what is kept beside it.
+// Of combines a stream with its records.
 func (c *Store) Of(log *broker.CommitLog) Stored { return Stored{log, c} }
 
 // Create implements mirror.Replicas.
@@ -71,7 +70,7 @@ func (c *Store) Create(ctx context.Context, id geo.CommitLog, first geo.Offset, 
 	return c.Of(log), nil
 }
 
-// Translate gives the broker's errors the names that links act on.
+// Translate maps the broker's errors to those that links act on.
 func Translate(err error) error {
 	var conflict *broker.ConflictError
 	switch {
@@ -87,7 +86,7 @@ func Translate(err error) error {
 	return err
 }
 
-// IsConflict tells whether a stream is there and isn't what it should be.
+// IsConflict reports whether err means that a stream exists with an incompatible configuration.
 func IsConflict(err error) bool {
 	var conflict *broker.ConflictError
 	return errors.As(err, &conflict)

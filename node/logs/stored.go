@@ -10,13 +10,13 @@ import (
 	"geomq/mirror"
 )
 
-// Stored is a CommitLog with what this cluster keeps beside it.
+// Stored is a CommitLog together with the records that this cluster stores for it.
 type Stored struct {
 	*broker.CommitLog
 	Store *Store
 }
 
-// Extent implements mirror.HeldLog. Who keeps an eye on the log's end hears of it.
+// Extent implements mirror.HeldLog. It also updates the log's Tail.
 func (l Stored) Extent(ctx context.Context) (geo.Extent, error) {
 	asked := time.Now()
 	extent, err := l.CommitLog.Extent(ctx)
@@ -47,7 +47,7 @@ func (l Stored) Deletions(ctx context.Context, after uint64) ([]geo.Deletion, er
 	return l.Store.Records.Deletions.After(ctx, l.ID(), after)
 }
 
-// RecordDeletions gives planned their numbers.
+// RecordDeletions numbers the planned deletions and records them.
 func (l Stored) RecordDeletions(ctx context.Context, planned []geo.Deletion, reason string, done func(uint64)) error {
 	last, err := l.Store.Records.Deletions.Last(ctx, l.ID())
 	if err != nil {
@@ -64,8 +64,8 @@ func (l Stored) RecordDeletions(ctx context.Context, planned []geo.Deletion, rea
 	return nil
 }
 
-// Retire implements mirror.Replica. Fillers of a session that was broken off may
-// have landed since this one began: they are no entries, and go first.
+// Retire implements mirror.Replica. Fillers of an interrupted session may have arrived after this one started. They are
+// not entries, so they are removed first.
 func (l Stored) Retire(ctx context.Context, r geo.Range, reason string) error {
 	if err := l.RemoveFillers(ctx); err != nil {
 		return err
@@ -98,9 +98,8 @@ func (l Stored) discard(ctx context.Context, r geo.Range, reason string) error {
 	return errRefetch
 }
 
-// SetEpochs implements mirror.Replica. What the table speaks of is on the disk
-// before it is: a table that outlives entries of its epochs would name offsets
-// that are written again.
+// SetEpochs implements mirror.Replica. The entries are flushed before the table is written, because a table that
+// outlived entries of its epochs would name offsets that are written again.
 func (l Stored) SetEpochs(ctx context.Context, epochs geo.Epochs) error {
 	if err := l.Flush(ctx); err != nil {
 		return err
@@ -108,8 +107,8 @@ func (l Stored) SetEpochs(ctx context.Context, epochs geo.Epochs) error {
 	return l.CommitLog.SetEpochs(ctx, epochs)
 }
 
-// Delete implements mirror.Replica: the entries go before the record comes, so
-// that a record means that they are gone.
+// Delete implements mirror.Replica. The entries are removed before the deletion is recorded, so a record implies that
+// they are gone.
 func (l Stored) Delete(ctx context.Context, d geo.Deletion) error {
 	if err := l.DeleteEntries(ctx, d.Offsets); err != nil {
 		return err

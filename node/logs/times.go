@@ -7,10 +7,10 @@ import (
 	"geomq/geo"
 )
 
-// Before is the last offset in front of the first entry that its origin took at that
-// time or later. It asks for a few entries only, as if their times ascended.
+// Before returns the offset before the first entry with an origin time at or after at. It uses binary search, which
+// assumes that times ascend.
 func Before(ctx context.Context, log Stored, extent geo.Extent, at time.Time) (geo.Offset, error) {
-	low, high := extent.First-1, extent.Last // what is up to low is older, what is behind high is not
+	low, high := extent.First-1, extent.Last // entries up to low are older; entries after high are not
 	for low < high {
 		middle := low + (high-low)/2 + 1
 		found, when, err := firstFrom(ctx, log, geo.Range{First: middle, Last: high})
@@ -26,9 +26,9 @@ func Before(ctx context.Context, log Stored, extent geo.Extent, at time.Time) (g
 	return low, nil
 }
 
-// firstFrom is the first entry in r and its time, or an offset behind r.
+// firstFrom returns the offset and time of the first entry in r, or an offset after r.
 func firstFrom(ctx context.Context, log Stored, r geo.Range) (geo.Offset, time.Time, error) {
-	// Mostly there is one at r.First, and asking for it costs a fraction of reading.
+	// There is usually an entry at r.First, and a direct get is much cheaper than a reader.
 	if e, err := log.Entry(ctx, r.First); err == nil {
 		return r.First, e.When(), nil
 	}

@@ -10,11 +10,11 @@ import (
 	"geomq/geo/files"
 )
 
-// asideFile names the folder into which the next start moves what a node kept.
+// asideFile holds the name of the directory into which the next start moves the node's state.
 const asideFile = "set-aside"
 
-// kept are the files and folders by which a node would go on where it ended, in the
-// order in which they are moved: without its mark a folder is never trusted.
+// stateFiles returns the files and directories that make up a node's state, in the order in which they are moved. The
+// shutdown marker goes first, because a directory without it is never trusted.
 func kept(folder string) ([]string, error) {
 	names := []string{"running", "identity", "notes", "jetstream", "stream-configurations", "removing", "groups.json"}
 	views, err := filepath.Glob(filepath.Join(folder, "*.notes"))
@@ -24,17 +24,17 @@ func kept(folder string) ([]string, error) {
 	return names, err
 }
 
-// PlanAside has the next start of a node in folder begin with nothing: SetAside moves
-// what is there into the folder name inside of it.
+// PlanAside makes the next start of a node in dir begin empty: SetAside moves the existing state into the subdirectory
+// name.
 func PlanAside(folder, name string) error {
 	if err := Save(filepath.Join(folder, asideFile), []byte(name)); err != nil {
-		return fmt.Errorf("have the next start set the data folder %s aside: %w", folder, err)
+		return fmt.Errorf("schedule the data directory %s to be set aside at the next start: %w", folder, err)
 	}
 	return nil
 }
 
-// SetAside does what PlanAside has planned, if anything; a crash half way is no matter,
-// the next one goes on. It is called before Open, while no node runs in folder.
+// SetAside executes the move that PlanAside scheduled, if any. After a crash, the next call continues it. It must be
+// called before Open, while no node runs in dir.
 func SetAside(folder string) error {
 	name, err := read(filepath.Join(folder, asideFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -50,7 +50,7 @@ func SetAside(folder string) error {
 		err = files.Sync(folder)
 	}
 	if err != nil {
-		return fmt.Errorf("set aside what is in the data folder %s: %w", folder, err)
+		return fmt.Errorf("set aside the contents of the data directory %s: %w", folder, err)
 	}
 	return nil
 }

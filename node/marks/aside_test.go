@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestWhatIsSetAsideIsSetAsideOnce, also where a crash came half way.
+// The move also completes after a crash halfway through.
 func TestWhatIsSetAsideIsSetAsideOnce(t *testing.T) {
 	folder := t.TempDir()
 	must(t, SetAside(folder)) // nothing is planned
@@ -16,7 +16,7 @@ func TestWhatIsSetAsideIsSetAsideOnce(t *testing.T) {
 	must(t, os.WriteFile(filepath.Join(folder, "ORDERS@us-east.notes"), nil, 0o600))
 	must(t, os.WriteFile(filepath.Join(folder, "geomq.yaml"), nil, 0o600))
 	must(t, PlanAside(folder, "aside-1"))
-	must(t, os.MkdirAll(filepath.Join(folder, "aside-1"), 0o700)) // the first try
+	must(t, os.MkdirAll(filepath.Join(folder, "aside-1"), 0o700)) // the interrupted first attempt
 	must(t, os.Rename(filepath.Join(folder, "running"), filepath.Join(folder, "aside-1", "running")))
 	must(t, SetAside(folder))
 	for _, name := range []string{"running", "identity", "jetstream/APP", "ORDERS@us-east.notes"} {
@@ -25,10 +25,10 @@ func TestWhatIsSetAsideIsSetAsideOnce(t *testing.T) {
 		}
 	}
 	if _, err := os.Stat(filepath.Join(folder, "geomq.yaml")); err != nil {
-		t.Errorf("what is no data was moved: %v", err)
+		t.Errorf("a file that is not state was moved: %v", err)
 	}
 	if m := start(t, folder, "monday"); !m.Previous().Missing {
-		t.Error("the folder looks as if the node had been there")
+		t.Error("the directory still looks used")
 	}
 	must(t, SetAside(folder))
 	if m := start(t, folder, "monday"); m.Previous().Missing {
@@ -61,6 +61,6 @@ func TestAFolderBelongsToOneRegion(t *testing.T) {
 	m := start(t, folder, "monday")
 	must(t, m.Own("us-east"))
 	if err := m.Own("eu-west"); !errors.Is(err, ErrOwner) {
-		t.Errorf("eu-west runs in the folder of us-east: %v", err)
+		t.Errorf("eu-west runs in the directory of us-east: %v", err)
 	}
 }

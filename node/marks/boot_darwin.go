@@ -2,7 +2,7 @@ package marks
 
 import "syscall"
 
-// boot names the start of the host that this is, nothing if it is not known.
+// bootID identifies the host's current boot, or is "" if that is unknown.
 func boot() string {
 	text, err := syscall.Sysctl("kern.bootsessionuuid")
 	if err != nil {

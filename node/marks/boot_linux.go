@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// boot names the start of the host that this is, nothing if it is not known.
+// bootID identifies the host's current boot, or is "" if that is unknown.
 func boot() string {
 	text, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {

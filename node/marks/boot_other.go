@@ -2,5 +2,5 @@
 
 package marks
 
-// boot names the start of the host that this is; nothing, for it is not known.
+// bootID returns "", because this system does not identify its boots.
 func boot() string { return "" }

@@ -2,12 +2,12 @@ package marks
 
 import "errors"
 
-// errDamaged says that a file is not what was written. It stays inside: the file
-// counts as missing.
+// errCorrupt indicates that a file is not what was written. It is never returned to callers: the file is treated as
+// missing.
 var errDamaged = errors.New("damaged")
 
 func isDamaged(err error) bool { return errors.Is(err, errDamaged) }
 
-// ErrOwner goes to who starts a node in another region's data folder; the text says
-// whose it is. The configuration or the mounted disk is the wrong one.
-var ErrOwner = errors.New("the data folder is another region's")
+// ErrOwner indicates that a node was started in another region's data directory, so either the configuration or the
+// mounted disk is wrong.
+var ErrOwner = errors.New("the data directory belongs to another region")

@@ -13,17 +13,17 @@ import (
 	"geomq/geo/files"
 )
 
-// maxFile bounds what is read of a file: marks of 10,000 logs fit.
+// maxFile limits the size of a file. It fits a marker for 10,000 logs.
 const maxFile = 4 << 20
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// seal puts a checksum in front of body.
+// seal prefixes body with a checksum.
 func seal(body []byte) []byte {
 	return append(fmt.Appendf(nil, "%08x\n", crc32.Checksum(body, castagnoli)), body...)
 }
 
-// unseal returns the body that seal was given, or errDamaged.
+// unseal returns the body that seal was given, or errCorrupt.
 func unseal(data []byte) ([]byte, error) {
 	const prefix = 9
 	if len(data) < prefix {
@@ -36,8 +36,7 @@ func unseal(data []byte) ([]byte, error) {
 	return body, nil
 }
 
-// read returns a sealed file's body. Where there is none, it returns
-// fs.ErrNotExist.
+// read returns the body of a checksummed file, or fs.ErrNotExist.
 func read(path string) ([]byte, error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -51,9 +50,8 @@ func read(path string) ([]byte, error) {
 	return unseal(data)
 }
 
-// FsyncTree writes everything below folder to disk: files first, then the folders
-// that name them. What vanishes meanwhile is passed over. An error says which
-// file could not be written; the folder must not be marked clean then.
+// FsyncTree syncs everything below dir to disk: files first, then their directories. Files that disappear meanwhile are
+// ignored. After an error, the directory must not be marked clean.
 func FsyncTree(folder string) error {
 	root, err := filepath.EvalSymlinks(folder)
 	if err != nil {
@@ -90,12 +88,11 @@ func passOver(err error) error {
 	return err
 }
 
-// Save puts a file with a checksum in path's place, or leaves what is there. For what
-// else a node has to know before it reads any log.
+// Save atomically replaces path with a checksummed file. It is for other state that a node needs before it reads any
+// log.
 func Save(path string, body []byte) error { return files.ReplaceSafely(path, seal(body)) }
 
-// Load returns what Save has put there, and nothing where there is none, or none that
-// is whole.
+// Load returns what Save wrote, or nil if the file is missing or corrupt.
 func Load(path string) ([]byte, error) {
 	body, err := read(path)
 	if errors.Is(err, fs.ErrNotExist) || isDamaged(err) {

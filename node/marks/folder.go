@@ -13,30 +13,29 @@ import (
 	"geomq/node/ends"
 )
 
-// Folder is what a data folder remembers over a crash of the ends of its region's logs.
+// DataDir is the crash recovery state of a data directory.
 type Folder struct {
 	Mark  *Mark
 	Notes *Notes
-	// shared says that a majority of brokers keeps every entry: a log that was
-	// never open at this one may well have been at another.
+	// shared indicates that a majority of brokers stores every entry, so a log that was never open here may have been
+	// open elsewhere.
 	shared bool
 	// copyGrowth is the geo.GrowthBound of a directory that this start found to be a copy, and bounded has the views
-	// whose notes allow for it.
+	// whose checkpoints allow for it.
 	copyGrowth geo.Offset
 	bounded    sync.Map
 
-	mu    sync.Mutex // guards what follows
-	whole []string   // replicas that are to be settled
+	mu    sync.Mutex // guards pending
+	whole []string   // replicas waiting to be settled
 }
 
 const notesDir = "notes"
 
-// settleTogether is how long a replica waits for others to be written down with.
+// settleDelay is how long a replica waits to be batched with others.
 const settleTogether = time.Second
 
-// SettleReplica writes down that no entry in the middle of a replica is missing. There
-// may be many replicas, and own logs that are being opened write to the same file, so
-// all of a moment are written at once.
+// SettleReplica records that a replica has no missing entries in its middle. Calls are batched, because there may be
+// many replicas, and origin logs in recovery write to the same file.
 func (t *Folder) SettleReplica(ctx context.Context, log geo.CommitLog) error {
 	if safe, _ := t.Mark.TailSafe(log.Stream()); safe {
 		return nil
@@ -45,26 +44,25 @@ func (t *Folder) SettleReplica(ctx context.Context, log geo.CommitLog) error {
 	t.whole = append(t.whole, log.Stream())
 	t.mu.Unlock()
 	if !sleep.For(ctx, settleTogether) {
-		return nil // the next start looks again
+		return nil // the next start checks again
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.whole) == 0 {
-		return nil // another one has written it
+		return nil // another call has written the batch
 	}
 	streams := t.whole
 	t.whole = nil
 	return t.Mark.Settle(streams...)
 }
 
-// SharedSafe tells whether a log of a cluster can have lost its tail. The broker
-// that leads it has what a majority had; if it lost power itself, so may have the
-// others. That stands until the log was seen open, over any number of starts.
+// SharedSafe reports whether a clustered log cannot have lost its tail. Its leader has what a majority had, but if the
+// leader lost power, the others may have too. The log then stays unclean, across restarts, until it has been seen open.
 func (t *Folder) SharedSafe(log geo.CommitLog) bool {
 	return !t.Mark.Doubted(log.Stream()) && (t.Mark.Previous().Missing || !t.Mark.InDoubt(log.Stream()))
 }
 
-// Followed writes down that another broker has opened a log of a cluster.
+// Followed records that another broker has opened a clustered log.
 func (t *Folder) Followed(log geo.CommitLog) error {
 	if !t.Mark.InDoubt(log.Stream()) {
 		return nil
@@ -72,22 +70,21 @@ func (t *Folder) Followed(log geo.CommitLog) error {
 	return t.Mark.Settle(log.Stream())
 }
 
-// Doubt says why JetStream's notes of what files hold may not fit them, or nothing. After a
-// kill, too, they may be from before a purge.
+// UncleanReason returns the reason why JetStream's index files may not match its data files, or "". After a kill, too,
+// they may predate a purge.
 func (t *Folder) Doubt() string {
 	switch p := t.Mark.Previous(); {
 	case p.Missing:
-		return "the folder has no mark of an earlier run"
+		return "the directory has no shutdown marker from an earlier run"
 	case p.Restored:
-		return "the folder is a copy, restored or moved here"
+		return "the directory is a copy, restored or moved here"
 	case !p.Clean:
-		return "the run before did not end in good order"
+		return "the previous run did not shut down cleanly"
 	}
 	return ""
 }
 
-// OpenFolder reads what an earlier run has left in the data folder, and writes
-// down that a node runs there now.
+// OpenDataDir reads the state that an earlier run left in the data directory, and marks the directory as in use.
 func OpenFolder(folder string, region geo.Region, shared bool, flushed func(stream string) bool) (*Folder, error) {
 	if err := SetAside(folder); err != nil {
 		return nil, err
@@ -98,7 +95,7 @@ func OpenFolder(folder string, region geo.Region, shared bool, flushed func(stre
 	}
 	notes, err := OpenNotes(filepath.Join(folder, notesDir), flushed)
 	if err == nil {
-		err = recordRestore(mark, notes) // first: once the mark is written, the next start detects nothing
+		err = recordRestore(mark, notes) // first: once the marker is written, the next start detects nothing
 	}
 	if err == nil {
 		err = mark.Own(string(region))
@@ -113,16 +110,15 @@ func OpenFolder(folder string, region geo.Region, shared bool, flushed func(stre
 	return t, mark.MarkRunning()
 }
 
-// Close writes down an orderly end; the broker has been closed.
+// Close records a clean shutdown. The broker must have been closed.
 func (t *Folder) Close(folder string) error {
 	if err := FsyncTree(folder); err != nil {
-		return fmt.Errorf("bring %s to the disk; the next start takes this end for a crash: %w", folder, err)
+		return fmt.Errorf("sync %s to disk; the next start will treat this shutdown as a crash: %w", folder, err)
 	}
 	return t.Mark.MarkClean()
 }
 
-// Facts fills in what is known of a log's end; alone says that one broker of a
-// cluster keeps it.
+// Facts fills in what is known about a log's tail. alone indicates that only one broker of a cluster stores it.
 func (t *Folder) Facts(f *opening.Facts, alone bool) {
 	f.TailSafe, f.Doubt = t.Mark.TailSafe(f.Log.Stream())
 	if t.shared && !alone {
@@ -132,16 +128,15 @@ func (t *Folder) Facts(f *opening.Facts, alone bool) {
 	f.Note = opening.Note{Known: known, Seen: note.Seen, Ceiling: note.Ceiling, Stale: note.Told || !note.RestoredFrom.IsZero(), Removed: note.Removed}
 	f.RestoredFrom, f.Now, f.Backup = note.RestoredFrom, time.Now(), note.Backup
 	f.Note.Flushed = note.Flushed && !t.Mark.Doubted(f.Log.Stream())
-	if !f.Log.Control() { // which grows slowly
+	if !f.Log.Control() { // control logs grow slowly
 		f.Margin = ends.Margin
 	}
 }
 
-// Settle writes down, before producers are let in, that a log is open and where
-// it ends.
+// Settle records that a log is open, and its last offset. It is called before producers are admitted.
 func (t *Folder) Settle(log geo.CommitLog, end geo.Offset) error {
-	// The mark comes first: a crash between the two must not leave the note of a log
-	// that looks as if it had never been open. Nobody writes to it before both are.
+	// The marker is written first: a crash in between must not leave a checkpoint for a log that appears never to have
+	// been open. Nothing writes to the log until both are stored.
 	if err := t.Mark.Settle(log.Stream()); err != nil {
 		return err
 	}

@@ -36,11 +36,11 @@ func TestCopyIsRememberedUntilItsGapIsPromised(t *testing.T) {
 	}
 	must(t, f.Notes.Promise(ordersLog.Stream(), 90_000)) // as for a log that is not configured
 	if note, _ := f.Notes.Note(ordersLog.Stream()); note.RestoredFrom.IsZero() {
-		t.Errorf("a promise that does not allow for the copy's age has cleared it: %+v", note)
+		t.Errorf("a ceiling that does not allow for the copy's age has cleared it: %+v", note)
 	}
 	must(t, f.Notes.PromiseFloor(ordersLog.Stream(), 10_000_100))
 	if _, facts := factsAfterStart(t, image, false); !facts.RestoredFrom.IsZero() || facts.TailSafe || !facts.Note.Stale || facts.Note.Ceiling != 10_000_100 {
-		t.Errorf("after the promise: %+v", facts)
+		t.Errorf("after raising the floor: %+v", facts)
 	}
 }
 

@@ -25,6 +25,6 @@ func TestRecreatedIdentityIsACopy(t *testing.T) {
 		t.Errorf("the original %+v, and its copy %+v", was, now)
 	}
 	if was.Born = 0; was.copied(now, true) {
-		t.Error("a mark without a birth time is taken for that of a copy")
+		t.Error("a marker without a birth time is mistaken for a copy")
 	}
 }

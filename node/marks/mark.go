@@ -14,72 +14,70 @@ import (
 	"time"
 )
 
-// Previous is how the last run in the folder ended, as far as its mark tells.
+// Previous describes how the last run in the directory ended, according to its marker.
 type Previous struct {
-	// Missing says that there is no mark, or a damaged one: the folder is new, or
-	// comes from somewhere else.
+	// Missing indicates that the marker is missing or corrupt: the directory is new or comes from elsewhere.
 	Missing bool
-	// Clean says that it ended orderly, with everything on disk.
+	// Clean indicates a clean shutdown, with everything on disk.
 	Clean bool
-	// SameBoot says that the host has not been started since.
+	// SameBoot indicates that the host has not rebooted since.
 	SameBoot bool
-	// Restored says that the folder is a copy: a backup, or another machine's.
+	// Restored indicates that the directory is a copy, from a backup or another machine.
 	Restored bool
 }
 
-// doubt says what of the folder's last writes may be missing, nothing if none.
+// uncleanReason returns the reason why the last writes may be missing, or "".
 func (p Previous) doubt() string {
 	switch {
 	case p.Missing:
-		return "the data folder has no mark of an earlier run"
+		return "the data directory has no shutdown marker from an earlier run"
 	case p.Restored:
-		return "the data folder is a copy, restored or moved here"
+		return "the data directory is a copy, restored or moved here"
 	case p.Clean || p.SameBoot:
 		return ""
 	}
-	return "the host was started anew without an orderly end of the node before, as after a power cut"
+	return "the host rebooted without a clean shutdown of the node, as after a power cut"
 }
 
-// Mark is the record of a node running in a folder.
+// Marker is the shutdown marker of a data directory.
 type Mark struct {
 	folder   string
 	previous Previous
-	// previousAt is when the previous run last wrote the mark: a copy is no older. If the mark has no time, it is the
-	// time of this start, so that moving an old directory does not cause the largest gap.
+	// previousAt is when the previous run last wrote the marker: a copy is no older. If the marker has no time, it is
+	// the time of this start, so that moving an old directory does not cause the largest gap.
 	previousAt time.Time
 
 	writing sync.Mutex // held while the file is written; locked before mu
 
-	mu   sync.Mutex // guards what follows
+	mu   sync.Mutex // guards the fields below
 	now  record
-	next *changes // that are to be written together; nil: none
+	next *changes // the next batch to write, or nil
 }
 
-// changes are those that came while the file was being written, and go into it at once.
+// changes is a batch of updates that arrived while the file was being written.
 type changes struct {
 	alter   []func(*record)
-	written bool // guarded by Mark.writing, like err
+	written bool // guarded by Marker.writing, like err
 	err     error
 }
 
-// record is what stands in the file.
+// record is the content of the marker file.
 type record struct {
 	Boot     string    `json:"boot"`
 	Identity identity  `json:"identity"`
 	Clean    bool      `json:"clean"`
 	At       time.Time `json:"at,omitzero"`
-	// Settled are the logs that were open since anything put them in doubt, Doubt
-	// is why the others are not, Doubted the same where it concerns one of them.
-	Settled map[string]bool   `json:"settled"`
-	Doubt   string            `json:"doubt"`
-	Doubted map[string]string `json:"doubted"`
-	// Owner is whose folder it is: a region.
+	// Settled lists the logs that have been opened since the last unclean start. UncleanReason is the reason why the others are
+	// unclean, and UncleanLogs has reasons for individual logs.
+	Settled       map[string]bool   `json:"settled"`
+	UncleanReason string            `json:"doubt"`
+	UncleanLogs   map[string]string `json:"doubted"`
+	// Owner is the region to which the directory belongs.
 	Owner string `json:"owner,omitempty"`
-	// New says that the folder began with nothing, Whole that it has got since then what
-	// other regions have.
+	// New indicates that the directory started empty, and Whole that it has since caught up with the other regions.
 	New   bool `json:"new,omitempty"`
 	Whole bool `json:"whole,omitempty"`
-	// Strange says that the folder may lack what the node and others had agreed on.
+	// NeedsRejoin indicates that the directory may be missing state that the node had committed with its cluster.
 	Strange bool `json:"strange,omitempty"`
 }
 
@@ -92,28 +90,26 @@ func decodeRecord(body []byte) (record, error) {
 }
 
 func (r record) clone() record {
-	r.Settled, r.Doubted = maps.Clone(r.Settled), maps.Clone(r.Doubted)
+	r.Settled, r.UncleanLogs = maps.Clone(r.Settled), maps.Clone(r.UncleanLogs)
 	if r.Settled == nil {
 		r.Settled = map[string]bool{}
 	}
-	if r.Doubted == nil {
-		r.Doubted = map[string]string{}
+	if r.UncleanLogs == nil {
+		r.UncleanLogs = map[string]string{}
 	}
 	return r
 }
 
-// Open reads the mark in folder, which it creates if need be. It changes nothing
-// that a later Open would judge by; an error says what could not be read or
-// created, and without a Mark no node should run in the folder.
+// Open reads the marker in dir, creating the directory if necessary. It changes nothing that affects a later Open. If
+// it fails, no node should run in the directory.
 func Open(folder string) (*Mark, error) { return OpenAs(folder, boot()) }
 
-// OpenAs is Open on a host whose start goes by the name of boot, for harnesses
-// that cut the power of one machine out of several in one. Nothing means that it
-// is not known.
+// OpenAs is like Open with the given boot ID, for harnesses that simulate a power cut of one of several nodes on one
+// machine. An empty ID means unknown.
 func OpenAs(folder, boot string) (*Mark, error) {
 	m := &Mark{folder: folder}
 	if err := m.open(boot); err != nil {
-		return nil, fmt.Errorf("mark of data folder %s: %w", folder, err)
+		return nil, fmt.Errorf("shutdown marker of data directory %s: %w", folder, err)
 	}
 	return m, nil
 }
@@ -140,13 +136,12 @@ func (m *Mark) open(boot string) error {
 	}
 	if doubt := m.previous.doubt(); doubt != "" {
 		m.now.Strange = true
-		m.now.Doubt, m.now.Settled = doubt, map[string]bool{}
+		m.now.UncleanReason, m.now.Settled = doubt, map[string]bool{}
 	}
 	return nil
 }
 
-// read returns the record of the last run. A damaged one counts as missing, one
-// that can't be read does not.
+// read returns the record of the last run. A corrupt file is treated as missing; an I/O error is returned.
 func (m *Mark) read() (record, error) {
 	body, err := read(m.path())
 	if err == nil {
@@ -163,52 +158,50 @@ func (m *Mark) read() (record, error) {
 
 func (m *Mark) path() string { return filepath.Join(m.folder, "running") }
 
-// Previous is how the last run in the folder ended.
+// Previous returns how the last run in the directory ended.
 func (m *Mark) Previous() Previous { return m.previous }
 
-// TailSafe tells whether nothing acknowledged can be missing at the end of a log,
-// and else why it may be: a clause for people.
+// TailSafe reports whether a log's tail is certain to hold everything acknowledged. If not, it also returns a
+// human-readable reason.
 func (m *Mark) TailSafe(stream string) (bool, string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch {
-	case m.now.Doubted[stream] != "":
-		return false, m.now.Doubted[stream]
+	case m.now.UncleanLogs[stream] != "":
+		return false, m.now.UncleanLogs[stream]
 	case m.now.Settled[stream]:
 		return true, ""
-	case m.now.Doubt != "":
-		return false, m.now.Doubt
+	case m.now.UncleanReason != "":
+		return false, m.now.UncleanReason
 	}
-	return false, "it was never open in this data folder"
+	return false, "it was never open in this data directory"
 }
 
-// InDoubt tells whether something happened since the log was last settled that may
-// have taken its tail. Unlike TailSafe it has no doubt of a log that was never open
-// here.
+// Unclean reports whether the log may have lost its tail since it was last settled. Unlike TailSafe, it does not
+// suspect a log that was never open here.
 func (m *Mark) InDoubt(stream string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.now.Doubted[stream] != "" || m.now.Doubt != "" && !m.now.Settled[stream]
+	return m.now.UncleanLogs[stream] != "" || m.now.UncleanReason != "" && !m.now.Settled[stream]
 }
 
-// Doubted tells whether Doubt was called for a log, and Settle not since.
+// MarkedUnclean reports whether MarkUnclean was called for a log since its last Settle.
 func (m *Mark) Doubted(stream string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.now.Doubted[stream] != ""
+	return m.now.UncleanLogs[stream] != ""
 }
 
-// MarkRunning writes down that a node runs in the folder, before its broker opens
-// anything. Without that a crash would pass for an orderly end, so a node must
-// not start if it fails.
+// MarkRunning records that a node runs in the directory. It is called before the broker opens anything. If it fails,
+// the node must not start, because a crash would look like a clean shutdown.
 func (m *Mark) MarkRunning() error { return m.change(func(r *record) { r.Clean = false }) }
 
-// MarkClean writes down an orderly end: the broker is closed, and all its files
-// are on disk (FsyncTree). If it fails, the next start takes the end for a crash.
+// MarkClean records a clean shutdown: the broker is closed and all its files are on disk (see FsyncTree). If it fails,
+// the next start assumes a crash.
 func (m *Mark) MarkClean() error { return m.change(func(r *record) { r.Clean = true }) }
 
-// Own writes down whose folder it is. The error wraps ErrOwner where it is another
-// one's: no node may run there then, for it would take that one's logs for its own.
+// Claim records the directory's owner. The error wraps ErrOwner if it has a different one. No node may then run there,
+// because it would treat the other region's logs as its own.
 func (m *Mark) Own(owner string) error {
 	m.mu.Lock()
 	before := m.now.Owner
@@ -219,27 +212,26 @@ func (m *Mark) Own(owner string) error {
 	case "":
 		return m.change(func(r *record) { r.Owner = owner })
 	}
-	return fmt.Errorf("%w: %s is the data folder of region %s, not of %s", ErrOwner, m.folder, before, owner)
+	return fmt.Errorf("%w: %s is the data directory of region %s, not of %s", ErrOwner, m.folder, before, owner)
 }
 
-// New tells whether the folder began with nothing, in this run or in one before that
-// did not get everything yet; whole whether it has got what other regions have.
+// New reports whether the directory started empty, in this run or in an earlier one that did not catch up. whole
+// reports whether it has caught up with the other regions.
 func (m *Mark) New() (is, whole bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.now.New, m.now.Whole
 }
 
-// Strange tells whether the folder may lack what the node and the others of its cluster
-// had agreed on, and Meet has not been called since.
+// NeedsRejoin reports whether the directory may be missing state that the node had committed with its cluster, and
+// MarkRejoined has not been called since.
 func (m *Mark) Strange() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.now.Strange
 }
 
-// Meet writes down that the node has learnt from the others what the cluster knows, and
-// they from it what may be missing.
+// MarkRejoined records that the node has learned the cluster's state, and the cluster what the node may be missing.
 func (m *Mark) Meet() error {
 	if !m.Strange() {
 		return nil
@@ -247,7 +239,7 @@ func (m *Mark) Meet() error {
 	return m.change(func(r *record) { r.Strange = false })
 }
 
-// Fill writes down that a new folder has got what other regions have.
+// MarkCaughtUp records that a new directory has caught up with the other regions.
 func (m *Mark) Fill() error {
 	if is, whole := m.New(); !is || whole {
 		return nil
@@ -255,9 +247,8 @@ func (m *Mark) Fill() error {
 	return m.change(func(r *record) { r.Whole = true })
 }
 
-// Settle writes down that logs have been opened: what may have been lost of them
-// was fetched back or left behind. It is called before producers are let in. Of a
-// replica it says that no entry in its middle is missing.
+// Settle records that logs have been recovered: whatever they may have lost was fetched back or skipped. It is called
+// before producers are admitted. For a replica, it records that no entry in its middle is missing.
 func (m *Mark) Settle(streams ...string) error {
 	if m.settled(streams) {
 		return nil
@@ -265,29 +256,28 @@ func (m *Mark) Settle(streams ...string) error {
 	return m.change(func(r *record) {
 		for _, stream := range streams {
 			r.Settled[stream] = true
-			delete(r.Doubted, stream)
+			delete(r.UncleanLogs, stream)
 		}
 	})
 }
 
-// settled tells whether Settle has been called for all of them, and Doubt for none since.
+// settled reports whether all streams are settled and none was marked unclean since.
 func (m *Mark) settled(streams []string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.next == nil && !slices.ContainsFunc(streams, func(s string) bool { return !m.now.Settled[s] || m.now.Doubted[s] != "" })
+	return m.next == nil && !slices.ContainsFunc(streams, func(s string) bool { return !m.now.Settled[s] || m.now.UncleanLogs[s] != "" })
 }
 
-// Doubt writes down why a log's tail may be lost after all; it is called before
-// anything is done about it. Settle ends it.
+// MarkUnclean records a reason why a log may have lost its tail after all. It is called before any repair starts, and
+// Settle clears it.
 func (m *Mark) Doubt(stream, why string) error {
 	return m.change(func(r *record) {
 		delete(r.Settled, stream)
-		r.Doubted[stream] = why
+		r.UncleanLogs[stream] = why
 	})
 }
 
-// change writes an altered record, and keeps the old one if that fails. Of many callers one
-// writes for all that wait.
+// change writes the modified record, and keeps the old one if that fails. Concurrent calls are batched into one write.
 func (m *Mark) change(alter func(*record)) error {
 	m.mu.Lock()
 	if m.next == nil {
@@ -304,7 +294,7 @@ func (m *Mark) change(alter func(*record)) error {
 	return mine.err
 }
 
-// write writes the changes that wait. Needs writing.
+// write writes the pending batch. The caller holds m.writing.
 func (m *Mark) write() error {
 	m.mu.Lock()
 	next := m.now.clone()
@@ -318,7 +308,7 @@ func (m *Mark) write() error {
 		err = Save(m.path(), body)
 	}
 	if err != nil {
-		return fmt.Errorf("mark of data folder %s: %w", m.folder, err)
+		return fmt.Errorf("shutdown marker of data directory %s: %w", m.folder, err)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

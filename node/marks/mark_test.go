@@ -13,7 +13,7 @@ import (
 
 const orders, events = "ORDERS@us-east", "EVENTS@us-east"
 
-// start is a node that starts in folder on a host whose start goes by boot.
+// start simulates a node that starts in dir on a host with the given boot ID.
 func start(t *testing.T, folder, boot string) *Mark {
 	t.Helper()
 	m, err := OpenAs(folder, boot)
@@ -43,7 +43,7 @@ func TestOnlyWhatTakesTheTailPutsItInDoubt(t *testing.T) {
 	if m.Previous() != (Previous{Missing: true}) {
 		t.Errorf("%+v", m.Previous())
 	}
-	wantSafe(t, m, orders, false, "no mark")
+	wantSafe(t, m, orders, false, "no shutdown marker")
 	must(t, m.Settle(orders))
 	wantSafe(t, m, orders, true, "")
 
@@ -54,7 +54,7 @@ func TestOnlyWhatTakesTheTailPutsItInDoubt(t *testing.T) {
 	wantSafe(t, m, orders, true, "")
 	must(t, m.MarkClean())
 
-	m = start(t, folder, "tuesday") // after an orderly shutdown of the machine
+	m = start(t, folder, "tuesday") // after a clean reboot
 	if m.Previous() != (Previous{Clean: true}) {
 		t.Errorf("%+v", m.Previous())
 	}
@@ -75,7 +75,7 @@ func TestDoubtOutlivesACrashWhileOpening(t *testing.T) {
 	m = start(t, folder, "tuesday")
 	wantSafe(t, m, events, true, "")
 	wantSafe(t, m, orders, false, "power cut")
-	must(t, m.MarkClean()) // somebody loses patience and stops it
+	must(t, m.MarkClean()) // an operator stops the node
 
 	m = start(t, folder, "tuesday")
 	wantSafe(t, m, orders, false, "power cut")
@@ -90,18 +90,18 @@ func TestDoubtOutlivesACrashWhileOpening(t *testing.T) {
 	wantSafe(t, start(t, folder, "tuesday"), orders, true, "")
 }
 
-// TestAStrangeFolderIsOneUntilTheOthersWereMet, over any number of starts.
+// The state persists across any number of restarts.
 func TestAStrangeFolderIsOneUntilTheOthersWereMet(t *testing.T) {
 	folder := t.TempDir()
 	want := func(m *Mark, strange bool) {
 		t.Helper()
 		if m.Strange() != strange {
-			t.Errorf("strange: %v", !strange)
+			t.Errorf("needs rejoin: %v", !strange)
 		}
 	}
 	m := start(t, folder, "monday")
 	want(m, true)
-	m = start(t, folder, "monday") // killed before it had met them
+	m = start(t, folder, "monday") // killed before it rejoined
 	want(m, true)
 	must(t, m.Meet())
 	want(start(t, folder, "monday"), false)
@@ -140,8 +140,8 @@ func TestACopyOfAFolderIsNoticed(t *testing.T) {
 	}
 	wantSafe(t, m, orders, false, "copy")
 	must(t, m.Settle(orders))
-	wantSafe(t, start(t, backup, "monday"), orders, true, "") // it is its own folder now
-	wantSafe(t, start(t, folder, "monday"), orders, true, "") // and the original still itself
+	wantSafe(t, start(t, backup, "monday"), orders, true, "") // the copy now has its own identity
+	wantSafe(t, start(t, folder, "monday"), orders, true, "") // the original is unaffected
 
 	now := identity{ID: "a", Inode: 1, Device: 2, Modified: 3}
 	for name, was := range map[string]identity{
@@ -154,7 +154,7 @@ func TestACopyOfAFolderIsNoticed(t *testing.T) {
 		}
 	}
 	if moved := (identity{ID: "a", Inode: 1, Device: 9, Modified: 3}); !moved.copied(now, true) || moved.copied(now, false) {
-		t.Error("devices are numbered anew when a host starts, and only then")
+		t.Error("device numbers may change across reboots, and only then")
 	}
 }
 
@@ -170,21 +170,20 @@ func TestADamagedMarkCountsAsMissing(t *testing.T) {
 		m, err := OpenAs(folder, "monday")
 		must(t, err)
 		if !m.Previous().Missing {
-			t.Fatalf("cut off after %d bytes: %+v", n, m.Previous())
+			t.Fatalf("truncated to %d bytes: %+v", n, m.Previous())
 		}
 	}
 	flipped := append([]byte(nil), whole...)
 	flipped[len(flipped)/2] ^= 1
 	must(t, os.WriteFile(path, flipped, 0o600))
-	wantSafe(t, start(t, folder, "monday"), orders, false, "no mark")
+	wantSafe(t, start(t, folder, "monday"), orders, false, "no shutdown marker")
 
 	must(t, os.WriteFile(path, whole, 0o600))
 	must(t, os.Remove(filepath.Join(folder, "identity")))
 	wantSafe(t, start(t, folder, "monday"), orders, false, "copy")
 }
 
-// obstruct makes a write of path fail as a full disk does: before anything of it
-// is in place.
+// obstruct makes a write of path fail before the rename, as on a full disk.
 func obstruct(t *testing.T, path string) (end func()) {
 	t.Helper()
 	must(t, os.MkdirAll(filepath.Join(path+".new", "taken"), 0o700))
@@ -233,7 +232,7 @@ func TestFsyncTreeTellsWhatItCouldNotWrite(t *testing.T) {
 	must(t, os.Symlink(folder, link))
 	must(t, FsyncTree(link))
 	if err := FsyncTree(filepath.Join(folder, "none")); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("a folder that isn't there: %v", err)
+		t.Errorf("a missing directory: %v", err)
 	}
 }
 
@@ -253,7 +252,7 @@ func FuzzMark(f *testing.F) {
 	})
 }
 
-// TestManyLogsAreSettledAtOnce, and each is written down when its call returns.
+// Each log is on disk when its call returns.
 func TestManyLogsAreSettledAtOnce(t *testing.T) {
 	folder := t.TempDir()
 	m, err := OpenAs(folder, "one boot")

@@ -17,44 +17,43 @@ import (
 )
 
 const (
-	// leastHeadroom is the least that a ceiling lies above what was seen, horizon
-	// how long it lasts at the highest rate seen. Every offset of it becomes a hole
-	// when a tail is lost, and holes take time (a few hundred thousand a second), so
-	// it is no longer than it takes to miss a few calls of Seen.
+	// minHeadroom is the minimum distance from the last offset to the ceiling, and horizon is how long the headroom
+	// lasts at the peak rate. After a lost tail, every offset of the headroom becomes a hole, and holes take time to
+	// write (a few hundred thousand per second), so it only covers a few missed calls of Seen.
 	leastHeadroom = 50_000
 	horizon       = 3 * time.Second
-	// most is more than any log reaches.
+	// maxOffset is higher than any log reaches.
 	most   = geo.Offset(1) << 60
 	suffix = ".note"
 )
 
-// Note is what is promised of a log.
+// Checkpoint bounds the offsets that a log has acknowledged.
 type Note struct {
-	// Seen is where the log ended when the note was written: everything up to it
-	// may have been acknowledged. Nothing behind Ceiling has been.
+	// Seen is the log's last offset when the checkpoint was written; everything up to it may have been acknowledged.
+	// Nothing beyond Ceiling has been.
 	Seen    geo.Offset `json:"seen"`
 	Ceiling geo.Offset `json:"ceiling"`
-	// Peak is the highest rate ever told, in entries per second.
+	// Peak is the highest rate ever reported, in entries per second.
 	Peak uint64 `json:"peak"`
-	// Told says that the log was not open since a Ceiling was told by others: what
-	// else may have been acknowledged is not known.
+	// Told indicates that Ceiling came from other nodes and the log has not been open since, so more may have been
+	// acknowledged.
 	Told bool `json:"told,omitempty"`
 	// RestoredFrom is the time of the backup or copy that the log came from, until Ceiling allows for that.
 	RestoredFrom time.Time `json:"restored_from,omitzero"`
 	// Backup means that the log comes from a backup and has not been open since.
 	Backup bool `json:"backup,omitempty"`
-	// Flushed says that whatever was acknowledged since was on this disk before.
+	// Flushed indicates that everything acknowledged since was synced to this disk first.
 	Flushed bool `json:"flushed,omitempty"`
-	// Removed says that the log was removed by order, and not open since.
+	// Removed indicates that an operator removed the log, and it has not been open since.
 	Removed bool `json:"removed,omitempty"`
 }
 
-// headroom is how far above the end a ceiling is put.
+// headroom returns the distance from the last offset to a new ceiling.
 func (n Note) headroom() geo.Offset {
 	return geo.Offset(max(leastHeadroom, min(n.Peak, uint64(most)/100)*uint64(horizon/time.Second)))
 }
 
-// stored is a Note in its file, which names its log.
+// stored is the file form of a Checkpoint, which includes the log's name.
 type stored struct {
 	Stream string `json:"stream"`
 	Note
@@ -71,32 +70,32 @@ func decodeNote(body []byte) (stored, error) {
 	return s, nil
 }
 
-// Notes are the notes of all logs of a node, one file each.
+// Checkpoints holds the checkpoints of all logs of a node, one file each.
 type Notes struct {
 	folder  string
 	flushed func(stream string) bool
 	damaged []string
 
-	mu    sync.Mutex // guards notes, never held while writing
+	mu    sync.Mutex // guards checkpoints; never held while writing
 	notes map[string]*slot
 }
 
-// slot is one log's note.
+// slot holds one log's checkpoint.
 type slot struct {
 	mu   sync.Mutex
 	note Note
 	ok   bool
 }
 
-// OpenNotes reads the notes in folder, which it creates if need be. flushed tells of which
-// logs entries are acknowledged once they are on the disk, in this run; nil: of none.
+// OpenCheckpoints reads the checkpoints in dir, creating it if necessary. flushed reports whether a log syncs entries
+// to disk before acknowledging them in this run; nil means that none does.
 func OpenNotes(folder string, flushed func(stream string) bool) (*Notes, error) {
 	if flushed == nil {
 		flushed = func(string) bool { return false }
 	}
 	n := &Notes{folder: folder, flushed: flushed, notes: map[string]*slot{}}
 	if err := n.open(); err != nil {
-		return nil, fmt.Errorf("notes in %s: %w", folder, err)
+		return nil, fmt.Errorf("checkpoints in %s: %w", folder, err)
 	}
 	return n, nil
 }
@@ -139,11 +138,11 @@ func (n *Notes) load(name string) error {
 
 func fileName(stream string) string { return url.PathEscape(stream) + suffix }
 
-// Damaged names the files that were no notes when the folder was opened. They
-// count as missing and are written anew in time.
+// Corrupt returns the files that were not valid checkpoints at open. They are treated as missing and eventually
+// rewritten.
 func (n *Notes) Damaged() []string { return slices.Clone(n.damaged) }
 
-// Note returns what is promised of a log, and whether anything is.
+// Checkpoint returns a log's checkpoint and whether it has one.
 func (n *Notes) Note(stream string) (Note, bool) {
 	s := n.slot(stream)
 	s.mu.Lock()
@@ -151,13 +150,12 @@ func (n *Notes) Note(stream string) (Note, bool) {
 	return s.note, s.ok
 }
 
-// Seen says that a log ends at end now and how many entries it takes per second,
-// and writes its note anew if the log has no note or is half way to its ceiling.
-// Promises are never lowered. An error says that the old note still stands: if
-// the log goes on, it must not outrun that one's Ceiling.
+// Seen reports a log's current last offset and its rate. It writes a new checkpoint if the log has none or is halfway
+// to its ceiling. A ceiling is never lowered. After an error the old checkpoint remains, and the log must not outrun
+// its Ceiling.
 //
-// It writes rarely and may be called often. A log that grows from rest by more
-// than the headroom of its note between two calls outruns it.
+// Seen rarely writes and may be called often. An idle log that grows by more than the headroom between two calls
+// outruns its checkpoint.
 func (n *Notes) Seen(stream string, end geo.Offset, ratePerSecond uint64) error {
 	s := n.slot(stream)
 	s.mu.Lock()
@@ -174,15 +172,14 @@ func (n *Notes) Seen(stream string, end geo.Offset, ratePerSecond uint64) error 
 	return n.write(stream, s, next)
 }
 
-// Promise raises a log's ceiling to what others know of the log: a new epoch begins
-// behind it even where they are out of reach when it does. An error says that the
-// old note still stands.
+// RaiseCeiling raises a log's ceiling to a value learned from other nodes, so that a new epoch starts beyond it even if
+// they are unreachable by then. After an error the old checkpoint remains.
 func (n *Notes) Promise(stream string, ceiling geo.Offset) error {
 	return n.promise(stream, ceiling, false)
 }
 
-// PromiseFloor is Promise for the floor of an opening, which allows for the growth since Note.RestoredFrom. It
-// clears that time, so that a repeated opening does not add the growth again.
+// RaiseFloor is RaiseCeiling for the floor of a recovery, which allows for the growth since Checkpoint.RestoredFrom. It
+// clears that time, so that a repeated recovery does not add the growth again.
 func (n *Notes) PromiseFloor(stream string, floor geo.Offset) error {
 	return n.promise(stream, floor, true)
 }
@@ -214,13 +211,12 @@ func (n *Notes) restored(stream string, from time.Time, ceiling geo.Offset, back
 	return n.write(stream, s, next)
 }
 
-// Removed writes down that a log was removed by order: nobody misses what it had, and no
-// offset is used again.
+// Removed records that an operator removed a log: its entries do not count as lost, and no offset is reused.
 func (n *Notes) Removed(stream string) error {
 	s := n.slot(stream)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.ok { // it had nothing
+	if !s.ok { // the log was never written
 		return nil
 	}
 	next := s.note
@@ -228,27 +224,27 @@ func (n *Notes) Removed(stream string) error {
 	return n.write(stream, s, next)
 }
 
-// write needs the slot's lock.
+// write requires the slot's lock.
 func (n *Notes) write(stream string, s *slot, next Note) error {
 	body, err := json.Marshal(stored{stream, next})
 	if err == nil {
 		err = Save(filepath.Join(n.folder, fileName(stream)), body)
 	}
 	if err != nil {
-		return fmt.Errorf("note of %s: %w", stream, err)
+		return fmt.Errorf("checkpoint of %s: %w", stream, err)
 	}
 	s.note, s.ok = next, true
 	return nil
 }
 
-// Forget removes the note of a log that is removed for good.
+// Forget deletes the checkpoint of a log that was removed permanently.
 func (n *Notes) Forget(stream string) error {
 	s := n.slot(stream)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	err := os.Remove(filepath.Join(n.folder, fileName(stream)))
 	if err = errors.Join(passOver(err), files.Sync(n.folder)); err != nil {
-		return fmt.Errorf("note of %s: %w", stream, err)
+		return fmt.Errorf("checkpoint of %s: %w", stream, err)
 	}
 	s.note, s.ok = Note{}, false
 	return nil

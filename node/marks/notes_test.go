@@ -26,7 +26,7 @@ func wantNote(t *testing.T, n *Notes, stream string, seen, ceiling geo.Offset) {
 	}
 }
 
-// TestANoteOfARemovedLog keeps its ceiling, and is one like any other once the log is open again.
+// The checkpoint keeps its ceiling, and is a normal one once the log is open again.
 func TestANoteOfARemovedLog(t *testing.T) {
 	folder := filepath.Join(t.TempDir(), "notes")
 	n := openNotes(t, folder)
@@ -42,12 +42,11 @@ func TestANoteOfARemovedLog(t *testing.T) {
 	}
 	must(t, n.Removed("BILLS@us-east"))
 	if _, known := n.Note("BILLS@us-east"); known {
-		t.Error("a log that had nothing gets a note")
+		t.Error("a log that was never written has a checkpoint")
 	}
 }
 
-// TestANoteSaysWhetherEntriesWereFlushed: it is written anew when that changes, and says no
-// more of it once others have raised its ceiling.
+// The checkpoint is rewritten when the flush policy changes, and Flushed is cleared when other nodes raise the ceiling.
 func TestANoteSaysWhetherEntriesWereFlushed(t *testing.T) {
 	folder := filepath.Join(t.TempDir(), "notes")
 	for i, flushed := range []bool{false, true, false, true} {
@@ -55,11 +54,11 @@ func TestANoteSaysWhetherEntriesWereFlushed(t *testing.T) {
 		must(t, err)
 		must(t, n.Seen(orders, 10, 0))
 		if note, _ := openNotes(t, folder).Note(orders); note.Flushed != flushed || note.Seen != 10 {
-			t.Errorf("flushed is %v, and the note says %+v", flushed, note)
+			t.Errorf("flushed is %v, and the checkpoint is %+v", flushed, note)
 		}
 		must(t, n.Promise(orders, geo.Offset(60_000+i)))
 		if note, _ := n.Note(orders); note.Flushed {
-			t.Errorf("it vouches for what others tell: %+v", note)
+			t.Errorf("Flushed is set for a ceiling from other nodes: %+v", note)
 		}
 	}
 }
@@ -68,7 +67,7 @@ func TestANoteIsRewrittenHalfWayToItsCeiling(t *testing.T) {
 	folder := filepath.Join(t.TempDir(), "notes")
 	n := openNotes(t, folder)
 	if _, ok := n.Note(orders); ok {
-		t.Error("a promise out of nothing")
+		t.Error("an unknown log has a checkpoint")
 	}
 	must(t, n.Seen(orders, 0, 0))
 	wantNote(t, n, orders, 0, 50_000)
@@ -78,9 +77,9 @@ func TestANoteIsRewrittenHalfWayToItsCeiling(t *testing.T) {
 	wantNote(t, n, orders, 25_001, 75_001)
 	must(t, n.Seen(orders, 25_002, 150_000)) // it has become fast
 	wantNote(t, n, orders, 25_002, 475_002)
-	must(t, n.Seen(orders, 800_000, 10)) // and slow again, but it was fast once
+	must(t, n.Seen(orders, 800_000, 10)) // the peak rate still applies
 	wantNote(t, n, orders, 800_000, 1_250_000)
-	must(t, n.Seen(orders, 20, 0)) // its tail is gone; what was promised was promised
+	must(t, n.Seen(orders, 20, 0)) // a lost tail does not lower the ceiling
 	wantNote(t, n, orders, 800_000, 1_250_000)
 	must(t, n.Seen("odd/../name", 7, 0))
 
@@ -93,12 +92,11 @@ func TestANoteIsRewrittenHalfWayToItsCeiling(t *testing.T) {
 	must(t, n.Forget(orders))
 	must(t, n.Forget("NEVER@was"))
 	if _, ok := openNotes(t, folder).Note(orders); ok {
-		t.Error("a forgotten log has a note")
+		t.Error("a forgotten log has a checkpoint")
 	}
 }
 
-// TestACrashNeverFindsMoreThanWasPromised kills the process between any two calls
-// and asks the disk.
+// The test simulates a crash between any two calls and checks what is on disk.
 func TestACrashNeverFindsMoreThanWasPromised(t *testing.T) {
 	folder := t.TempDir()
 	rapid.Check(t, func(t *rapid.T) {
@@ -132,7 +130,7 @@ func TestAFullDiskLeavesTheOldNote(t *testing.T) {
 	must(t, n.Seen(orders, 100, 0))
 	end := obstruct(t, filepath.Join(folder, fileName(orders)))
 	if err := n.Seen(orders, 45_000, 0); err == nil {
-		t.Error("a note that isn't written is told as written")
+		t.Error("a failed write returned no error")
 	}
 	must(t, n.Seen(orders, 101, 0)) // nothing to write
 	wantNote(t, n, orders, 100, 50_100)
@@ -152,14 +150,14 @@ func TestADamagedNoteCountsAsMissing(t *testing.T) {
 		must(t, os.WriteFile(path, whole[:cut], 0o600))
 		n := openNotes(t, folder)
 		if _, ok := n.Note(orders); ok || len(n.Damaged()) != 1 {
-			t.Fatalf("cut off after %d bytes it is a note", cut)
+			t.Fatalf("a checkpoint truncated to %d bytes was accepted", cut)
 		}
 	}
 	must(t, os.Rename(path, filepath.Join(folder, fileName(events))))
 	must(t, os.WriteFile(filepath.Join(folder, fileName(events)), whole, 0o600))
 	n := openNotes(t, folder)
 	if _, ok := n.Note(events); ok || len(n.Damaged()) != 1 {
-		t.Error("one log's note counts for another")
+		t.Error("one log's checkpoint was accepted for another")
 	}
 	must(t, n.Seen(events, 3, 0))
 	wantNote(t, openNotes(t, folder), events, 3, 50_003)

@@ -4,5 +4,5 @@ package marks
 
 import "io/fs"
 
-// place says where a file lies, zeros if that is not known.
+// fileID returns a file's inode and device, or zeros if they are unknown.
 func place(fs.FileInfo) (inode, device uint64) { return 0, 0 }

@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// place says where a file lies, zeros if that is not known.
+// fileID returns a file's inode and device, or zeros if they are unknown.
 func place(info fs.FileInfo) (inode, device uint64) {
 	if stat, ok := info.Sys().(*syscall.Stat_t); ok {
 		return uint64(stat.Ino), uint64(stat.Dev)

@@ -49,7 +49,7 @@ func recordRestore(mark *Mark, notes *Notes) error {
 	// A new broker trusts the other brokers of its cluster, but those of a restored cluster are all new.
 	return mark.change(func(r *record) {
 		for _, stream := range restored {
-			r.Doubted[stream] = "it was restored from a backup"
+			r.UncleanLogs[stream] = "it was restored from a backup"
 		}
 	})
 }

@@ -2,8 +2,8 @@ package marks
 
 import "fmt"
 
-// ReadSealed returns what Save wrote. A file that is missing or damaged has
-// ok false; an error says that it could not be read.
+// ReadSealed returns what Save wrote. ok is false if the file is missing or corrupt; an error means that it could not
+// be read.
 func ReadSealed(path string) (body []byte, ok bool, err error) {
 	body, err = read(path)
 	if err != nil && passOver(err) != nil && !isDamaged(err) {

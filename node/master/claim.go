@@ -14,34 +14,33 @@ import (
 )
 
 const (
-	// lateClaim is how much longer a node waits whose copies were never whole: another one, or
-	// the master itself when it is back, loses less. So does one that has no room for what
-	// producers send.
+	// lateClaimDelay is the additional delay for a node whose copies are incomplete, because another node or the
+	// returning master would lose less. It also applies to a node with a full disk.
 	lateClaim = 10 * time.Second
-	// introduction is how long a node that has just started gives preferred ones to be heard
-	// of, and a master to be found. Voters that have just started, too, vote after a lease.
+	// startupGrace is how long a starting node waits to hear from preferred nodes or a master. Voters that have just
+	// started wait one lease before they vote.
 	introduction = 2 * leaseLength
-	// promotePatience is how long an order to promote waits for its node to be master.
+	// promoteTimeout limits a promote operation.
 	promotePatience = 30 * time.Second
 )
 
-// claim is this node's to be master: when its turn has come in a region that has none, or by a
-// person's word.
+// claim is this node's candidacy for master. It starts when the region has had no master for long enough, or on an
+// operator's command.
 type claim struct {
 	*shared
 	own  *ownLogs
 	term *term
 
-	started time.Time // when the Part began to run; of the goroutine that runs it, as is what follows
-	since   time.Time // when the region was first seen without a master; zero: there is one
+	started time.Time // when Run began; this field and the next are owned by Run
+	since   time.Time // when the region was first seen without a master; zero if it has one
 
-	mu       sync.Mutex     // guards what follows
-	claims   bool           // this node wants to be master
-	refused  string         // why the last claim was
-	override *vote.Override // a person's word, while it is being carried out
+	mu       sync.Mutex     // guards the fields below
+	claims   bool           // this node is a candidate
+	refused  string         // why the last claim was refused
+	override *vote.Override // set while a promote operation runs
 }
 
-// look claims when the region has had no master for long enough.
+// maybeClaim starts a claim if the region has had no master for long enough.
 func (c *claim) look() {
 	if master, _, _ := c.election.Master(); master != "" || !c.election.Votes() {
 		c.since = time.Time{}
@@ -51,18 +50,17 @@ func (c *claim) look() {
 		c.since = time.Now()
 	}
 	c.mu.Lock()
-	override := c.override // the claim that it was said for may have ended with an earlier lease
+	override := c.override // the claim that carried it may have ended with an earlier lease
 	due := !c.claims && (override != nil || time.Since(c.since) >= c.delay())
 	c.claims = c.claims || due
 	c.mu.Unlock()
 	if due {
-		c.Log.Info("the region has no master: this node claims to be it")
+		c.Log.Info("the region has no master: this node is a candidate")
 		c.election.Tell(vote.Claim{Override: override})
 	}
 }
 
-// delay is how long this node leaves it to others to claim: to those of its region's nodes
-// that answer and are preferred.
+// delay returns how long this node defers to the preferred nodes that are reachable.
 func (c *claim) delay() (wait time.Duration) {
 	heard, starts := c.election.Heard(), time.Since(c.started) < introduction
 	if starts {
@@ -85,7 +83,7 @@ func (c *claim) delay() (wait time.Duration) {
 	return wait
 }
 
-// refuse takes note of why the claim can't succeed.
+// refuse records why the claim cannot succeed.
 func (c *claim) refuse(why string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -108,16 +106,16 @@ func (c *claim) Promote(ctx context.Context, order admin.PromoteOrder, report ad
 		override.Without = append(override.Without, vote.Party(name))
 	}
 	s := steps.New(report, order.DryRun)
-	outcome := admin.Outcome{Text: fmt.Sprintf("%s is master of %s, by a person's word for %v", order.Node, order.Region, order.Without)}
+	outcome := admin.Outcome{Text: fmt.Sprintf("%s is master of %s, by an operator's override for %v", order.Node, order.Region, order.Without)}
 	if s.Dry {
-		outcome.Text = fmt.Sprintf("%s would claim to be master of %s without asking %v. %s", order.Node, order.Region, order.Without, c.election.Status().Text)
+		outcome.Text = fmt.Sprintf("%s would run for master of %s without asking %v. %s", order.Node, order.Region, order.Without, c.election.Status().Text)
 	}
 	return outcome, s.Do(ctx, "become master", 0, "", func(ctx context.Context, _ func(uint64)) error {
 		return c.insist(ctx, override)
 	})
 }
 
-// insist claims with a person's word, and waits until that has come to something.
+// force claims with an operator's override, and waits for the result.
 func (c *claim) insist(ctx context.Context, override vote.Override) error {
 	c.mu.Lock()
 	c.claims, c.refused, c.override = true, "", &override

@@ -14,12 +14,11 @@ import (
 	"geomq/node/master/election"
 )
 
-// everything is an offset behind all that a log will ever have.
+// maxOffset is above any offset that a log will reach.
 const everything = geo.Offset(1) << 62
 
-// replicas shows a slave's copies of its own region's logs to links. Each is an origin's
-// stream behind its fence, to which everything that comes is being restored: when the
-// slave becomes master there is nothing to rewrite.
+// replicas provides links with a slave's copies of the region's own logs. Each copy is a fenced origin stream in
+// restore mode, so nothing has to be rewritten when the slave becomes master.
 type replicas struct {
 	*logs.Store
 	log *ownLog
@@ -58,40 +57,39 @@ func (r replicas) ready(ctx context.Context, held logs.Stored) (mirror.Replica, 
 	return replica{held, r.log.election}, held.RemoveFillers(ctx)
 }
 
-// replica takes nothing from masters that this node has promised to follow no more.
+// replica rejects entries from masters that this node has promised not to follow.
 type replica struct {
 	logs.Stored
 	election *election.Election
 }
 
-// Append implements mirror.Replica. By now the copy has its holder's epochs.
+// Append implements mirror.Replica. At this point the copy has its source's epochs.
 func (r replica) Append(ctx context.Context, last geo.Offset, applied func(geo.Offset)) (mirror.Appender, error) {
 	extent, err := r.Extent(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if epoch := extent.Epochs.Latest().Number; !r.election.Accepts(epoch) {
-		return nil, fmt.Errorf("%s waits for the next master's epoch, epoch %d has been voted out", r.ID(), epoch)
+		return nil, fmt.Errorf("%s is waiting for the next master's epoch: epoch %d has been superseded", r.ID(), epoch)
 	}
 	return r.Stored.Append(ctx, last, applied)
 }
 
-// Link is that by which a slave copies one of the region's own logs. cfg has what is the same for
-// all links of the node.
+// Link returns the link by which a slave copies one of the region's own logs. cfg holds the settings common to all
+// links.
 func (o *ownLogs) Link(log *logs.Log, cfg mirror.LinkConfig) *mirror.Link {
 	cfg.To, cfg.Replicas = geo.Region(o.Config.Node), replicas{log.Store, o.of(log)}
 	return mirror.NewLink(cfg)
 }
 
-// wholeLook is how often a slave looks whether its copy has caught up.
+// settleInterval is the interval at which a slave checks whether its copy has caught up.
 const wholeLook = 200 * time.Millisecond
 
-// Settle writes down that a slave's copy has had all that its master had at some
-// moment since the last start, or since it was made anew, and lacks nothing in its middle.
-// Under load it may never be level with it.
+// Settle records that a slave's copy is complete: it has no unexplained holes, and has reached an offset at which the
+// master's log ended since the copy was started or rebuilt. Under load the lag may never be zero.
 func (o *ownLogs) Settle(ctx context.Context, log *logs.Log) {
 	l := o.of(log)
-	var goal geo.Offset // where the master's log ended when this copy began to follow it
+	var goal geo.Offset // the master's last offset when this copy began to follow it
 	for sleep.For(ctx, wholeLook) {
 		if l.settled() {
 			goal = 0
@@ -116,7 +114,7 @@ func (o *ownLogs) Settle(ctx context.Context, log *logs.Log) {
 			continue
 		}
 		if err := l.Folder.SettleReplica(ctx, l.ID); err != nil {
-			l.Logger.Warn("could not write down that the copy is whole, trying again", "error", err)
+			l.Logger.Warn("could not record that the copy is complete, retrying", "error", err)
 		}
 	}
 }
@@ -126,13 +124,11 @@ func (l *ownLog) settled() bool {
 	return safe || doubt == lead.HandedOver
 }
 
-// farBehind is how many entries a slave's copy may lack and still be as good as another:
-// under load it is always behind.
+// maxLag is the lag up to which a copy counts as up to date. Under load it always lags.
 const farBehind = 2_000
 
-// hadAll tells whether this node's copy had all that the master had when it was last heard
-// of, or ever before, and nothing has put that in doubt since. Where there never was a
-// master, it had.
+// hadAll reports whether this node's copy has caught up with the master at some point, and nothing has invalidated that
+// since. It is true if there has never been a master.
 func (l *ownLog) hadAll() bool {
 	s := l.Link.Status()
 	end := masterEnd(&s)

@@ -11,58 +11,57 @@ import (
 	"geomq/node/logs"
 )
 
-// Deps are what a Part needs of its node.
+// Deps are the dependencies of a Member.
 type Deps struct {
 	Config *configs.Config
 	Broker *broker.Broker
 	Log    *slog.Logger
 	Queues Queues
 	Worker Worker
-	// Forgetful says that the node's folder was put back from a copy: it may have promised more
-	// than it remembers.
+	// Restored reports that the data directory was restored from a copy, so the node may have forgotten promises.
 	Forgetful bool
 
-	// Logs are all that the node has, control logs too.
+	// Logs returns all logs of the node, including control logs.
 	Logs func() []*logs.Log
-	// Written are the logs that the region writes, as they are configured.
+	// Written returns the configured logs that the region writes.
 	Written func() []configs.Log
-	// Topics are those that the region's producers publish to.
+	// Topics returns the topics to which the region's producers publish.
 	Topics func() []geo.Topic
-	// Stream is what a log's stream is to be at its origin.
+	// Stream returns the configuration of a log's origin stream.
 	Stream func(*logs.Log) broker.LogConfig
-	// Asker asks other nodes, by their names, where they stand, and Tell anything else.
+	// Asker queries the log positions of other nodes by name. Send sends them election messages.
 	Asker mirror.Asker
 	Tell  func(ctx context.Context, node geo.Region, question []byte) (answer []byte, err error)
-	// Answer speaks for the region, with whose master other regions' links talk.
+	// Answer starts serving the links of other regions, which connect to the master.
 	Answer func(context.Context) error
-	// Refusal says why this node has no room for what producers send, or nothing, and Roomy
-	// whether another node of the region has.
+	// Refusal returns why this node has no disk space for producers, or "". SpaceElsewhere reports whether another node
+	// of the region has.
 	Refusal func() string
 	Roomy   func(context.Context) bool
-	// Unopened says which of the node's logs are not open, or nothing.
+	// Unopened returns an error if any of the node's logs is not open.
 	Unopened func() error
 }
 
-// Worker does a node's work on the region's own logs.
+// Worker runs the region's own logs on a node.
 type Worker interface {
-	// Lead opens a log as its origin and works on it. It returns when ctx has ended.
+	// Lead opens and runs a log as its origin until ctx is cancelled.
 	Lead(ctx context.Context, log *logs.Log)
-	// Copy has a log copied from its master. It returns when ctx has ended.
+	// Copy replicates a log from the master until ctx is cancelled.
 	Copy(ctx context.Context, log *logs.Log)
-	// Rest changes a copy while its link rests.
+	// Rest runs change while the copy's link is paused.
 	Rest(ctx context.Context, log *logs.Log, change func(context.Context) error) error
-	// Mending says what is being done about a copy that lacks something, or nothing.
+	// Mending describes the repair of a copy that is in progress, or returns "".
 	Mending(log *logs.Log) string
 }
 
-// Queues is how logs are spread over their queues, as far as the node knows.
+// Queues provides the queue layouts of logs.
 type Queues interface {
-	// Known is the newest decision about a region's log.
+	// Known returns the newest generation of a region's log.
 	Known(log geo.LogName, origin geo.Region) (g logs.Generation, known bool)
-	// Inherit has an own log go by what masters before have decided, whatever was known here.
+	// Inherit applies the generation decided by earlier masters, overriding local state.
 	Inherit(logs.Generation)
-	// Adopt has an own log go by what was decided just now.
+	// Adopt applies a newly decided generation.
 	Adopt(logs.Generation)
-	// Shut says that producers are led to no queue.
+	// Shut records that producers are not routed to any queue.
 	Shut()
 }

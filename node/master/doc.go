@@ -1,22 +1,23 @@
-// Package master has the nodes of a region decide which of them writes its logs, where each has a
-// broker of its own (mode async).
+// Package master elects the node that writes a region's logs when each node has a standalone broker (mode async).
 //
-//	part, err := master.New(master.Deps{…})
-//	part.Open()            // once the node knows its logs
-//	go part.Elect(ctx)     // votes, and hears of decisions
-//	go part.Work(ctx, log) // for each of the region's own logs
-//	part.Run(ctx)          // plays the node's role until ctx ends
+//	m, err := master.New(master.Deps{…})
+//	m.Open()            // once the node knows its logs
+//	go m.Elect(ctx)     // takes part in elections
+//	go m.Work(ctx, log) // for each of the region's own logs
+//	m.Run(ctx)          // performs the node's role until ctx is cancelled
 //
-// A node has one of two roles. The master opens the region's logs as any origin does. A slave copies
-// them behind their fences, in an origin's streams: so becoming master changes nothing that is stored.
-// Package election says who is master, and for how long it may be; Part carries that out. The rules:
+// A node is either master or slave. The master opens the region's logs like any origin. A slave replicates them into
+// fenced origin streams, so promotion changes nothing on disk. Package election decides who holds the lease, and Member
+// acts on it.
 //
-//   - A master whose lease may have lapsed lets nobody in. That is done at once, by whoever hears of
-//     it first. All else is done by Run, which ends one role before the next begins.
-//   - A term writes epochs of its own, and only as far as a majority of the voters knows (term). The
-//     next master begins behind that, so no offset is used twice.
-//   - A slave takes nothing from masters that it has promised to follow no more (replicas).
-//   - How logs are spread over their queues counts when a majority of the voters knows of it (notes).
+// # Guarantees
 //
-// A Part may be used by any number of goroutines. A crash ends the role; the next start is a slave's.
+//   - A master whose lease may have expired blocks producers immediately, on whichever goroutine notices first.
+//     Everything else happens in Run, which ends one role before it starts the next.
+//   - Each term writes its own epochs, and only up to the offsets that a majority of the voters has reserved (term).
+//     The next master starts after them, so no offset is used twice.
+//   - A slave rejects entries from masters that it has promised not to follow (replicas).
+//   - A change of a log's queues takes effect once a majority of the voters has stored it (notes).
+//
+// A Member is safe for concurrent use. After a crash, a node starts as a slave.
 package master

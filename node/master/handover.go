@@ -12,22 +12,21 @@ import (
 )
 
 const (
-	// handOverPatience is how long a master that stops waits for a slave to catch up.
+	// handOverTimeout is how long a stopping master waits for a slave to catch up.
 	handOverPatience = 5 * time.Second
 	handOverPause    = 50 * time.Millisecond
-	// askLimit bounds one question to a slave.
+	// queryTimeout limits one request to a slave.
 	askLimit = 800 * time.Millisecond
-	// farewellPatience bounds how long it tells the others that it goes.
+	// resignTimeout limits the announcement of the resignation.
 	farewellPatience = 500 * time.Millisecond
-	// yieldPause parts two tries of a master without room to have another node take its place,
-	// and yieldLimit bounds the search for one.
+	// yieldInterval separates the attempts of a master with a full disk to step down. yieldTimeout limits the search
+	// for a successor.
 	yieldPause = time.Minute
 	yieldLimit = time.Second
 )
 
-// handOver ends the node's part. A master takes nothing any more, waits until one of its
-// slaves has everything, and gives its term back, so that the next one need not wait for
-// the lease to lapse.
+// handOver ends the node's role. A master blocks producers, waits until a slave has caught up, and resigns, so that its
+// successor need not wait for the lease to expire.
 func (p *Part) handOver(ctx context.Context) {
 	serves, _ := p.term.now()
 	p.shut()
@@ -35,7 +34,7 @@ func (p *Part) handOver(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, handOverPatience)
 		defer cancel()
 		if ends, err := p.fence(ctx); err == nil && !p.awaitSlave(ctx, ends) {
-			p.Log.Warn("no slave has all that this master has; what is missing comes back with this node, into the ledger")
+			p.Log.Warn("no slave has caught up with this master; the missing entries go to the ledger when this node returns")
 		}
 	}
 	p.roles.end()
@@ -45,7 +44,7 @@ func (p *Part) handOver(ctx context.Context) {
 	p.election.Farewell(ctx)
 }
 
-// awaitSlave tells whether a slave has come as far as ends.
+// awaitSlave waits for a slave to reach ends, and reports whether one did.
 func (p *Part) awaitSlave(ctx context.Context, ends []vote.Reach) bool {
 	for {
 		for _, name := range p.Config.Broker.Nodes {
@@ -60,7 +59,7 @@ func (p *Part) awaitSlave(ctx context.Context, ends []vote.Reach) bool {
 	}
 }
 
-// has tells whether a slave has a log up to its master's end.
+// has reports whether a slave has replicated a log up to end.
 func (p *Part) has(ctx context.Context, slave vote.Party, end vote.Reach) bool {
 	id, err := geo.ParseCommitLog(end.Log)
 	if err != nil {
@@ -72,21 +71,20 @@ func (p *Part) has(ctx context.Context, slave vote.Party, end vote.Reach) bool {
 	return err == nil && standing.Exists && standing.Extent.Last >= end.Offset && standing.Extent.Epochs.Latest() == end.Epochs.Latest()
 }
 
-// yield gives the master's part to another node while this one's disk is full, so that
-// producers need not be refused. This node is a slave then, which goes on once there is room.
+// yield steps down if this master's disk is full and another node can take over, so that producers are not rejected.
+// This node becomes a slave, and resumes replicating once it has space.
 func (p *Part) yield(ctx context.Context, now time.Time) {
 	why := p.Refusal()
 	if why == "" || now.Sub(p.yielded) < yieldPause || !p.HasHeir(ctx) {
 		return
 	}
 	p.yielded = now
-	p.Log.Warn("this node has no room for what producers send: another one becomes master", "why", why)
+	p.Log.Warn("this node is out of disk space: another one becomes master", "why", why)
 	p.handOver(ctx)
 	p.follow(ctx)
 }
 
-// HasHeir tells whether this node is master and another one could be, since it answers and
-// has room.
+// HasSuccessor reports whether this node is master and another node is reachable and has disk space.
 func (p *Part) HasHeir(ctx context.Context) bool {
 	if !p.Elected() {
 		return false

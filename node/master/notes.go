@@ -17,36 +17,33 @@ import (
 	"geomq/node/logs"
 )
 
-// Where a region's master is elected, how its logs are spread over their queues stands in a
-// note to the voters. A change counts when a majority has it on the disk, so whoever is
-// master next knows of it, and completes it. A region whose logs all have the one queue
-// that they began with needs no note.
+// In a region with an elected master, the queue layouts of logs are stored in a note at the voters. A change takes
+// effect once a majority has it on disk, so the next master knows of it and completes it. No note is needed while all
+// logs have their original single queue.
 
-// decidePause is how often it is looked whether a decision counts.
 const decidePause = 50 * time.Millisecond
 
-// notes are the term's notes to the voters.
+// notes manages the current term's note.
 type notes struct {
 	*shared
-	term *term // whose lock guards what follows, but for proposing
-	// proposing is held while the voters are about to be asked for a change of queues.
+	term *term // its lock guards applied and unconfigured
+	// proposing serialises proposals.
 	proposing sync.Mutex
-	obeyed    geo.Offset // the term's last note that is gone by
-	// strange is what was decided about logs that this node's configuration lacks.
+	obeyed    geo.Offset // number of the term's last applied note
+	// unconfigured holds the decisions about logs that are not in this node's configuration.
 	strange spreads
 }
 
-// spreads are what a note holds: generations by which the region's logs go.
+// spreads is the content of a note: the current generations of the region's logs.
 type spreads []logs.Generation
 
-// of finds the one of a log.
+// of returns the index of a log, or -1.
 func (s spreads) of(log geo.LogName) int {
 	return slices.IndexFunc(s, func(g logs.Generation) bool { return g.Log == log })
 }
 
-// inherit goes by what masters before have decided: of logs that the note does not name and
-// that somebody has written, by their one queue; of others by what is here, or by the
-// configuration. It comes before any log is opened.
+// inherit applies the decisions of earlier masters before any log is opened. A log that the note omits uses its locally
+// known generation. If there is none, it has one queue if it has been written, and otherwise the configured layout.
 func (n *notes) inherit(note vote.Reach) {
 	decided := n.read(note)
 	for _, log := range n.Written() {
@@ -72,14 +69,14 @@ func (n *notes) inherit(note vote.Reach) {
 	}
 }
 
-// written tells whether masters before may have written to a queue.
+// written reports whether earlier masters may have written to a queue.
 func (n *notes) written(id geo.CommitLog) bool {
 	n.term.mu.Lock()
 	defer n.term.mu.Unlock()
 	return n.term.plans[id.Stream()].Table.Latest().First > 1
 }
 
-// noted is what the voters have to know. Needs the lock.
+// noted returns the generations that the voters must store. term.mu must be held.
 func (n *notes) noted() spreads {
 	all := slices.Clone(n.strange)
 	for _, log := range n.Written() {
@@ -90,9 +87,9 @@ func (n *notes) noted() spreads {
 	return all
 }
 
-// write makes the term's note of that number. Needs the lock.
+// write builds the term's note with that number. term.mu must be held.
 func (n *notes) write(number geo.Offset, all spreads) vote.Reach {
-	text, _ := json.Marshal(all) // names and numbers: can't fail
+	text, _ := json.Marshal(all) // cannot fail
 	return vote.Reach{Log: vote.NoteLog, Epochs: geo.Epochs{{Number: n.term.epoch, First: 1}}, Offset: number, Note: string(text)}
 }
 
@@ -101,13 +98,13 @@ func (n *notes) read(note vote.Reach) (all spreads) {
 		return nil
 	}
 	if err := json.Unmarshal([]byte(note.Note), &all); err != nil {
-		n.Log.Error("what was decided about the queues of logs can't be read", "text", note.Note, "error", err)
+		n.Log.Error("could not decode the stored queue layouts", "text", note.Note, "error", err)
 	}
 	return all
 }
 
-// Decide returns when the generation counts. Where ctx ends before, it may still come
-// to count, under the next master too.
+// Decide blocks until the generation takes effect. If ctx is cancelled first, it may still take effect, even under the
+// next master.
 func (n *notes) Decide(ctx context.Context, g logs.Generation) error {
 	epoch := n.term.Epoch()
 	if err := n.propose(g); err != nil {
@@ -118,7 +115,7 @@ func (n *notes) Decide(ctx context.Context, g logs.Generation) error {
 			return nil
 		}
 		if n.Elsewhere() != nil || n.term.Epoch() != epoch {
-			return fmt.Errorf("%w: %s lost the region while it decided; the next master may carry the order out, or not: see geomq log ls", admin.ErrRefused, n.Config.Node)
+			return fmt.Errorf("%w: %s lost its lease during the change; the next master may or may not complete it: see geomq log ls", admin.ErrRefused, n.Config.Node)
 		}
 		if !sleep.For(ctx, decidePause) {
 			return context.Cause(ctx)
@@ -126,14 +123,13 @@ func (n *notes) Decide(ctx context.Context, g logs.Generation) error {
 	}
 }
 
-// propose asks the voters to know of a generation. The error wraps broker.ErrTaken while
-// they are being asked about another one.
+// propose asks the voters to store a generation. The error wraps broker.ErrTaken while another proposal is pending.
 func (n *notes) propose(g logs.Generation) error {
 	n.proposing.Lock()
 	defer n.proposing.Unlock()
 	region := n.Config.Region
 	if forgetful := n.election.Forgetful(); len(forgetful) > 0 {
-		return fmt.Errorf("%w: %v, who vote on the master of %s, run an older version, which can't keep the number of queues, or have not answered yet: update them first", admin.ErrRefused, forgetful, region)
+		return fmt.Errorf("%w: the voters %v for the master of %s have not responded yet, or run an older version that cannot store the number of queues: upgrade them first", admin.ErrRefused, forgetful, region)
 	}
 	room := n.election.Status().Room
 	n.term.mu.Lock()
@@ -163,13 +159,13 @@ func (n *notes) propose(g logs.Generation) error {
 	case pending:
 		return fmt.Errorf("%w: another change was decided, or is about to be", broker.ErrTaken)
 	case more > room || !note.Fits():
-		return fmt.Errorf("%w: the voters on the master of %s can keep %d more queues and logs in mind, and this takes %d: use fewer queues", admin.ErrRefused, region, max(room, 0), more)
+		return fmt.Errorf("%w: the voters for the master of %s can track %d more queues and logs, but this needs %d: use fewer queues", admin.ErrRefused, region, max(room, 0), more)
 	}
 	n.term.want(note)
 	return nil
 }
 
-// obey goes by a note once a majority of the voters knows of it.
+// applyNote applies a note once a majority of the voters has stored it.
 func (n *notes) obey() {
 	n.term.mu.Lock()
 	note := n.term.granted[vote.NoteLog]
@@ -188,8 +184,8 @@ func (n *notes) obey() {
 	}
 }
 
-// outvote has the voters forget a note of a master before that nobody told this one of: it
-// was never gone by, and the next master would.
+// supersedeNote overwrites an earlier master's note that this master did not inherit. It never took effect, but the
+// next master would apply it.
 func (n *notes) outvote() {
 	n.term.mu.Lock()
 	_, noted := n.term.wanted[vote.NoteLog]

@@ -13,23 +13,22 @@ import (
 	"geomq/node/logs"
 )
 
-// ownLogs are those that the region writes, as this node has them.
+// ownLogs holds this node's copies of the logs that the region writes.
 type ownLogs struct {
 	*shared
 
-	mu    sync.Mutex // guards what follows
+	mu    sync.Mutex // guards known
 	known map[geo.CommitLog]*ownLog
 }
 
-// ownLog is one of them.
 type ownLog struct {
 	*logs.Log
 	*shared
-	carried logs.Carried // by a slave's link
-	pace    pace         // of the goroutine that runs the Part
+	carried logs.Carried // throughput of a slave's link
+	pace    pace         // owned by Run
 }
 
-// all are the ones that the node has by now.
+// all returns the node's current own logs.
 func (o *ownLogs) all() (all []*ownLog) {
 	for _, log := range o.Logs() {
 		if log.IsOwn() {
@@ -48,8 +47,7 @@ func (o *ownLogs) of(log *logs.Log) *ownLog {
 	return o.known[log.ID]
 }
 
-// fence closes the region's logs here for good, and says where they end. One that was
-// never here is left out.
+// fence durably closes the region's logs on this node and returns their ends. Logs without a local copy are omitted.
 func (o *ownLogs) fence(ctx context.Context) (reaches []vote.Reach, err error) {
 	for _, l := range o.all() {
 		held, err := l.Lookup(ctx)
@@ -76,7 +74,7 @@ func reachOf(id geo.CommitLog, epochs geo.Epochs, last geo.Offset) vote.Reach {
 	return vote.Reach{Log: id.Stream(), Epochs: epochs[max(0, len(epochs)-vote.MaxEpochs):], Offset: last}
 }
 
-// weigh takes note of what the links of a slave have carried.
+// sampleThroughput records the bytes that a slave's links have transferred.
 func (o *ownLogs) weigh(now time.Time) {
 	for _, l := range o.all() {
 		if !l.IsOrigin() {
@@ -85,7 +83,7 @@ func (o *ownLogs) weigh(now time.Time) {
 	}
 }
 
-// haveAll tells whether this node's copies had all that the master had when it was last heard of.
+// haveAll reports whether all copies had caught up when the master was last seen.
 func (o *ownLogs) haveAll() bool {
 	return !slices.ContainsFunc(o.all(), func(l *ownLog) bool { return !l.hadAll() })
 }

@@ -6,23 +6,23 @@ import (
 	"geomq/geo"
 )
 
-// A new epoch begins behind everything that the master before may have used. It may use
-// what a majority of the voters knows of: aheadLeast offsets behind a log's end, or what the
-// log takes in aheadFor at its highest pace. More is asked for when half of that is left.
-// All of it becomes holes with the next master, and holes take time: so it is not more.
+// A new epoch starts after every offset that the previous master may have used. A master may use the offsets that a
+// majority of the voters has reserved: minReserve beyond a log's end, or reserveDuration at the log's peak rate. It
+// reserves more when half is used. The reserve is small because its unused part becomes a hole, which takes time to
+// skip.
 const (
 	aheadLeast = 8_000
 	aheadFor   = 4 * time.Second
 )
 
-// pace is how fast a log grows.
+// pace tracks a log's write rate.
 type pace struct {
 	last geo.Offset
 	at   time.Time
-	most float64 // entries a second
+	most float64 // entries per second
 }
 
-// see takes note of a log's end and says how far ahead of it the voters should be.
+// see records a log's end and returns the number of offsets to reserve beyond it.
 func (p *pace) see(last geo.Offset, now time.Time) geo.Offset {
 	if passed := now.Sub(p.at).Seconds(); !p.at.IsZero() && passed > 0 && last > p.last {
 		p.most = max(p.most, float64(last-p.last)/max(passed, pulse.Seconds()))
@@ -31,7 +31,7 @@ func (p *pace) see(last geo.Offset, now time.Time) geo.Offset {
 	return max(aheadLeast, geo.Offset(p.most*aheadFor.Seconds()))
 }
 
-// raise keeps the voters ahead of open logs.
+// raise extends the reservations of open logs.
 func (t *term) raise() {
 	if serves, _ := t.now(); !serves {
 		return
@@ -40,9 +40,9 @@ func (t *term) raise() {
 		if !l.IsOrigin() || !l.Opened() {
 			continue
 		}
-		// As the watch over tails saw it: it misses less than half of aheadLeast.
+		// The tail monitor lags by less than half of minReserve.
 		tail := l.Store.Tail(l.ID)
-		if tail == nil { // it is the master's no more
+		if tail == nil { // this node no longer writes the log
 			continue
 		}
 		extent, seen := tail.Lately()

@@ -15,21 +15,21 @@ import (
 	"geomq/node/master/election"
 )
 
-// How long the master of a region's nodes may go on without hearing of a majority, and
-// how soon others try to take its place. Producers wait for about twice the lease.
+// Election timing. A master needs a majority within each lease, and other nodes claim soon after it expires. A failover
+// blocks producers for about two leases.
 const (
 	leaseLength   = 2 * time.Second
 	leaseDrift    = 0.01
 	silence       = time.Second
 	claimPatience = time.Second
-	// pulse is how often a node looks whether its region lacks a master.
+	// tickInterval is the interval at which a node checks for a missing master.
 	pulse = 100 * time.Millisecond
 )
 
-// Part is what a node is in a region that elects its master: the master, or a slave.
+// Member is a node in a region that elects its master. It is either the master or a slave.
 //
-// The election tells of decisions at any moment. What has to be at once (the gate) is done
-// at once; all else by Run, which ends one role before the next.
+// The election reports decisions at any time. Producers are blocked immediately. Everything else happens in Run, which
+// ends one role before it starts the next.
 type Part struct {
 	*shared
 	*term
@@ -40,12 +40,12 @@ type Part struct {
 	actions chan vote.Action
 	vacancy vacancy
 
-	yielded time.Time // when the last try was made to leave the part to another node; of Run
+	yielded time.Time // last attempt to step down; owned by Run
 }
 
 var _ lead.Part = (*Part)(nil)
 
-// New is the Part of a node whose logs are not open yet.
+// New returns a Member. It is called before the node's logs are opened.
 func New(deps Deps) (*Part, error) {
 	s := &shared{Deps: deps}
 	own := &ownLogs{shared: s, known: map[geo.CommitLog]*ownLog{}}
@@ -69,7 +69,7 @@ func New(deps Deps) (*Part, error) {
 	return p, nil
 }
 
-// terms are those on which the region's nodes elect their master.
+// terms returns the region's election settings.
 func terms(cfg *configs.Config) election.Terms {
 	terms := election.Terms{
 		Lease: lease.Terms{Length: leaseLength, Drift: leaseDrift}, Silence: silence, Patience: claimPatience, Margin: vote.MinMargin,
@@ -92,31 +92,30 @@ func terms(cfg *configs.Config) election.Terms {
 	return terms
 }
 
-// Elect takes part in elections until ctx ends. It goes on while the node hands its logs over.
+// Elect takes part in elections until ctx is cancelled. It must keep running during a handover.
 func (p *Part) Elect(ctx context.Context) { p.election.Run(ctx) }
 
-// Vote answers another party of the election.
+// Vote handles another party's election request.
 func (p *Part) Vote(question []byte) (answer []byte) { return p.election.Answer(question) }
 
-// Open has the broker say of copies that they are a slave's, and keeps clients from those that
-// are not read there. It comes before anybody is let in.
+// Open marks the node's streams as a slave's copies, and blocks reads of logs without slave_reads. It must be called
+// before clients connect.
 func (p *Part) Open() error {
 	p.Broker.About(p.served)
 	return p.withhold(false)
 }
 
-// Grown says that a log has got more queues. A slave's clients are kept from them as from the others.
+// Grown applies a slave's read restrictions to a log's new queues.
 func (p *Part) Grown() {
 	if !p.slaves() {
-		return // the next role does it
+		return // the next role applies them
 	}
 	if err := p.withhold(false); err != nil {
-		p.Log.Error("clients may read at this slave what only the master should give out", "error", err)
+		p.Log.Error("could not restrict reads on this slave: clients may read logs that only the master should serve", "error", err)
 	}
 }
 
-// take does at once what can't wait, and leaves the rest to Run. The election calls it,
-// and must not be called from it.
+// onAction handles urgent actions and queues the rest for Run. The election calls it, so it must not call the election.
 func (p *Part) take(a vote.Action) {
 	switch a := a.(type) {
 	case vote.Extend:
@@ -129,20 +128,20 @@ func (p *Part) take(a vote.Action) {
 	select {
 	case p.actions <- a:
 	default:
-		p.Log.Error("too much was decided about the region's master while this node was busy", "left out", fmt.Sprintf("%T", a))
+		p.Log.Error("dropping an election action: the queue is full", "left out", fmt.Sprintf("%T", a))
 	}
 }
 
-// shut keeps producers out from now on, also where the lease of this term goes on.
+// shut blocks producers, even if this term's lease is still valid.
 func (p *Part) shut() {
 	p.term.end()
 	if err := p.Broker.Shut(p.Topics()); err != nil {
-		p.Log.Error("could not shut the topics of a master that has lost its lease; its logs are being fenced", "error", err)
+		p.Log.Error("could not block the topics of a master that has lost its lease; its logs are being fenced", "error", err)
 	}
 }
 
-// Run plays the node's role until ctx ends; then it has given the master's up. Roles are
-// ended here alone: a master that stops has its slaves catch up first.
+// Run performs the node's role until ctx is cancelled. A master then waits for a slave to catch up and resigns. Only
+// Run ends roles.
 func (p *Part) Run(ctx context.Context) {
 	roles := context.WithoutCancel(ctx)
 	p.drain()
@@ -172,7 +171,7 @@ func (p *Part) Run(ctx context.Context) {
 	}
 }
 
-// drain forgets what was decided while nobody ran.
+// drain discards actions that were queued before Run started.
 func (p *Part) drain() {
 	for {
 		select {
@@ -191,22 +190,22 @@ func (p *Part) act(ctx context.Context, a vote.Action) {
 		if err == nil {
 			p.election.Tell(vote.Frozen{Term: a.Term, Reaches: reaches})
 		} else if ctx.Err() == nil {
-			p.Log.Error("could not find out where the logs end; the next master has to do without this node", "error", err)
+			p.Log.Error("could not determine the ends of the logs; the next master must proceed without this node", "error", err)
 		}
 		p.follow(ctx)
 	case vote.Opening:
 		p.roles.end()
 		p.lead(ctx, a)
-	case vote.Extend: // with each that comes, until the election agrees
+	case vote.Extend: // repeated for each one until the election agrees
 		if p.Elected() {
-			p.Log.Error("this node is master under a term for which it does not open the logs: it gives it back", "term", a.Term.String())
+			p.Log.Error("this node holds the lease of a term for which it has not opened the logs: resigning", "term", a.Term.String())
 			p.resign()
 		}
 	case vote.Fence:
-		p.Log.Warn("this node is not master any more", "term", a.Term.String(), "why", a.Why)
+		p.Log.Warn("this node is no longer master", "term", a.Term.String(), "why", a.Why)
 		p.roles.end()
 		if _, err := p.fence(ctx); err != nil && ctx.Err() == nil {
-			p.Log.Error("could not fence the logs of a master that has lost its lease; clients are kept out", "error", err)
+			p.Log.Error("could not fence the logs of a master that has lost its lease; clients are blocked", "error", err)
 		}
 		p.resign()
 		p.follow(ctx)
@@ -214,12 +213,12 @@ func (p *Part) act(ctx context.Context, a vote.Action) {
 		p.Log.Info("another node is master", "term", a.To.String())
 		p.resign()
 	case vote.Refused:
-		p.Log.Error("the region's master can't be elected so", "why", a.Why)
+		p.Log.Error("the claim for master was refused", "why", a.Why)
 		p.refuse(a.Why)
 	}
 }
 
-// resign ends this node's claim. It may begin another one.
+// resign ends this node's claim. It may claim again later.
 func (p *Part) resign() {
 	p.claim.end()
 	p.term.end()

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// withhold keeps a slave's clients from logs that don't allow reading there: what they read
-// would be old, and they would not know. A master gives everything out.
+// withhold blocks a slave's clients from logs without slave_reads, where they would read stale data without knowing. A
+// master serves all logs.
 func (o *ownLogs) withhold(master bool) error {
 	var streams []string
 	for _, l := range o.all() {
@@ -14,16 +14,16 @@ func (o *ownLogs) withhold(master bool) error {
 			streams = append(streams, l.ID.Stream())
 		}
 	}
-	return o.Broker.Withhold(streams, fmt.Sprintf("%s is a slave, and this log is read at its master only (slave_reads): connect through a gateway", o.Config.Node))
+	return o.Broker.Withhold(streams, fmt.Sprintf("%s is a slave, and this log can only be read on its master (slave_reads): connect through a gateway", o.Config.Node))
 }
 
-// Keys of what a slave adds to a stream's metadata, for whoever asks for its info.
+// Metadata keys that a slave adds to stream info.
 const (
 	metaServedBy = "geomq.served_by"
 	metaBehind   = "geomq.behind"
 )
 
-// served says in a stream's info that a slave has answered, and how far it is behind.
+// served returns the stream metadata that identifies a slave and its lag.
 func (o *ownLogs) served(stream string) map[string]string {
 	for _, l := range o.all() {
 		if l.ID.Stream() != stream || l.IsOrigin() {

@@ -9,12 +9,11 @@ import (
 	"geomq/node/logs"
 )
 
-// passedOver is why a slave's copy is in doubt that lacks what its master has, too.
-const passedOver = "its master's retention removed what it had yet to copy"
+// trimmedByMaster is the reason for an unclean tail after a slave has skipped removed entries.
+const passedOver = "its master's retention removed entries before they were copied"
 
-// PassOver has a slave's copy go on where its master's log begins, where that has
-// removed what the copy needs next: by retention or a purge, while the slave was away. All
-// that the copy holds is older still, and goes as well.
+// SkipTrimmed moves a slave's copy to the start of the master's log if retention or a purge has removed the entries
+// that it needs next. The copy's existing entries are older still, and are removed too.
 func (o *ownLogs) PassOver(ctx context.Context, log *logs.Log) error {
 	l := o.of(log)
 	s := l.Link.Status()
@@ -35,13 +34,12 @@ func (o *ownLogs) PassOver(ctx context.Context, log *logs.Log) error {
 	})
 }
 
-// jumpTo empties the copy and has it end where its master's log begins. Broken off anywhere,
-// it is done again. What the copy has of an epoch that the master's log doesn't go on from is
-// nowhere else, and goes to the ledger.
+// jumpTo empties the copy and positions it at the start of the master's log. It can be repeated after an interruption.
+// Entries beyond the master's end of their epoch exist nowhere else, and go to the ledger.
 func (l *ownLog) jumpTo(ctx context.Context, held logs.Stored, master geo.Extent) error {
 	own, err := held.Extent(ctx)
 	if err != nil || own.Last+1 >= master.First || !master.Epochs.Extends(own.Epochs) {
-		return err // the link says what contradicts
+		return err // the link reports any conflict
 	}
 	if !l.election.Accepts(master.Epochs.Latest().Number) {
 		return nil
@@ -51,7 +49,7 @@ func (l *ownLog) jumpTo(ctx context.Context, held logs.Stored, master geo.Extent
 	}
 	if newer := master.Epochs[len(own.Epochs):]; len(newer) > 0 && own.Last > newer[0].PrevEnd {
 		alone := geo.Range{First: newer[0].PrevEnd + 1, Last: own.Last}
-		if err := held.Retire(ctx, alone, fmt.Sprintf("it is behind the end of epoch %d", own.Epochs.Latest().Number)); err != nil {
+		if err := held.Retire(ctx, alone, fmt.Sprintf("it is beyond the end of epoch %d", own.Epochs.Latest().Number)); err != nil {
 			return err
 		}
 	}
@@ -68,6 +66,6 @@ func (l *ownLog) jumpTo(ctx context.Context, held logs.Stored, master geo.Extent
 	if err := held.SkipTo(ctx, end, master.First-1); err != nil {
 		return err
 	}
-	l.Logger.Warn("this slave's copy goes on where its master's log begins: retention removed what it had yet to copy", "ended", end, "begins", master.First)
+	l.Logger.Warn("this slave's copy skips to the start of its master's log: retention removed entries before they were copied", "ended", end, "begins", master.First)
 	return nil
 }

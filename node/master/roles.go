@@ -10,22 +10,22 @@ import (
 	"geomq/node/logs"
 )
 
-// answerPause parts two tries to answer other regions.
+// answerRetryDelay separates attempts to start serving other regions.
 const answerPause = 500 * time.Millisecond
 
-// roles are the times in which the node is master, or a slave, one after the other.
+// roles sequences the periods in which the node is master or slave.
 type roles struct {
-	mu    sync.Mutex // guards what follows
-	now   *role      // nil between two
+	mu    sync.Mutex // guards the fields below
+	now   *role      // nil between roles
 	begun chan struct{}
 }
 
-// role is one of them.
+// role is one such period.
 type role struct {
 	ctx    context.Context
 	stop   context.CancelFunc
 	master bool
-	work   sync.WaitGroup // on the own logs
+	work   sync.WaitGroup // goroutines that work on the own logs
 }
 
 func (r *roles) begin(ctx context.Context, master bool) *role {
@@ -39,7 +39,7 @@ func (r *roles) begin(ctx context.Context, master bool) *role {
 	return next
 }
 
-// end returns when nobody works in the present role any more.
+// end cancels the current role and waits for its work.
 func (r *roles) end() {
 	r.mu.Lock()
 	last := r.now
@@ -51,8 +51,8 @@ func (r *roles) end() {
 	}
 }
 
-// join has the caller work in the present role, or the next; nil when ctx has ended.
-// The caller calls work.Done.
+// join registers the caller with the current or next role. It returns nil if ctx is cancelled. The caller must call
+// work.Done.
 func (r *roles) join(ctx context.Context) *role {
 	for {
 		now, begun := r.enter()
@@ -63,12 +63,12 @@ func (r *roles) join(ctx context.Context) *role {
 		case <-begun:
 		case <-ctx.Done():
 			return nil
-		case <-time.After(pulse): // the role is being ended
+		case <-time.After(pulse): // the role is ending
 		}
 	}
 }
 
-// enter is join where a role has begun, else it tells of the next one.
+// enter is a non-blocking join. Without a current role, it returns a channel that is closed when the next begins.
 func (r *roles) enter() (now *role, begun <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -79,15 +79,14 @@ func (r *roles) enter() (now *role, begun <-chan struct{}) {
 	return r.now, nil
 }
 
-// slaves tells whether the node is a slave now.
+// isSlave reports whether the node is a slave.
 func (r *roles) slaves() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.now != nil && !r.now.master
 }
 
-// Within does work that may not go on when the node plays another role: its context ends
-// with the role, which waits for it. Between two nothing is done.
+// Within runs work in the current role, which cancels and waits for it when it ends. Between roles it does nothing.
 func (r *roles) Within(ctx context.Context, work func(context.Context)) {
 	if now, _ := r.enter(); now != nil {
 		defer now.work.Done()
@@ -95,12 +94,12 @@ func (r *roles) Within(ctx context.Context, work func(context.Context)) {
 	}
 }
 
-// follow begins a role as a slave.
+// follow starts the slave role.
 func (p *Part) follow(ctx context.Context) { p.begin(ctx, false) }
 
-// lead begins one as master: the logs are opened, each as any origin's.
+// lead starts the master role, in which the logs are opened like any origin's.
 func (p *Part) lead(ctx context.Context, a vote.Opening) {
-	p.Log.Info("this node was elected master and opens the logs", "term", a.Term.String())
+	p.Log.Info("this node was elected master and is opening the logs", "term", a.Term.String())
 	p.term.begin(a)
 	for _, l := range p.all() {
 		l.pace = pace{}
@@ -119,13 +118,13 @@ func (p *Part) begin(ctx context.Context, master bool) {
 	}
 }
 
-// answer speaks for the region: other regions' links end here.
+// answer starts serving the links of other regions.
 func (p *Part) answer(ctx context.Context) {
 	for {
 		if err := p.Answer(ctx); err == nil {
 			return
 		} else if ctx.Err() == nil {
-			p.Log.Error("other regions can't reach this master, trying again", "error", err)
+			p.Log.Error("other regions cannot reach this master, retrying", "error", err)
 		}
 		if !sleep.For(ctx, answerPause) {
 			return
@@ -133,8 +132,7 @@ func (p *Part) answer(ctx context.Context) {
 	}
 }
 
-// Work does what there is to do for one of the region's own logs until ctx ends, in whichever
-// role the node plays.
+// Work runs one of the region's own logs in the node's current role, until ctx is cancelled.
 func (p *Part) Work(ctx context.Context, log *logs.Log) {
 	for {
 		now := p.join(ctx)
@@ -148,10 +146,10 @@ func (p *Part) Work(ctx context.Context, log *logs.Log) {
 		} else {
 			p.Worker.Copy(now.ctx, log)
 		}
-		<-now.ctx.Done() // there may be nothing left to do
+		<-now.ctx.Done() // the worker may return early
 		now.work.Done()
 	}
 }
 
-// Writes implements lead.Lead: who works on an own log does so within a role.
+// Writes implements lead.Lead. It is always true, because work on own logs runs within a role.
 func (p *Part) Writes(context.Context, *logs.Log) bool { return true }

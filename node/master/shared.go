@@ -8,26 +8,25 @@ import (
 	"geomq/node/master/election"
 )
 
-// shared is what all of a Part goes by.
+// shared is the state common to all components of a Member.
 type shared struct {
 	Deps
 	election *election.Election
 }
 
-// Master is who is master of the region, as far as this node knows.
+// Master returns the region's master as known to this node, or "".
 func (s *shared) Master() string {
 	master, _, _ := s.election.Master()
 	return string(master)
 }
 
-// Settled tells whether the region has a master, and this node its part.
+// Settled reports whether the region has a master.
 func (s *shared) Settled() bool { return s.Master() != "" }
 
-// Elected tells whether the election has this node for master, which its logs may not
-// know yet.
+// Elected reports whether this node holds the lease. Its logs may not be open yet.
 func (s *shared) Elected() bool { return s.Master() == s.Config.Node }
 
-// Elsewhere implements lead.Lead: the region's master has to carry out orders.
+// Elsewhere implements lead.Lead. Only the master executes operations.
 func (s *shared) Elsewhere() error {
 	if s.Elected() {
 		return nil
@@ -35,7 +34,7 @@ func (s *shared) Elsewhere() error {
 	return fmt.Errorf("%w: %s is not the master of %s now", admin.ErrElsewhere, s.Config.Node, s.Config.Region)
 }
 
-// Lease is for how much longer this node is master; false where none is elected.
+// Lease returns the remaining time of this node's lease. elected is always true.
 func (s *shared) Lease() (left time.Duration, elected bool) {
 	master, until, _ := s.election.Master()
 	if string(master) != s.Config.Node {
@@ -44,7 +43,7 @@ func (s *shared) Lease() (left time.Duration, elected bool) {
 	return max(time.Until(until), 0), true
 }
 
-// Changed is closed when there may be another master; nil where there are none.
+// Changed returns a channel that is closed when the master may have changed.
 func (s *shared) Changed() <-chan struct{} {
 	_, _, changed := s.election.Master()
 	return changed

@@ -15,7 +15,7 @@ import (
 	"geomq/node/logs"
 )
 
-// Unready says why clients should go to another node, or nothing.
+// Unready returns an error if clients should use another node.
 func (p *Part) Unready() error {
 	self, region := p.Config.Node, p.Config.Region
 	switch master, _, _ := p.election.Master(); string(master) {
@@ -28,7 +28,7 @@ func (p *Part) Unready() error {
 	}
 }
 
-// Problems are what keeps others from electing a master together with this node.
+// Problems returns the reasons for which other nodes are excluded from the election.
 func (p *Part) Problems() (problems []string) {
 	for _, problem := range p.election.Problems() {
 		problems = append(problems, fmt.Sprintf("the master of %s is elected without %s; does it run this version, with the same configuration?", p.Config.Region, problem))
@@ -36,13 +36,11 @@ func (p *Part) Problems() (problems []string) {
 	return problems
 }
 
-// electionGrace is for how long clients wait for their region's next master before a gateway
-// takes them to other regions.
+// electionGrace is how long clients wait for their region's next master before a gateway routes them to other regions.
 const electionGrace = 10 * time.Second
 
-// Stand says of the region's own brokers whether a gateway may take clients to them, and of
-// others that they are not needed: a master that is gone is replaced in a few seconds. That is
-// not so where the region is drained.
+// Annotate marks the master as the region's only usable broker. It also excludes other regions, because a failed master
+// is replaced within seconds, unless the region is drained or electionGrace has passed.
 func (p *Part) Stand(entries []gateway.Entry) []gateway.Entry {
 	master, until, _ := p.election.Master()
 	ours := func(e gateway.Entry) bool { return e.Region == p.Config.Region }
@@ -65,13 +63,13 @@ func (p *Part) Stand(entries []gateway.Entry) []gateway.Entry {
 	return entries
 }
 
-// vacancy is the time for which a region has no master.
+// vacancy tracks how long a region has had no master.
 type vacancy struct {
 	mu    sync.Mutex // guards since
-	since time.Time  // zero while there is one
+	since time.Time  // zero while there is a master
 }
 
-// lasts tells whether it has lasted that long.
+// lasts reports whether there has been no master for at least long.
 func (v *vacancy) lasts(master bool, long time.Duration) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -85,18 +83,17 @@ func (v *vacancy) lasts(master bool, long time.Duration) bool {
 	return time.Since(v.since) >= long
 }
 
-// keepsOut says why producers can't write to a log, though this node's copy of it is well; or
-// nothing.
+// whyBlocked returns why producers cannot write a log whose local copy is healthy, or "".
 func (p *Part) keepsOut(l *ownLog, master string) string {
 	switch {
 	case master == "":
-		return cmp.Or(p.election.Status().Text, "no node is its master now")
+		return cmp.Or(p.election.Status().Text, "there is no master")
 	case master != p.Config.Node && p.election.Shut(vote.Party(master)):
-		return fmt.Sprintf("%s, which is master, takes nothing now", master)
+		return fmt.Sprintf("the master, %s, is not accepting messages", master)
 	case master != p.Config.Node:
 		return ""
 	case !l.IsOrigin():
-		return fmt.Sprintf("%s is master, and has yet to open it", master)
+		return fmt.Sprintf("%s is master, but has not opened it yet", master)
 	}
 	if err := p.Permit(); err != nil {
 		return err.Error()
@@ -104,7 +101,7 @@ func (p *Part) keepsOut(l *ownLog, master string) string {
 	return ""
 }
 
-// Show implements lead.Lead: it tells of a log's election and of this node's copy.
+// Show implements lead.Lead. It adds the election state and this node's copy.
 func (p *Part) Show(of *logs.Log, log *admin.Log) {
 	if !of.IsOwn() {
 		return
@@ -120,7 +117,7 @@ func (p *Part) Show(of *logs.Log, log *admin.Log) {
 	log.Copies = append([]admin.Copy{l.copy(master, log.Last)}, p.away()...)
 }
 
-// copy shows this node's.
+// copy returns the status of this node's copy.
 func (l *ownLog) copy(master string, last geo.Offset) admin.Copy {
 	c := admin.Copy{Node: l.shared.Config.Node, Master: master == l.shared.Config.Node}
 	if l.IsOrigin() {
@@ -136,7 +133,7 @@ func (l *ownLog) copy(master string, last geo.Offset) admin.Copy {
 	return c
 }
 
-// Copies tell of this slave's copies that are made anew, or have stopped.
+// Copies reports this slave's copies that are being rebuilt or have halted.
 func (p *Part) Copies() (all []admin.Trouble) {
 	for _, l := range p.all() {
 		if l.IsOrigin() {
@@ -149,8 +146,8 @@ func (p *Part) Copies() (all []admin.Trouble) {
 	return all
 }
 
-// copyTrouble says what is wrong with a copy, or nothing. One that has stopped waits for a person: a
-// master that dies meanwhile takes with it what came since.
+// copyTrouble returns a copy's problem, with an empty text if there is none. A halted copy is critical: it needs an
+// operator, and newer entries are lost if the master fails meanwhile.
 func (p *Part) copyTrouble(id geo.CommitLog, link mirror.LinkStatus, mending string) admin.Trouble {
 	t := admin.Trouble{Kind: admin.TroubleLog, Region: p.Config.Region, Log: id.Stream(), Node: p.Config.Node, Text: mending}
 	if link.State != mirror.StateHalted {
@@ -158,14 +155,13 @@ func (p *Part) copyTrouble(id geo.CommitLog, link mirror.LinkStatus, mending str
 	}
 	t.Kind, t.Grave = admin.TroubleLink, true
 	if t.Text == "" {
-		t.Text = fmt.Sprintf("the copy of %s on its slave %s has stopped: %s; mend what that names, or start %s with an empty data folder, and it copies everything anew (keep the old one)",
+		t.Text = fmt.Sprintf("the copy of %s on its slave %s has halted: %s; fix the cause, or start %s with an empty data directory to copy everything again (keep the old one)",
 			id, t.Node, link.Reason, t.Node)
 	}
 	return t
 }
 
-// masterEnd is where the master's log ended when it was heard of last. Another holder, which
-// a slave copies from meanwhile, may be behind it.
+// masterEnd returns the master's last known offset. Another source that the slave currently uses may lag.
 func masterEnd(s *mirror.LinkStatus) geo.Offset {
 	if s.Origin && s.Fresh {
 		return s.Head.Last
@@ -179,7 +175,7 @@ func masterEnd(s *mirror.LinkStatus) geo.Offset {
 	return end
 }
 
-// away are the copies of the region's nodes that this one has not heard of for a lease.
+// offline returns the copies of the nodes that have not been seen for a lease.
 func (p *Part) away() (copies []admin.Copy) {
 	for _, name := range p.Config.Broker.Nodes {
 		if silent := p.election.Silent(vote.Party(name)); name != p.Config.Node && silent > leaseLength {
@@ -189,10 +185,10 @@ func (p *Part) away() (copies []admin.Copy) {
 	return copies
 }
 
-// Full says why the region can't have so many logs more, or nothing.
+// Full returns why the region cannot hold that many more logs, or "".
 func (p *Part) Full(more int) string {
 	if more <= p.election.Status().Room {
 		return ""
 	}
-	return fmt.Sprintf("the voters on the master of %s can't keep so many in mind", p.Config.Region)
+	return fmt.Sprintf("the voters for the master of %s cannot track that many", p.Config.Region)
 }

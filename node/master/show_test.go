@@ -10,7 +10,7 @@ import (
 	"geomq/mirror"
 )
 
-// TestASlaveWhoseCopyHasStoppedNeedsSomebody: a master that dies takes with it what came since.
+// Newer entries are lost if the master fails.
 func TestASlaveWhoseCopyHasStoppedNeedsSomebody(t *testing.T) {
 	p := &Part{shared: &shared{Deps: Deps{Config: &configs.Config{Region: "us-east", Node: "us-east-2"}}}}
 	orders, err := geo.ParseCommitLog("ORDERS@us-east")
@@ -23,10 +23,10 @@ func TestASlaveWhoseCopyHasStoppedNeedsSomebody(t *testing.T) {
 		text          string
 		grave         bool
 	}{
-		{"is well", "", mirror.StateStreaming, "", false},
-		{"is made anew", "it lacks offset 7", mirror.StateWaiting, "it lacks offset 7", false},
-		{"has stopped", "", mirror.StateHalted, "the copy of ORDERS@us-east on its slave us-east-2 has stopped: offset 7 differs;", true},
-		{"has stopped, and nobody has what it lacks", "it lacks offset 7", mirror.StateHalted, "it lacks offset 7", true},
+		{"is healthy", "", mirror.StateStreaming, "", false},
+		{"is being rebuilt", "it lacks offset 7", mirror.StateWaiting, "it lacks offset 7", false},
+		{"has halted", "", mirror.StateHalted, "the copy of ORDERS@us-east on its slave us-east-2 has halted: offset 7 differs;", true},
+		{"has halted, and cannot be repaired", "it lacks offset 7", mirror.StateHalted, "it lacks offset 7", true},
 	} {
 		found := p.copyTrouble(orders, mirror.LinkStatus{State: c.state, Reason: "offset 7 differs"}, c.mending)
 		verdict := admin.Judge(admin.Status{Region: "us-east", Findings: []admin.Trouble{found}})

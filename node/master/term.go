@@ -14,24 +14,24 @@ import (
 	"geomq/node/lead"
 )
 
-// term is one for which this node is master, or about to be: what the voters are asked to know of
-// each log, and what a majority has on the disk. The zero id stands for none.
+// term is the state of a term in which this node is, or is becoming, master: the reservations requested for each log,
+// and those that a majority has stored. A zero id means no term.
 type term struct {
 	*shared
 	own *ownLogs
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	id      vote.Term
-	epoch   uint64 // the number of the epochs that the term opens
+	epoch   uint64 // number of the epochs that the term opens
 	plans   map[string]vote.Plan
-	wanted  map[string]vote.Reach // what the voters are asked to know of each log
-	told    bool                  // all logs have told what they want
-	granted map[string]vote.Reach // what they know
-	serves  bool                  // the lease lasts, as far as the election has said
-	news    chan struct{}         // closed when granted or serves has changed
+	wanted  map[string]vote.Reach // requested reservations, by log
+	told    bool                  // all logs have requested one
+	granted map[string]vote.Reach // reservations stored by a majority
+	serves  bool                  // the election has reported a valid lease
+	news    chan struct{}         // closed when granted or serves changes
 }
 
-// begin has the term be another one, which serves once its lease is granted.
+// begin starts a new term, which serves once its lease is granted.
 func (t *term) begin(a vote.Opening) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -42,7 +42,7 @@ func (t *term) begin(a vote.Opening) {
 	}
 }
 
-// extend lets this node serve, if the term is the one that it opens the logs for.
+// extend lets this node serve if a belongs to the current term, and reports whether it does.
 func (t *term) extend(a vote.Extend) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -64,44 +64,43 @@ func (t *term) end() {
 	t.tell()
 }
 
-// tell needs the lock.
+// notify requires mu to be held.
 func (t *term) tell() {
 	close(t.news)
 	t.news = make(chan struct{})
 }
 
-// now tells whether the node serves, and when to ask again.
+// now reports whether the node serves, and returns a channel that is closed on a change.
 func (t *term) now() (serves bool, news <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.serves, t.news
 }
 
-// Permit says why no producers may be let in, where a master is elected. The broker asks it
-// behind the same lock as shut does its part: so none are let in after that.
+// Permit returns an error if this node must not accept producers. The broker calls it under the lock that shut takes,
+// so no producer is admitted after shut.
 func (t *term) Permit() error {
 	if serves, _ := t.now(); !serves {
-		return fmt.Errorf("%s is not master of %s any more", t.Config.Node, t.Config.Region)
+		return fmt.Errorf("%s is no longer master of %s", t.Config.Node, t.Config.Region)
 	}
 	return nil
 }
 
-// Epoch is the number of the epochs that the present term opens: slaves take nothing of
-// lower ones.
+// Epoch returns the number of the epochs that the current term opens. Slaves reject lower ones.
 func (t *term) Epoch() uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.epoch
 }
 
-// Facts implements lead.Lead. They are the log's next epoch, those that masters before were allowed
-// to begin, and how far they may have come.
+// Facts implements lead.Lead. It supplies the log's next epoch, the epochs that earlier masters could have opened, and
+// the offsets that they could have used.
 func (t *term) Facts(f *opening.Facts) {
 	t.mu.Lock()
 	plan, planned := t.plans[f.Log.Stream()]
 	t.mu.Unlock()
-	if !planned { // it is new, or was closed before the region had masters
-		if g, _ := t.Queues.Known(f.Log.Log, f.Log.Origin); g.Number == 0 { // else the queue gets an epoch with its generation
+	if !planned { // the log is new, or was closed before the region elected masters
+		if g, _ := t.Queues.Known(f.Log.Log, f.Log.Origin); g.Number == 0 { // otherwise the queue gets an epoch with its generation
 			f.Least, f.Hint = t.Epoch(), t.Epoch()
 		}
 		return
@@ -113,8 +112,8 @@ func (t *term) Facts(f *opening.Facts) {
 			f.Others = append(f.Others, geo.Region(s.Party))
 		}
 	}
-	// What the voters know is newer than this node's note, which is from when it was
-	// master itself. After a restore they know nothing, and the note has the higher ceiling.
+	// The voters' state is newer than this node's checkpoint, which dates from its own last term. After a restore they
+	// have none, and the checkpoint has the higher ceiling.
 	own := f.Note
 	f.Margin, f.Note = vote.MinMargin, opening.Note{}
 	if used := next.First - 1; own.Stale && own.Ceiling > used {
@@ -125,17 +124,15 @@ func (t *term) Facts(f *opening.Facts) {
 	if f.Fresh {
 		return
 	}
-	// Who does not answer at once is not waited for, unless this node's own disk may have
-	// lost something.
+	// Do not wait for slow nodes unless this node's own disk may have lost data.
 	if f.TailSafe || f.Doubt == lead.HandedOver {
 		f.TailSafe, f.Doubt, f.OpenWait = false, lead.HandedOver, f.AskWait
 		f.RestoredFrom, f.Backup = time.Time{}, false // this copy has followed a master since
 	}
 }
 
-// Cover implements lead.Lead. It returns when a majority of the voters has on the disk that the log
-// may have these epochs, and entries up to some way behind last. The first time, that is when all
-// logs are as far, and the lease has been granted.
+// Cover implements lead.Lead. It blocks until a majority of the voters has stored the log's epochs and a reservation
+// beyond last. The first call of a term also waits for all other logs and for the lease.
 func (t *term) Cover(ctx context.Context, id geo.CommitLog, epochs geo.Epochs, last geo.Offset) error {
 	want := reachOf(id, epochs, last+aheadLeast)
 	t.want(want)
@@ -154,7 +151,7 @@ func (t *term) Cover(ctx context.Context, id geo.CommitLog, epochs geo.Epochs, l
 	}
 }
 
-// want asks the voters to know more of a log.
+// want requests a larger reservation for a log.
 func (t *term) want(r vote.Reach) {
 	t.mu.Lock()
 	before, there := t.wanted[r.Log]
@@ -175,8 +172,7 @@ func (t *term) want(r vote.Reach) {
 	}
 }
 
-// complete tells whether all logs have said what they want that the voters know of. Needs
-// the lock.
+// complete reports whether all planned logs have requested a reservation. mu must be held.
 func (t *term) complete() bool {
 	return !slices.ContainsFunc(t.own.all(), func(l *ownLog) bool {
 		_, planned := t.plans[l.ID.Stream()]
@@ -213,6 +209,6 @@ func (t *term) untilLost(ctx context.Context, work func(context.Context)) {
 		}
 	})
 	work(ctx)
-	<-ctx.Done() // it may have had nothing to do
+	<-ctx.Done() // work may return early
 	watching.Wait()
 }

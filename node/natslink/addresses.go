@@ -9,26 +9,26 @@ import (
 	"geomq/geo/gossip"
 )
 
-// Addresses say where regions are dialled, and those nodes that elect a master with this
-// one. They are safe for concurrent use.
+// Addresses resolves regions, and the nodes that elect a master together with this one, to broker addresses. It is safe
+// for concurrent use.
 type Addresses struct {
 	Config *configs.Config
-	// Via is link.via by now.
+	// Via returns the current value of link.via.
 	Via func() map[geo.Region]string
-	// Members are the nodes that gossip sees.
+	// Members returns the nodes that gossip sees.
 	Members func() *gossip.Members
 
 	mu   sync.Mutex            // guards last
-	last map[geo.Region]string // of nodes that gossip may have lost
+	last map[geo.Region]string // last known addresses, for nodes that gossip has lost
 }
 
-// IsNode tells whether a name is a node's.
+// IsNode reports whether name is a node rather than a region.
 func (b *Addresses) IsNode(name geo.Region) bool {
 	broker := b.Config.Broker
 	return slices.Contains(broker.Nodes, string(name)) || broker.Witness != "" && string(name) == broker.Witness
 }
 
-// RegionOf is the region of a node, or of whoever serves in it; empty where a node isn't heard of.
+// RegionOf returns the region of a node or region name, or "" for an unknown node.
 func (b *Addresses) RegionOf(name geo.Region) geo.Region {
 	switch {
 	case !b.IsNode(name):
@@ -55,7 +55,7 @@ func (b *Addresses) Of(name geo.Region) []string {
 	var all []string
 	for _, peer := range b.Members().Region(name) {
 		switch via, ok := detours[geo.Region(peer.Name)]; {
-		case name == cfg.Region && peer.Name == cfg.Node: // who asks for the master isn't it
+		case name == cfg.Region && peer.Name == cfg.Node: // a node that looks for the master is not the master
 		case name == cfg.Region && ok:
 			all = append(all, via)
 		default:
@@ -65,8 +65,8 @@ func (b *Addresses) Of(name geo.Region) []string {
 	return all
 }
 
-// ofNode remembers where a node was: gossip forgets those that it can't reach, and an
-// election has to find them when the path has healed.
+// ofNode caches a node's address, because gossip forgets unreachable nodes and an election must find them when a
+// partition heals.
 func (b *Addresses) ofNode(name geo.Region) []string {
 	if via, ok := b.Via()[name]; ok {
 		return []string{via}

@@ -19,42 +19,39 @@ const (
 	askSubject  = "geomq.ask"
 	tellSubject = "geomq.tell"
 	putSubject  = "geomq.put."
-	// askAgain is how long a region that could not be reached counts as
-	// unreachable for all who ask meanwhile: many links ask at the same moment.
+	// redialDelay is how long a failed dial is cached, since many links query a region at the same time.
 	askAgain = 300 * time.Millisecond
 )
 
-// asking is the connection by which one region is asked, kept between questions.
+// queryConn is the persistent connection for the requests to one region.
 type asking struct {
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	nc      *nats.Conn
 	address string        // of nc
-	dialing chan struct{} // closed when the connection is there or has failed; nil: nobody dials
+	dialing chan struct{} // closed when the dial completes; nil if none is in progress
 	failed  time.Time
 	err     error
 }
 
-// Ask implements mirror.Asker: it sends a question to any source of region to, or to
-// that of a node. All questions to one share one connection, which is given up when one
-// stays unanswered: a path that is cut shows by silence alone.
+// Ask implements mirror.Asker. It sends a query to any source of region to, or to a specific node. All requests to one
+// destination share a connection, which is closed when a request times out, because a partition has no other symptom.
 func (d *Dialer) Ask(ctx context.Context, to geo.Region, question []byte) ([]byte, error) {
 	return d.request(ctx, to, &nats.Msg{Subject: d.subject(askSubject, to), Data: question})
 }
 
-// Tell brings a word to all nodes of region to, or to one node, and returns the first
-// answer. It uses the connection of Ask.
+// Notify sends a notification to all nodes of region to, or to one node, and returns the first reply. It uses the
+// connection of Ask.
 func (d *Dialer) Tell(ctx context.Context, to geo.Region, word []byte) ([]byte, error) {
 	return d.request(ctx, to, &nats.Msg{Subject: d.subject(tellSubject, to), Data: word})
 }
 
-// Put brings what a client has published to one node of region to, and returns its answer. It uses the
-// connection of Ask.
+// Put forwards a client's message to one node of region to and returns the reply. It uses the connection of Ask.
 func (d *Dialer) Put(ctx context.Context, to geo.Region, m *nats.Msg) ([]byte, error) {
 	return d.request(ctx, to, &nats.Msg{Subject: putSubject + m.Subject, Header: m.Header, Data: m.Data})
 }
 
-// request tries the next of a region's brokers where one has nobody who answers: of several
-// that don't belong to one cluster, one serves.
+// request tries a region's next broker if one has no responder: among brokers that do not form a cluster, only one
+// serves.
 func (d *Dialer) request(ctx context.Context, to geo.Region, question *nats.Msg) ([]byte, error) {
 	a := d.asking(to)
 	for tries := len(d.Addresses(to)); ; tries-- {
@@ -71,17 +68,16 @@ func (d *Dialer) request(ctx context.Context, to geo.Region, question *nats.Msg)
 				d.avoid(a.leave(nc))
 				continue
 			}
-			return nil, fmt.Errorf("ask %s: %w", to, mirror.ErrNoSource)
+			return nil, fmt.Errorf("query %s: %w", to, mirror.ErrNoSource)
 		}
-		if !waited { // else the question had less time than the path may need
+		if !waited { // otherwise dialling used up part of the timeout
 			d.avoid(a.leave(nc))
 		}
-		return nil, fmt.Errorf("ask %s: %w", to, err)
+		return nil, fmt.Errorf("query %s: %w", to, err)
 	}
 }
 
-// muteFor is how long a broker that had nobody who answers for its region comes behind
-// the region's others.
+// avoidPeriod is how long a broker that did not respond for its region is tried after the others.
 const muteFor = 5 * time.Second
 
 // avoid records that a broker did not answer for its region. Dialling a frozen broker again would use up the timeout of the
@@ -95,7 +91,7 @@ func (d *Dialer) avoid(address string) {
 	d.mute[address] = time.Now()
 }
 
-// order has addresses in any order, but those last where nobody answered lately.
+// order shuffles addresses and moves those that recently failed to the end.
 func (d *Dialer) order(addresses []string) []string {
 	shuffled := make([]string, len(addresses))
 	for i, at := range rand.Perm(len(addresses)) {
@@ -107,7 +103,7 @@ func (d *Dialer) order(addresses []string) []string {
 	return shuffled
 }
 
-// muted is when nobody answered at an address, the zero time where that is long ago.
+// failedAt returns when an address last failed, or the zero time if that was longer than avoidPeriod ago.
 func (d *Dialer) muted(address string) time.Time {
 	if at := d.mute[address]; time.Since(at) < muteFor {
 		return at
@@ -115,8 +111,7 @@ func (d *Dialer) muted(address string) time.Time {
 	return time.Time{}
 }
 
-// Close ends the connections by which regions were asked; sessions have their
-// own. Nobody asks any more.
+// Close closes the request connections; sessions have their own. No requests may follow.
 func (d *Dialer) Close() {
 	d.mu.Lock()
 	asked := d.asked
@@ -140,9 +135,8 @@ func (d *Dialer) asking(to geo.Region) *asking {
 	return d.asked[to]
 }
 
-// connect returns the connection, and whether it had to be waited for. A question that can't wait
-// for that leaves it to those that follow: on a slow path it takes longer than a
-// question may.
+// connect returns the connection and whether it had to wait for it. If ctx expires, the dial continues for later
+// requests, because on a slow path it takes longer than a request's timeout.
 func (a *asking) connect(ctx context.Context, d *Dialer, to geo.Region) (nc *nats.Conn, waited bool, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -172,7 +166,7 @@ func (a *asking) connect(ctx context.Context, d *Dialer, to geo.Region) (nc *nat
 	return nil, true, a.err
 }
 
-// dial opens the connection, to whichever of the region's brokers answers.
+// dial connects to the first of the region's brokers that responds.
 func (a *asking) dial(d *Dialer, to geo.Region) {
 	addresses := d.Addresses(to)
 	err := unheard(to)
@@ -191,7 +185,7 @@ func (a *asking) dial(d *Dialer, to geo.Region) {
 	defer a.mu.Unlock()
 	a.nc, a.address, a.err, a.failed = nc, address, err, time.Now()
 	if len(addresses) == 0 {
-		a.failed = time.Time{} // nothing was tried: whoever asks next may find that gossip knows more
+		a.failed = time.Time{} // nothing was tried, and gossip may know an address by the next request
 	}
 	close(a.dialing)
 	a.dialing = nil
@@ -214,8 +208,7 @@ func (a *asking) leave(nc *nats.Conn) (address string) {
 	return address
 }
 
-// giveUp closes nc unless another has taken its place; nil closes whatever there
-// is.
+// discard closes nc unless another connection has replaced it. If nc is nil, it closes any connection.
 func (a *asking) giveUp(nc *nats.Conn) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -18,16 +18,14 @@ const (
 	toSink      = ".k"
 	toSource    = ".s"
 	queueGroup  = "source"
-	// writePatience bounds how long a write may wait for a peer that takes
-	// nothing; the connection is over then.
+	// writeTimeout limits a write to a peer that accepts nothing. The connection is then closed.
 	writePatience = 3 * time.Second
-	// queued is how many messages of a session wait for Receive at most, before
-	// the session loses some and ends: twice the seals that come at once, or 24
-	// seconds of frames. NATS' client takes 8 bytes for each from the start.
+	// sinkQueueLen limits the messages that wait for Receive; beyond it the session loses messages and ends. It is
+	// twice the largest burst of seals, or 24 seconds of frames. The NATS client preallocates 8 bytes for each.
 	queued = 8 << 10
-	// queuedAtSource is the same for a source, which gets nothing but credit.
+	// sourceQueueLen is the limit for a source, which receives only credit.
 	queuedAtSource = 1 << 10
-	// drainPatience bounds how long the last message of a session may take.
+	// drainTimeout limits the flush of a session's last message.
 	drainPatience = 500 * time.Millisecond
 )
 
@@ -36,15 +34,15 @@ type conn struct {
 	nats *nats.Conn
 	sub  *nats.Subscription
 	peer string // subject on which the other side listens
-	// owned tells whether the connection ends with the session.
+	// owned indicates that the connection is closed with the session.
 	owned      bool
-	unanswered func() // told when nobody takes the hello; nil at the source
+	unanswered func() // called if the hello has no responder; nil at the source
 	// trip is the round trip to the server when the connection was opened.
 	trip time.Duration
 	path *counting // nil at the source
 }
 
-// Peer is the subject at which the other side listens, which nobody else does.
+// Peer returns the subject on which only the other side listens.
 func (c *conn) Peer() string { return c.peer }
 
 // RoundTrip implements mirror.RoundTripper.
@@ -56,16 +54,16 @@ func (c *conn) Came() uint64 { return c.path.came.Load() }
 func open(nc *nats.Conn, listen, peer string, owned bool) (*conn, error) {
 	sub, err := nc.SubscribeSync(listen)
 	if err != nil {
-		return nil, fmt.Errorf("listen for the session: %w", err)
+		return nil, fmt.Errorf("subscribe for the session: %w", err)
 	}
 	if err := sub.SetPendingLimits(-1, -1); err != nil {
-		return nil, fmt.Errorf("listen for the session: %w", err)
+		return nil, fmt.Errorf("subscribe for the session: %w", err)
 	}
 	return &conn{nats: nc, sub: sub, peer: peer, owned: owned}, nil
 }
 
-// Send publishes data; NATS copies it. It waits for at most writePatience,
-// whatever the context says: NATS' client knows no other limit for a write.
+// Send publishes a copy of data. It blocks for at most writeTimeout and ignores the context, because the NATS client
+// has no other limit for a write.
 func (c *conn) Send(_ context.Context, data []byte) error {
 	if err := c.nats.Publish(c.peer, data); err != nil {
 		return fmt.Errorf("send %d bytes to %s: %w", len(data), c.nats.ConnectedUrlRedacted(), err)
@@ -89,12 +87,12 @@ func (c *conn) Receive(ctx context.Context) ([]byte, error) {
 	return m.Data, nil
 }
 
-// Close lets what was sent reach the server, within a bound.
+// Close flushes pending messages to the server, with a timeout.
 func (c *conn) Close() error {
 	if !c.nats.IsClosed() {
-		_ = c.sub.Unsubscribe() // fails only on a connection that is gone
+		_ = c.sub.Unsubscribe() // fails only if the connection is gone
 		if c.owned {
-			_ = c.nats.FlushTimeout(drainPatience) // the peer finds out by silence
+			_ = c.nats.FlushTimeout(drainPatience) // otherwise the peer times out
 		}
 	}
 	if c.owned {
@@ -103,7 +101,7 @@ func (c *conn) Close() error {
 	return nil
 }
 
-// session takes the token out of a sink's subject.
+// session extracts the token from a sink's subject.
 func session(subject string) (token string, ok bool) {
 	token, ok = strings.CutPrefix(subject, prefix)
 	if !ok {

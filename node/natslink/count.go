@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// counting dials connections of which it counts what comes in.
+// countingDialer dials connections and counts the bytes that they receive.
 type counting struct {
 	timeout time.Duration
 	came    atomic.Uint64

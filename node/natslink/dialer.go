@@ -17,39 +17,37 @@ import (
 	"geomq/mirror"
 )
 
-// Dialer opens sessions into other regions and asks them where logs stand. It is
-// safe for concurrent use.
+// Dialer opens sessions to other regions and sends them queries. It is safe for concurrent use.
 type Dialer struct {
-	// Name is shown by the server dialled, e.g. "eu-west-1".
+	// Name identifies this node to the server, for example "eu-west-1".
 	Name string
-	// User and Password are those of links in every region; the latter may change.
+	// User and Password are the link credentials of all regions. The password may change.
 	User     string
 	Password func() string
-	// TLS is how connections are encrypted; nil: not.
+	// TLS configures encryption; nil disables it.
 	TLS *tls.Config
-	// Clear, if set, has the dialer go on without TLS where that fails for other reasons than
-	// the network. It is told of each attempt at a broker: nil where TLS has worked, else why not.
+	// Plaintext, if set, lets the dialer fall back to plaintext when TLS fails for a reason other than the network. It
+	// is called for each connection, with nil if TLS worked and the TLS error otherwise.
 	Clear func(address string, why error)
-	// Refused, if set, is told why a broker that was reached wasn't connected to.
+	// Refused, if set, is called with the error of a failed connection to a broker.
 	Refused func(address string, err error)
-	// Region is where a name belongs, a region's or a node's: who answers for it has no certificate of another
-	// one. nil: any will do.
+	// Region maps a region or node name to its region. The peer must not present another region's certificate. If
+	// Region is nil, any certificate is accepted.
 	Region func(geo.Region) geo.Region
 	// Addresses lists the brokers of a region, or of a node, as host:port or URL.
 	Addresses func(geo.Region) []string
-	// Nodes tells whether a name is a node's: then that node is meant, and not whoever
-	// serves in a region. nil: none is.
+	// Nodes reports whether a name is a specific node rather than a region. If it is nil, all names are regions.
 	Nodes func(geo.Region) bool
 
-	dialling sync.WaitGroup // connections to ask by
+	dialling sync.WaitGroup // background dials of request connections
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the fields below
 	asked  map[geo.Region]*asking
-	mute   map[string]time.Time // when a broker had nobody who answers for its region
+	mute   map[string]time.Time // when a broker last failed to respond for its region
 	closed bool
 }
 
-// subject is where a region, or a node by itself, takes what is sent to base.
+// subject returns the subject for base at a region or a specific node.
 func (d *Dialer) subject(base string, to geo.Region) string {
 	if d.Nodes != nil && d.Nodes(to) {
 		return base + "." + string(to)
@@ -76,9 +74,10 @@ func (d *Dialer) Dial(ctx context.Context, to geo.Region, hello []byte) (mirror.
 	return nil, lost
 }
 
-// unheard says that gossip knows no node of a region: it is down or cut off, or has never joined.
+// errUnreachable returns the error for a region of which gossip knows no node: it is down, partitioned, or has never
+// joined.
 func unheard(to geo.Region) error {
-	return fmt.Errorf("no node of region %s is heard: start one, or look at the path to it; if none ever was, check gossip.join there and here", to)
+	return fmt.Errorf("no node of region %s is reachable: start one, or check the network; if none ever was, check gossip.join in both regions", to)
 }
 
 func (d *Dialer) connect(ctx context.Context, to geo.Region, address string) (*nats.Conn, error) {
@@ -114,10 +113,10 @@ func (d *Dialer) connect(ctx context.Context, to geo.Region, address string) (*n
 func (d *Dialer) speak(address string, timeout time.Duration, secure *tls.Config) (*nats.Conn, error) {
 	return nats.Connect(address, nats.SetCustomDialer(&counting{timeout: timeout}), broker.Secure(secure), nats.Name("geomq link "+d.Name), nats.UserInfo(d.User, d.Password()),
 		nats.Timeout(timeout), nats.FlusherTimeout(writePatience), nats.NoReconnect(), nats.SyncQueueLen(queued), nats.DontRandomize(), nats.IgnoreDiscoveredServers(),
-		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // errors come back from Receive
+		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // errors are returned by Receive
 }
 
-// begin times the way behind the hello, so that the answer is on its way already.
+// begin sends the hello and then measures the round trip, so that the reply is already on its way.
 func begin(nc *nats.Conn, subject string, hello []byte, unanswered func()) (mirror.Conn, error) {
 	token := uuid.NewString()
 	inbox := prefix + token + toSink
@@ -129,9 +128,9 @@ func begin(nc *nats.Conn, subject string, hello []byte, unanswered func()) (mirr
 	c.unanswered, c.path = unanswered, nc.Opts.CustomDialer.(*counting)
 	if err := nc.PublishRequest(subject, inbox, hello); err != nil {
 		c.Close()
-		return nil, fmt.Errorf("ask for a session: %w", err)
+		return nil, fmt.Errorf("request a session: %w", err)
 	}
-	url := nc.ConnectedUrlRedacted() // which a closed connection doesn't tell
+	url := nc.ConnectedUrlRedacted() // not available once the connection is closed
 	if c.trip, err = nc.RTT(); err != nil {
 		c.Close()
 		return nil, fmt.Errorf("measure the round trip to %s: %w", url, err)

@@ -1,28 +1,24 @@
 // Package natslink carries the sessions of package mirror over NATS.
 //
-// A sink connects to a broker of the holder's region as the user "link", whose
-// account sees no streams and no client's messages. It publishes its Hello to
-// geomq.open; one of the region's sources answers, and from then on both sides
-// publish to each other:
+// A sink connects to a broker in the holder's region as the user "link", whose account sees no streams and no client
+// messages. It publishes its Hello to geomq.open. One of the region's sources replies, and both sides then publish to
+// each other:
 //
-//	geomq.l.<token>.k   to the sink
-//	geomq.l.<token>.s   to the source
+//	geomq.l.<token>.k  to the sink
+//	geomq.l.<token>.s  to the source
 //
-// The token is random, so that sessions can't meet. One connection serves one
-// session and is never re-established: NATS would hide a loss from the protocol
-// above, which finds its place again from the replica's own end anyway.
+// The token is random, so sessions cannot collide. A connection serves one session and never reconnects: NATS would
+// hide a message loss from the link protocol, which resumes from the replica's end anyway.
 //
-// Questions about where logs stand go to geomq.ask as plain requests, which one node
-// of the region answers. What regions tell each other about who is there, and what
-// votes need at once, goes to geomq.tell, which all nodes of a region hear.
+// Queries for the state of logs are plain requests to geomq.ask, which one node of the region answers. Heartbeats
+// between regions and urgent election messages go to geomq.tell, which all nodes of a region receive.
 //
-// What clients put into buckets whose home is another region goes to geomq.put, with the subject behind it
-// that they have published to.
+// Puts to a bucket whose home is another region go to geomq.put, followed by the subject that the client published to.
 //
-// What is meant for one node of a region whose brokers keep copies of their own goes to
-// the same subjects with the node's name behind them. Only the master answers for the
-// region, so whoever dials a broker where nobody does tries the others first for a while.
+// Requests for a specific node, in a region whose brokers keep their own copies, use the same subjects followed by the
+// node's name. Only the master responds for such a region, so a dialer that finds no responder at a broker prefers the
+// others for a while.
 //
-// Messages are delivered in order. What is under way is bounded by the session's
-// credit, therefore the limits of NATS' own on pending messages are lifted.
+// Messages are delivered in order. The session's credit bounds the bytes in flight, so NATS's own limits on pending
+// messages are disabled.
 package natslink

@@ -17,24 +17,22 @@ import (
 	"geomq/mirror"
 )
 
-// Listener takes the sessions that sinks of other regions open here.
+// Listener accepts the sessions that sinks of other regions open.
 type Listener struct {
-	// URL, User and Password lead to this node's own broker.
+	// URL, User and Password are for this node's own broker.
 	URL, User, Password string
-	// TLS is how that connection is encrypted; nil: not.
+	// TLS configures encryption for that connection; nil disables it.
 	TLS  *tls.Config
 	Name string
-	// Node has the listener take what is sent to this node by itself. Empty, it takes
-	// what is sent to its region.
+	// Node, if set, makes the listener receive requests for this specific node instead of those for its region.
 	Node string
 	// Serve runs one session and closes conn.
 	Serve func(ctx context.Context, conn mirror.Conn, hello []byte)
-	// Answer answers a question that Dialer.Ask sent.
+	// Answer handles a query from Dialer.Ask.
 	Answer func(ctx context.Context, question []byte) []byte
-	// Hear takes a word that Dialer.Tell sent and answers it at once: one word is
-	// heard after the other. Nil hears none.
+	// OnNotify handles a notification from Dialer.Notify. Calls are sequential, so it must not block. It may be nil.
 	Hear func(word []byte) []byte
-	// Put takes what Dialer.Put sent, and answers it. Nil takes none.
+	// Put handles a message from Dialer.Put. It may be nil.
 	Put func(ctx context.Context, m *nats.Msg) []byte
 	Log *slog.Logger
 }
@@ -44,11 +42,11 @@ func (l *Listener) connect() (*nats.Conn, error) {
 		nats.FlusherTimeout(writePatience), nats.SyncQueueLen(queuedAtSource), nats.MaxReconnects(-1), nats.ReconnectWait(200*time.Millisecond), nats.ReconnectBufSize(-1))
 }
 
-// Run serves sessions until ctx ends, waits for those under way to end, and
-// returns nil then. An error means that the own broker could not be reached.
+// Run serves sessions until ctx is cancelled, waits for them to end, and returns nil. It returns an error if the local
+// broker is unreachable.
 func (l *Listener) Run(ctx context.Context) error {
 	nc, err := l.connect()
-	for late := (net.Error)(nil); errors.As(err, &late) && late.Timeout() && ctx.Err() == nil; { // on a machine that has too much to do
+	for late := (net.Error)(nil); errors.As(err, &late) && late.Timeout() && ctx.Err() == nil; { // the machine may be overloaded
 		nc, err = l.connect()
 	}
 	if err != nil {
@@ -59,7 +57,7 @@ func (l *Listener) Run(ctx context.Context) error {
 	sub, err := nc.QueueSubscribe(l.subject(openSubject), queueGroup, func(m *nats.Msg) {
 		token, ok := session(m.Reply)
 		if !ok {
-			l.Log.Warn("refused to open a link: its reply subject is none of ours", "reply", m.Reply)
+			l.Log.Warn("refused to open a link: invalid reply subject", "reply", m.Reply)
 			return
 		}
 		c, err := open(nc, prefix+token+toSource, m.Reply, false)
@@ -73,33 +71,33 @@ func (l *Listener) Run(ctx context.Context) error {
 		return fmt.Errorf("listen for links at %s: %w", l.URL, err)
 	}
 	asks, err := nc.QueueSubscribe(l.subject(askSubject), queueGroup, func(m *nats.Msg) {
-		// Each in a goroutine of its own: a broker may take long over one.
+		// One goroutine per query, since the broker may be slow.
 		sessions.Go(func() {
-			_ = m.Respond(l.Answer(ctx, m.Data)) // whoever asked asks again
+			_ = m.Respond(l.Answer(ctx, m.Data)) // the requester retries
 		})
 	})
 	if err != nil {
-		return fmt.Errorf("listen for questions at %s: %w", l.URL, err)
+		return fmt.Errorf("listen for queries at %s: %w", l.URL, err)
 	}
 	if l.Put != nil {
 		_, err := nc.QueueSubscribe(putSubject+">", queueGroup, func(m *nats.Msg) {
 			put := &nats.Msg{Subject: strings.TrimPrefix(m.Subject, putSubject), Header: m.Header, Data: m.Data}
-			sessions.Go(func() { _ = m.Respond(l.Put(ctx, put)) }) // who asked tells its client that nobody knows
+			sessions.Go(func() { _ = m.Respond(l.Put(ctx, put)) }) // the requester reports an unknown outcome to its client
 		})
 		if err != nil {
 			return fmt.Errorf("listen for puts at %s: %w", l.URL, err)
 		}
 	}
 	if l.Hear != nil {
-		// No queue group: each node of a region hears all.
+		// No queue group: every node of a region receives all notifications.
 		if _, err := nc.Subscribe(l.subject(tellSubject), func(m *nats.Msg) { _ = m.Respond(l.Hear(m.Data)) }); err != nil {
-			return fmt.Errorf("listen for words at %s: %w", l.URL, err)
+			return fmt.Errorf("listen for notifications at %s: %w", l.URL, err)
 		}
 	}
 	<-ctx.Done()
-	_, _ = asks.Unsubscribe(), sub.Unsubscribe() // fail only on a connection that is gone
+	_, _ = asks.Unsubscribe(), sub.Unsubscribe() // fail only if the connection is gone
 	sessions.Wait()
-	_ = nc.FlushTimeout(drainPatience) // the last Bye of each; silence tells the same
+	_ = nc.FlushTimeout(drainPatience) // for the final Byes; otherwise peers time out
 	return nil
 }
 

@@ -20,7 +20,7 @@ import (
 	"geomq/mirror"
 )
 
-// region is a broker with an address book that leads to it.
+// region starts a broker and returns a Dialer for it.
 func region(t *testing.T) (*broker.Broker, *Dialer) {
 	t.Helper()
 	secret := []byte("secret")
@@ -50,7 +50,7 @@ func listen(t *testing.T, b *broker.Broker, d *Dialer, serve func(context.Contex
 	})
 }
 
-// dial opens a session, asking again until somebody answers.
+// dial opens a session, retrying until a source responds.
 func dial(t *testing.T, d *Dialer, hello []byte) (mirror.Conn, []byte) {
 	t.Helper()
 	for ctx := deadline(t); ; {
@@ -134,7 +134,7 @@ func TestMessagesCrossInOrderBothWays(t *testing.T) {
 func TestASessionEndsWithItsConnection(t *testing.T) {
 	b, d := region(t)
 	listen(t, b, d, func(ctx context.Context, c mirror.Conn, hello []byte) {
-		_ = c.Send(ctx, hello) // its error shows as a session that never answers
+		_ = c.Send(ctx, hello) // a failure shows as a missing reply
 		<-ctx.Done()
 		c.Close()
 	})
@@ -181,7 +181,7 @@ func TestAPlainClientCannotOpenASession(t *testing.T) {
 	}
 }
 
-// echo answers a question with itself.
+// echo replies with the request.
 func echo(_ context.Context, question []byte) []byte {
 	return append([]byte("answer to "), question...)
 }
@@ -214,8 +214,7 @@ func TestManyQuestionsShareOneConnection(t *testing.T) {
 	}
 }
 
-// TestASilentRegionIsDialledAnew: on a path that swallows everything the
-// connection looks alive; the next question must not be lost in it too.
+// In a black hole the connection looks alive, so the next request must use a new one.
 func TestASilentRegionIsDialledAnew(t *testing.T) {
 	b, d := region(t)
 	if _, err := d.Ask(deadline(t), "us-east", nil); !errors.Is(err, mirror.ErrNoSource) {
@@ -231,7 +230,7 @@ func TestASilentRegionIsDialledAnew(t *testing.T) {
 	short, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	if _, err := d.Ask(short, "us-east", nil); err == nil {
-		t.Fatal("silence was an answer")
+		t.Fatal("an unresponsive broker returned a reply")
 	}
 	d.Addresses = lead
 	listen(t, b, d, nil)
@@ -248,8 +247,7 @@ func TestASilentRegionIsDialledAnew(t *testing.T) {
 	}
 }
 
-// TestASlowPathIsNoSilence: to connect takes longer than a question may. Questions
-// that are given up meanwhile must not take the connection with them.
+// Connecting takes longer than a request's timeout. Requests that time out meanwhile must not close the connection.
 func TestASlowPathIsNoSilence(t *testing.T) {
 	t.Parallel()
 	b, d := region(t)
@@ -270,13 +268,13 @@ func TestASlowPathIsNoSilence(t *testing.T) {
 			return
 		}
 		if overall.Err() != nil {
-			t.Fatal("no question is ever answered:", err)
+			t.Fatal("no request is ever answered:", err)
 		}
 	}
 }
 
-// TestOneOfSeveralBrokersAnswersForTheRegion: they belong to no cluster, and which one
-// serves changes. Whoever asks or dials ends at it, and reaches a node by its own name.
+// The brokers form no cluster, and the serving one changes. Queries and dials must find it, and a specific node is
+// reachable by its name.
 func TestOneOfSeveralBrokersAnswersForTheRegion(t *testing.T) {
 	master, d := region(t)
 	slave, _ := region(t)
@@ -297,7 +295,7 @@ func TestOneOfSeveralBrokersAnswersForTheRegion(t *testing.T) {
 		Hear:   func([]byte) []byte { return []byte("the slave's vote") }}
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
-	running.Go(func() { _ = l.Run(ctx) }) // its questions fail if it does
+	running.Go(func() { _ = l.Run(ctx) }) // a failure shows in the requests
 	defer running.Wait()
 	defer cancel()
 	for range 10 {
@@ -317,7 +315,7 @@ func TestOneOfSeveralBrokersAnswersForTheRegion(t *testing.T) {
 	}
 }
 
-// TestAListenerWaitsForABusyBroker: a node that starts on a machine with too much to do would end otherwise.
+// Otherwise a node that starts on an overloaded machine would exit.
 func TestAListenerWaitsForABusyBroker(t *testing.T) {
 	t.Parallel()
 	b, d := region(t)
@@ -340,7 +338,7 @@ func TestAListenerWaitsForABusyBroker(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := silent.Read(make([]byte, 1)); err == nil { // until the listener gives up
+	if _, err := silent.Read(make([]byte, 1)); err == nil { // until the listener times out
 		t.Fatal("it speaks before the server does")
 	}
 	again, err := busy.Accept()

@@ -14,8 +14,8 @@ import (
 	"geomq/node/logs"
 )
 
-// TestRecoveryLinkBypassesAdmission: an origin gives up on a holder that sends nothing for
-// pullPatience, so time spent queueing behind other links could cost it recoverable entries.
+// An origin gives up on a holder that sends nothing for pullTimeout, so time spent queueing behind other links could
+// cost it recoverable entries.
 func TestRecoveryLinkBypassesAdmission(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var running sync.WaitGroup

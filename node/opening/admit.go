@@ -11,7 +11,7 @@ import (
 	"geomq/node/logs"
 )
 
-// letIn gives the log to producers, unless the node's disk is full.
+// admitProducers opens the log to producers, unless there is a reason to keep it fenced, such as a full disk.
 func (l *Origin) letIn(ctx context.Context, held logs.Stored) error {
 	if err := held.EraseDeleted(ctx); err != nil {
 		return err
@@ -22,7 +22,7 @@ func (l *Origin) letIn(ctx context.Context, held logs.Stored) error {
 	if _, err := l.queue.Advance(ctx, held); err != nil {
 		return err
 	}
-	if l.queue.Former() { // it is open for readers
+	if l.queue.Former() { // open only for readers
 		if _, err := held.Fence(ctx); err != nil {
 			return err
 		}
@@ -54,8 +54,7 @@ func (l *Origin) letIn(ctx context.Context, held logs.Stored) error {
 	return nil
 }
 
-// spreadCopy has a copy that becomes the master's know how its log is spread: links bring
-// epochs, and nothing of that.
+// applyLayout sets the queue layout on a copy that becomes the master's. Links replicate epochs, but not the layout.
 func (l *Origin) spreadCopy(ctx context.Context, held logs.Stored) error {
 	if len(l.keeper.Config.Broker.Nodes) == 0 {
 		return nil
@@ -67,7 +66,7 @@ func (l *Origin) spreadCopy(ctx context.Context, held logs.Stored) error {
 	return held.Respread(ctx, own.Epochs, l.queue.Spread(), l.Config.Topics)
 }
 
-// unfence gives the log to producers.
+// unfence opens the log to producers.
 func (l *Origin) unfence(ctx context.Context, held logs.Stored) error {
 	fenced, err := held.Fenced(ctx)
 	if err == nil && fenced {
@@ -79,7 +78,7 @@ func (l *Origin) unfence(ctx context.Context, held logs.Stored) error {
 	return l.queue.Admit()
 }
 
-// KeepFenced opens a control log: nobody but this node writes it.
+// KeepFenced opens a control log, which only this node writes.
 func (l *Origin) KeepFenced(ctx context.Context, held logs.Stored) error {
 	if _, err := held.Fence(ctx); err != nil {
 		return err
@@ -92,16 +91,15 @@ func (l *Origin) KeepFenced(ctx context.Context, held logs.Stored) error {
 }
 
 const (
-	// controlWatch is how often the node that leads the control log looks at its fence.
+	// controlFenceInterval is how often the control log's leader checks its fence.
 	controlWatch = 2 * time.Second
-	// fencePatience bounds one try to put it up. If it is taken away meanwhile, the broker asks
-	// in vain where the log ends, and would for a minute.
+	// fenceTimeout limits one attempt to fence the log. If the fence is removed concurrently, the broker would
+	// otherwise keep querying the log's end for a minute.
 	fencePatience = 5 * time.Second
 )
 
-// WatchFence keeps the control log of several brokers writable until ctx ends. Whoever
-// leads it puts the fence up that its writers need; a lead that moves in the middle of
-// that, or a late write of somebody who led before, leaves it without.
+// WatchFence keeps a clustered control log writable until ctx is cancelled. The leader sets the fence that the log's
+// writers need. A leader change during that, or a late write by a former leader, can leave the log without it.
 func (l *Origin) WatchFence(ctx context.Context) {
 	kept := false
 	for sleep.For(ctx, controlWatch) {
@@ -117,16 +115,15 @@ func (l *Origin) WatchFence(ctx context.Context) {
 			cancel()
 		}
 		if kept = err == nil; !kept && ctx.Err() == nil {
-			l.Logger.Warn("could not look after the control log's fence, trying again", "error", err)
+			l.Logger.Warn("could not maintain the control log's fence, retrying", "error", err)
 		}
 	}
 }
 
-// everything is an offset behind all that a control log will ever have.
+// maxControlOffset is higher than any offset of a control log.
 const everything = geo.Offset(1) << 62
 
-// Obey fences the open log if there is a reason to, and takes the fence away if there
-// is none any more.
+// SyncFence fences the open log if refusal gives a reason, and removes the fence when there is none.
 func (l *Origin) Obey(ctx context.Context, refusal string) error {
 	is, err := l.isFenced(ctx)
 	if err == nil && is && refusal == "" {
@@ -136,19 +133,19 @@ func (l *Origin) Obey(ctx context.Context, refusal string) error {
 		return err
 	}
 	if refusal == "" && l.keeper.Config.Broker.Clustered() {
-		if doubt, err := l.learnDoubt(ctx); err != nil || doubt { // it is about to be opened anew
+		if doubt, err := l.learnDoubt(ctx); err != nil || doubt { // it is about to be recovered again
 			return err
 		}
 		if half, err := l.halfOpened(ctx); err != nil || half {
 			return err
 		}
 	}
-	if is && refusal != "" { // it may have another reason by now
+	if is && refusal != "" { // the reason may have changed
 		l.ShowFenced(refusal)
 		return nil
 	}
 	held := l.Stored()
-	text := "producers are let in again"
+	text := "producers are admitted again"
 	if refusal == "" {
 		if err := l.unfence(ctx, held); err != nil {
 			return err
@@ -165,26 +162,25 @@ func (l *Origin) Obey(ctx context.Context, refusal string) error {
 	return nil
 }
 
-// halfOpened opens the log again where it was fenced for a new epoch by a broker that lost
-// its lead before that was made. Without its holes producers would write into them.
+// resumeInterrupted recovers the log again if a broker fenced it for a new epoch and lost leadership before it wrote
+// the epoch's holes. Otherwise producers would write into those offsets.
 func (l *Origin) halfOpened(ctx context.Context) (half bool, err error) {
 	own, err := l.Stored().Extent(ctx)
 	if err != nil || own.Epochs.Latest().First <= own.Last+1 {
 		return false, err
 	}
-	l.Logger.Warn("the log was left behind its fence in the middle of a new epoch: it is opened again")
+	l.Logger.Warn("the log was left fenced with an incomplete new epoch: recovering it again")
 	l.Close()
 	l.awaitOpen(ctx, false)
 	return true, ctx.Err()
 }
 
-// ShowFenced says why the open log takes nothing from producers.
+// ShowFenced records in the status why the open log accepts no writes.
 func (l *Origin) ShowFenced(refusal string) {
 	l.Change(func(s *logs.State) { s.Fenced = refusal })
 }
 
-// isFenced tells whether the open log takes nothing from producers. In a cluster
-// the node that led it before may have fenced it.
+// isFenced reports whether the open log rejects producers. In a cluster, the previous leader may have fenced it.
 func (l *Origin) isFenced(ctx context.Context) (bool, error) {
 	if l.keeper.Config.Broker.Clustered() {
 		return l.Stored().Fenced(ctx)

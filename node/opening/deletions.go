@@ -17,20 +17,18 @@ import (
 	"geomq/node/logs"
 )
 
-// An origin that may have forgotten deletions learns them from the other regions
-// before it opens its log. Until each of them has told, it gives no number to a new
-// deletion: one that it forgot may have it. That doubt is kept in the journal, beside
-// the deletions themselves.
+// An origin that may have lost deletion records fetches them from the other regions before it opens its log. Until
+// every region has reported, it numbers no new deletion, because a lost one may have that number. This state is stored
+// in the journal with the deletions.
 
-// learnPause is how often regions are asked that have not told yet.
+// deletionSyncInterval is how often regions that have not reported are queried.
 const learnPause = 5 * time.Second
 
-// errContradicts says that a region's deletions are not those recorded here.
+// errContradicts indicates that a region's deletions differ from the local ones.
 var errContradicts = errors.New("its deletions contradict those of the origin")
 
-// knowDeletions learns what the other regions know of deletions, where this one may
-// have forgotten some: all that told the opening where they stand tell that as well,
-// before the log opens. The others may tell later.
+// recoverDeletions fetches the other regions' deletions if this region may have lost some. Regions that replied during
+// recovery must report before the log opens; the others may report later.
 func (o *opener) knowDeletions(ctx context.Context) error {
 	l, records := o.origin, o.origin.Store.Records.Deletions
 	if l.ID.Control() {
@@ -62,7 +60,7 @@ func (o *opener) knowDeletions(ctx context.Context) error {
 	return nil
 }
 
-// goOnLearning asks the regions that were silent until all have told.
+// syncDeletionsLoop queries the unreachable regions until all have reported.
 func (l *Origin) goOnLearning(ctx context.Context, held logs.Stored) {
 	for sleep.For(ctx, learnPause) {
 		if !l.deleting.TryLock() {
@@ -74,15 +72,15 @@ func (l *Origin) goOnLearning(ctx context.Context, held logs.Stored) {
 			return
 		}
 		if err != nil && ctx.Err() == nil {
-			l.Logger.Warn("could not learn which deletions other regions know, trying again", "error", err)
+			l.Logger.Warn("could not fetch the deletions of other regions, retrying", "error", err)
 		}
 	}
 }
 
-// BeginDeletion lets one order at a time delete entries, until end.
+// BeginDeletion serialises delete operations on the log. The caller must call end.
 func (l *Origin) BeginDeletion(ctx context.Context) (end func(), err error) {
 	if !l.deleting.TryLock() {
-		return nil, fmt.Errorf("%w: another order deletes from %s just now", admin.ErrRefused, l.ID)
+		return nil, fmt.Errorf("%w: another operation is deleting from %s", admin.ErrRefused, l.ID)
 	}
 	if err := l.allDeletionsKnown(ctx, l.Stored()); err != nil {
 		l.deleting.Unlock()
@@ -91,8 +89,8 @@ func (l *Origin) BeginDeletion(ctx context.Context) (end func(), err error) {
 	return l.deleting.Unlock, nil
 }
 
-// allDeletionsKnown refuses an order to delete while a region may know of deletions
-// that this one forgot: the order would get the number of one of them.
+// checkDeletionsVerified refuses a delete operation while another region may know deletions that this one has lost,
+// because the operation would reuse their numbers.
 func (l *Origin) allDeletionsKnown(ctx context.Context, held logs.Stored) error {
 	doubted, err := held.Store.Records.Deletions.Doubted(ctx, l.ID)
 	if err != nil || !doubted {
@@ -107,13 +105,13 @@ func (l *Origin) allDeletionsKnown(ctx context.Context, held logs.Stored) error 
 		why = append(why, fmt.Sprintf("%s (%v)", region, err))
 	}
 	slices.Sort(why)
-	return fmt.Errorf("%w: region %s lost records of %s, and not every other region has told since which deletions it knows: %s. Bring these up, or take regions that are gone for good out of the configuration, and give the order again",
+	return fmt.Errorf("%w: region %s lost records of %s, and not every other region has reported its deletions since: %s. Start these regions, or remove those that are gone permanently from the configuration, and repeat the operation",
 		admin.ErrRefused, l.ID.Origin, l.ID, strings.Join(why, "; "))
 }
 
-// learnDeletions asks those of regions that have not told yet, carries out what they
-// know and this one forgot, and returns all that have still to tell, with the reasons.
-// Where there are none, the doubt is over. At most one call is under way.
+// syncDeletions queries those of regions that have not reported, and executes the deletions that are missing locally.
+// It returns the regions that still have to report, with the reasons. If there are none, the log's deletions are marked
+// as verified. It must not be called concurrently.
 func (l *Origin) learnDeletions(ctx context.Context, held logs.Stored, regions []geo.Region) (silent map[geo.Region]error, err error) {
 	records := held.Store.Records.Deletions
 	own, err := held.Extent(ctx)
@@ -147,8 +145,8 @@ func (l *Origin) learnDeletions(ctx context.Context, held logs.Stored, regions [
 	return nil, records.Sure(ctx, l.ID)
 }
 
-// learnFrom carries out the deletions up to number theirs that a region knows and
-// this one does not. The last that both have must be the same.
+// syncFrom executes a region's deletions up to number theirs that are missing locally. The last deletion that both have
+// must be identical.
 func (l *Origin) learnFrom(ctx context.Context, held logs.Stored, region geo.Region, theirs uint64) error {
 	own, err := held.Store.Records.Deletions.Last(ctx, l.ID)
 	if err != nil || theirs == 0 {
@@ -173,14 +171,14 @@ func (l *Origin) learnFrom(ctx context.Context, held logs.Stored, region geo.Reg
 	if after > own {
 		l.Record(control.Record{
 			Kind: control.LogDeleted, Key: l.Key(control.LogDeleted) + "/learnt/" + string(region), Log: l.ID.Stream(),
-			Text: fmt.Sprintf("%d deletions of %s that %s had lost are carried out again, as %s knows them", after-own, l.ID, l.ID.Origin, region),
+			Text: fmt.Sprintf("%d deletions of %s that %s had lost were fetched from %[4]s and executed again", after-own, l.ID, l.ID.Origin, region),
 		})
 	}
 	return nil
 }
 
-// learn records a deletion at its number and carries it out then. What is recorded
-// there already stays, and no entry is removed that it does not mean.
+// applyDeletion records a deletion under its number and then executes it. It never overwrites a record, and removes no
+// entry whose digest differs from the deletion's.
 func (l *Origin) learn(ctx context.Context, held logs.Stored, deletion *geo.Deletion) error {
 	records := held.Store.Records.Deletions
 	known, err := records.UpTo(ctx, l.ID, deletion.Number)
@@ -189,7 +187,7 @@ func (l *Origin) learn(ctx context.Context, held logs.Stored, deletion *geo.Dele
 	}
 	if at := deletion.Number - 1; at < uint64(len(known)) {
 		if !sameDeletion(&known[at], deletion) {
-			return fmt.Errorf("%w: number %d is another one", errContradicts, deletion.Number)
+			return fmt.Errorf("%w: number %d differs", errContradicts, deletion.Number)
 		}
 		return nil
 	}
@@ -197,7 +195,7 @@ func (l *Origin) learn(ctx context.Context, held logs.Stored, deletion *geo.Dele
 	err = logs.EachDigest(ctx, held, block, func(e *entry.Entry, digest entry.Digest) error {
 		at, named := slices.BinarySearch(deletion.Offsets, e.Offset)
 		if named && digest != entry.Digest(deletion.Digests[at]) {
-			return fmt.Errorf("%w: number %d removed another entry at offset %d than stands there", errContradicts, deletion.Number, e.Offset)
+			return fmt.Errorf("%w: number %d removed a different entry at offset %d than the one stored here", errContradicts, deletion.Number, e.Offset)
 		}
 		return nil
 	})
@@ -215,7 +213,7 @@ func sameDeletion(a, b *geo.Deletion) bool {
 }
 
 func (l *Origin) tellContradiction(region geo.Region, err error) {
-	l.Logger.Error("another region's deletions are not this one's", "from", region, "error", err)
+	l.Logger.Error("another region's deletions differ from the local ones", "from", region, "error", err)
 	l.Record(control.Record{
 		Kind: control.LogDeleted, Key: l.Key(control.LogDeleted) + "/contradicts/" + string(region), Log: l.ID.Stream(),
 		Text: fmt.Sprintf("%s and %s do not agree on what was deleted of %s: %v; the link into %s halts until its replica is repaired", l.ID.Origin, region, l.ID, err, region),

@@ -5,16 +5,15 @@ import (
 	"time"
 )
 
-// closePause is when it is tried again to close or open a log. In a cluster, where another broker
-// may have fenced a log that this one leads by now, all are looked at as often.
+// fenceRetryInterval is the delay before fencing or unfencing is retried. In a cluster, all logs are checked at this
+// interval, because another broker may have fenced a log that this one now leads.
 const closePause = time.Second
 
-// queuesPause is how often queues are looked at that wait for others.
+// queuePollInterval is how often queues that wait for others are checked.
 const queuesPause = 50 * time.Millisecond
 
-// Obey closes open logs to producers when there is a reason to, and opens them when there is
-// none any more, until ctx ends. It also carries out changes of the number of queues: both
-// fence logs, and must not do so at once.
+// SyncFences keeps the fences of open logs in line with their publish blocks until ctx is cancelled. It also applies
+// changes to the number of queues, because both fence logs and must not do so concurrently.
 func (k *Keeper) Obey(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -25,7 +24,7 @@ func (k *Keeper) Obey(ctx context.Context) {
 		case <-timer.C:
 		case <-k.Gate.Changed():
 		}
-		done := true // where nobody works just now, whoever opens the logs next asks the gate
+		done := true // if the node is not active, the next recovery consults the gate
 		k.Lead.Within(ctx, func(ctx context.Context) {
 			k.Advance(ctx)
 			done = k.obeyAll(ctx)
@@ -41,7 +40,7 @@ func (k *Keeper) Obey(ctx context.Context) {
 	}
 }
 
-// obeyAll tells whether all open logs are as their gates are.
+// syncAll reports whether the fences of all open logs match their gates.
 func (k *Keeper) obeyAll(ctx context.Context) (done bool) {
 	done = true
 	for _, d := range k.Origins() {
@@ -51,7 +50,7 @@ func (k *Keeper) obeyAll(ctx context.Context) (done bool) {
 		if err := d.Obey(ctx, d.Gate.Why()); err != nil {
 			done = false
 			if ctx.Err() == nil {
-				d.Logger.Error("could not close the log to producers, or open it, trying again", "error", err)
+				d.Logger.Error("could not fence or unfence the log, retrying", "error", err)
 			}
 		}
 	}

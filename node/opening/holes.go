@@ -17,20 +17,20 @@ import (
 )
 
 const (
-	// remaking is why the tail of a log is in doubt that is being made anew: written
-	// down before its stream is removed, it tells the next start that the ledger may
-	// have entries that belong back into it.
+	// rebuildingReason marks a log as unclean while it is rebuilt. It is recorded before the stream is removed, and
+	// tells the next start that the ledger may hold entries that belong back in the log. The text is stored and
+	// compared, so it must not change.
 	remaking = "it is being made anew from other regions, since offsets were lacking in its middle"
-	// setAside is the reason of these entries.
+	// setAsideReason is the ledger reason of those entries. It is stored and compared too.
 	setAside = "offsets were lacking in the middle of the log at its origin, which was made anew from other regions; this entry was at the origin alone"
-	// lostReason is that of deletions of entries that nobody has.
+	// lostReason is the stored reason of deletions for entries that no region has.
 	lostReason = "lost: a power cut took them at the origin, and no region has them"
-	// putBackBatch is how many entries are put back at once.
+	// putBackBatch is how many entries are restored from the ledger at once.
 	putBackBatch = 64
 )
 
-// firstSurvey spares the look where nothing but a new master put the log in doubt: no
-// entry can be missing in its middle.
+// firstSurvey skips the search for holes if the log is unclean only because of a master change, which cannot lose
+// entries in its middle.
 func (o *opener) firstSurvey(ctx context.Context) (opening.Event, error) {
 	if o.machine.Doubt() != lead.HandedOver {
 		return o.survey(ctx, "")
@@ -39,8 +39,8 @@ func (o *opener) firstSurvey(ctx context.Context) (opening.Event, error) {
 	return opening.Surveyed{Own: own}, err
 }
 
-// survey looks what the log lacks, and what was done about it before. refused says why
-// nothing could be done now.
+// survey finds the log's missing offsets and the state of earlier repairs. refused is the reason why the last step
+// could not be executed.
 func (o *opener) survey(ctx context.Context, refused string) (opening.Event, error) {
 	own, err := o.held.Extent(ctx)
 	if err != nil {
@@ -59,7 +59,7 @@ func (o *opener) survey(ctx context.Context, refused string) (opening.Event, err
 	return s, err
 }
 
-// writtenOff are the offsets of entries that are recorded as lost.
+// writtenOff returns the offsets that are recorded as lost.
 func (o *opener) writtenOff(ctx context.Context) (lost geo.Ranges, err error) {
 	known, err := o.held.Store.Records.Deletions.All(ctx, o.origin.ID)
 	for i := range known {
@@ -72,7 +72,7 @@ func (o *opener) writtenOff(ctx context.Context) (lost geo.Ranges, err error) {
 	return geo.Union(lost), err
 }
 
-// keptAside are the entries of the ledger that belong behind the log's end.
+// keptAside returns the ledger entries that belong after the log's end.
 func (o *opener) keptAside(ctx context.Context, own geo.Extent) (kept []opening.Kept, err error) {
 	o.kept = map[geo.Offset]string{}
 	epochs := map[geo.Offset]uint64{}
@@ -99,8 +99,8 @@ func (o *opener) keptAside(ctx context.Context, own geo.Extent) (kept []opening.
 	return kept, err
 }
 
-// writeOff records as deletions that nobody has these entries any more. Their numbers
-// are given only where all regions have told which ones they know.
+// writeOff records entries that no region has as deletions. It numbers them only once all regions have reported their
+// deletions.
 func (o *opener) writeOff(ctx context.Context, step opening.WriteOff) (opening.Event, error) {
 	if err := o.doubtful(); err != nil {
 		return nil, err
@@ -119,9 +119,9 @@ func (o *opener) writeOff(ctx context.Context, step opening.WriteOff) (opening.E
 		return nil, err
 	}
 	for region, why := range silent {
-		return o.survey(ctx, fmt.Sprintf("%s did not tell which deletions it knows (%v)", region, why))
+		return o.survey(ctx, fmt.Sprintf("%s did not report its deletions (%v)", region, why))
 	}
-	lacking, err := o.held.Lacking(ctx) // what was learnt may explain some
+	lacking, err := o.held.Lacking(ctx) // the fetched deletions may explain some
 	if err != nil {
 		return nil, err
 	}
@@ -133,8 +133,8 @@ func (o *opener) writeOff(ctx context.Context, step opening.WriteOff) (opening.E
 	return o.survey(ctx, "")
 }
 
-// recordLost gives lost entries the digest of nothing. Seals that know better would
-// never be proved again, so they are dropped and made again without these entries.
+// recordLost records lost entries as deletions with zero digests. Seals that include their real digests could never
+// match again, so they are dropped and recomputed.
 func (o *opener) recordLost(ctx context.Context, lost geo.Ranges) error {
 	if err := o.held.DropSeals(ctx, lost[0].First-1); err != nil {
 		return err
@@ -145,14 +145,13 @@ func (o *opener) recordLost(ctx context.Context, lost geo.Ranges) error {
 	}
 	l.Record(control.Record{
 		Kind: control.LogDeleted, Key: fmt.Sprintf("%s/lost/%d", l.Key(control.LogDeleted), lost[0].First), Log: l.ID.Stream(), Offset: lost[len(lost)-1].Last,
-		Text: fmt.Sprintf("%d acknowledged entries of %s, offsets %s, are nowhere: a power cut took them at the origin, and no region has them. Their loss is recorded, so links go on", lost.Len(), l.ID, lost.List()),
+		Text: fmt.Sprintf("%d acknowledged messages of %s, offsets %s, are lost: a power cut destroyed them at the origin, and no region has them. The loss is recorded, so replication continues", lost.Len(), l.ID, lost.List()),
 	})
 	return nil
 }
 
-// anew removes the stream, once the regions that have its entries have said so again
-// and what nobody else has is in the ledger. A removal that has begun is completed by
-// the next start, whatever happens to this one.
+// rebuild removes the stream, once the regions that have its entries have confirmed that again and the entries that
+// only this region has are in the ledger. If the removal is interrupted, the next start completes it.
 func (o *opener) anew(ctx context.Context, step opening.Anew) (opening.Event, error) {
 	o.remade = true
 	if err := o.doubtful(); err != nil {
@@ -168,7 +167,7 @@ func (o *opener) anew(ctx context.Context, step opening.Anew) (opening.Event, er
 			return nil, err
 		}
 		if len(unread) > 0 {
-			return o.survey(ctx, fmt.Sprintf("only this region has entries at offsets %s, and they can't be read", unread.List()))
+			return o.survey(ctx, fmt.Sprintf("only this region has entries at offsets %s, and they cannot be read", unread.List()))
 		}
 		kept += uint64(len(entries))
 	}
@@ -177,7 +176,7 @@ func (o *opener) anew(ctx context.Context, step opening.Anew) (opening.Event, er
 		return opening.Tick{Elapsed: o.waited}, nil
 	}
 	l := o.origin
-	l.Event(control.LogRepaired, fmt.Sprintf("%s lacks offsets %s in its middle at its origin %s, and is made anew from %s; %d entries that are nowhere else are kept in the ledger until they are back",
+	l.Event(control.LogRepaired, fmt.Sprintf("%s is missing offsets %s in its middle at its origin %s, and is being rebuilt from %s; %d entries that no other region has are kept in the ledger until they are restored",
 		l.ID, step.Lacking.List(), l.ID.Origin, geo.Names(slices.Sorted(slices.Values(step.From))), kept))
 	if err := l.keeper.Broker.RemoveOrigin(ctx, l.ID); err != nil {
 		return nil, err
@@ -196,8 +195,7 @@ func (o *opener) anew(ctx context.Context, step opening.Anew) (opening.Event, er
 	return o.survey(ctx, "")
 }
 
-// confirmed asks the regions that the log is made from once more, and tells whether
-// the decision stands.
+// confirmed queries the source regions of a rebuild again, and reports whether the decision still holds.
 func (o *opener) confirmed(ctx context.Context, step opening.Anew) bool {
 	l := o.origin
 	for _, region := range step.From {
@@ -213,7 +211,7 @@ func (o *opener) confirmed(ctx context.Context, step opening.Anew) bool {
 	return is && slices.Equal(again.Keep, step.Keep) && slices.Equal(again.From, step.From)
 }
 
-// putBack appends entries of the ledger where they stood.
+// putBack restores entries from the ledger at their original offsets.
 func (o *opener) putBack(ctx context.Context, step opening.PutBack) (opening.Event, error) {
 	if err := o.doubtful(); err != nil {
 		return nil, err
@@ -253,8 +251,7 @@ func (o *opener) putBack(ctx context.Context, step opening.PutBack) (opening.Eve
 	return opening.Returned{Own: own}, err
 }
 
-// appendKept returns the records that it has appended. It returns when the broker has
-// them.
+// appendKept appends ledger entries, waits until the broker has stored them, and returns their record IDs.
 func (o *opener) appendKept(ctx context.Context, last geo.Offset, r geo.Range) (ids []string, err error) {
 	appender, err := o.held.Append(ctx, last, func(geo.Offset) {})
 	if err != nil {
@@ -276,10 +273,10 @@ func (o *opener) appendKept(ctx context.Context, last geo.Offset, r geo.Range) (
 		}
 		some = some[:0:0]
 	}
-	return ids, appender.Skip(ctx, r.Last) // nothing to skip: it waits
+	return ids, appender.Skip(ctx, r.Last) // skips nothing; only waits
 }
 
-// pullPast pulls past offsets that are written off: holders need not know that yet.
+// pullPast pulls past offsets that are recorded as lost, which the holders may not know yet.
 func (o *opener) pullPast(ctx context.Context, step opening.PullBack) (*opening.PullFailed, error) {
 	lost, err := o.writtenOff(ctx)
 	if err != nil {
@@ -295,16 +292,16 @@ func (o *opener) pullPast(ctx context.Context, step opening.PullBack) (*opening.
 	return failed, o.held.SetGaps(ctx, nil)
 }
 
-// leave tells what the opening leaves undone. The next start takes the log for
-// doubtful and tries again.
+// reportLeftovers reports the holes that recovery could not repair. The log stays unclean, so the next start tries
+// again.
 func (o *opener) leave() error {
 	lacking, why := o.machine.Left()
 	if why == "" || len(lacking) == 0 {
 		return nil
 	}
 	l := o.origin
-	text := fmt.Sprintf("offsets %s of %s are lacking %s", lacking[:min(len(lacking), 5)].List(), l.ID, why)
-	l.Logger.Error("holes are left in the log", "offsets", lacking.List(), "why", why)
+	text := fmt.Sprintf("offsets %s of %s are missing %s", lacking[:min(len(lacking), 5)].List(), l.ID, why)
+	l.Logger.Error("holes remain in the log", "offsets", lacking.List(), "why", why)
 	l.Change(func(s *logs.State) { s.Undone = text })
-	return l.Folder.Mark.Doubt(l.ID.Stream(), "offsets were lacking in its middle when it was opened last")
+	return l.Folder.Mark.Doubt(l.ID.Stream(), "offsets were missing in its middle at its last recovery")
 }

@@ -15,10 +15,10 @@ import (
 	"geomq/node/marks"
 )
 
-// Deps are what a Keeper needs of its node.
+// Deps are the dependencies of a Manager.
 type Deps struct {
 	Config   *configs.Config
-	Now      func() *configs.Config // Config, as it has changed since the start
+	Now      func() *configs.Config // the current configuration, with changes since the start
 	Started  time.Time
 	Broker   *broker.Broker
 	Folder   *marks.Folder
@@ -27,50 +27,50 @@ type Deps struct {
 	Unloaded Unloaded
 	Log      *slog.Logger
 
-	// Origins are of all logs that the node works on.
+	// Origins returns all logs that the node handles.
 	Origins func() []*Origin
-	// Stream is what a log's stream is to be, and Link a link that copies the log from holders.
+	// Stream returns the configuration of a log's stream, and Link that of a link that pulls the log from holders.
 	Stream func(*logs.Log) broker.LogConfig
 	Link   func(log geo.CommitLog, holders []geo.Region) mirror.LinkConfig
-	// Opened tells other processes of this node which epoch a log is in that it opens.
+	// Opened announces the epoch of a recovered log to duplicate processes of this node.
 	Opened func(epoch uint64)
-	// AwaitAnswer gives other regions the time to say that this one was taken out.
+	// AwaitAnswer gives other regions time to report that this region was declared down.
 	AwaitAnswer func(context.Context)
-	// Advance has open queues that this node leads come to their logs' generations, and Waiting
-	// tells whether one has yet to come to its.
+	// Advance moves the open queues that this node leads to their logs' current generations. Waiting reports whether
+	// any has not reached it yet.
 	Advance func(context.Context)
 	Waiting func() bool
-	// Go does work that the node waits for when it stops.
+	// Go runs work in a goroutine that the node waits for at shutdown.
 	Go func(work func())
 }
 
-// Queue is a log as one of its region's queues.
+// Queue is a log in its role as one of its region's queues.
 type Queue interface {
-	// Spread is how the log is spread now, and Former tells whether it has no such queue any more.
+	// Spread returns the log's current queue layout. Former reports whether this queue is no longer part of it.
 	Spread() geo.Spread
 	Former() bool
-	// Guard keeps producers out while the log is opened, and Admit ends that.
+	// Guard blocks producers during recovery, and Admit unblocks them.
 	Guard(context.Context) error
 	Admit() error
-	// Recall learns how the log was spread in the generation that its epochs tell of, and Advance
-	// has the stream come to the newest.
+	// Recall looks up the layout of the generation that the log's epochs name. Advance moves the stream to the newest
+	// generation.
 	Recall(ctx context.Context, generation uint64)
 	Advance(context.Context, logs.Stored) (news bool, err error)
-	// Waits says why producers may not be let in yet, or nothing.
+	// Waits returns the reason why producers may not be admitted yet, or "".
 	Waits(context.Context) (why string, err error)
-	// BrokerAway tells whether the one broker that keeps the queue can't be reached.
+	// BrokerAway reports whether the only broker that stores the queue is unreachable.
 	BrokerAway() bool
-	// Close takes the queue for one that has yet to be opened.
+	// Close resets the queue to its state before recovery.
 	Close()
 }
 
-// Keeper opens the logs of a node's region.
+// Manager recovers the origin logs of a node's region and maintains their fences and checkpoints.
 type Keeper struct{ Deps }
 
-// New is the Keeper of a node that has opened no log yet.
+// New returns a Manager.
 func New(deps Deps) *Keeper { return &Keeper{deps} }
 
-// Origin is a log's, which the node is about to work on.
+// Origin returns the recovery handle for a log.
 func (k *Keeper) Origin(log *logs.Log, queue Queue) *Origin {
 	return &Origin{Log: log, keeper: k, queue: queue}
 }

@@ -14,34 +14,31 @@ import (
 )
 
 const (
-	// askPause parts two questions to the same region.
+	// queryInterval separates two queries to the same region.
 	askPause = 500 * time.Millisecond
-	// newsAfter is how long an opening may wait before that is news.
+	// reportAfter is how long recovery may wait before that is logged.
 	newsAfter = 2 * time.Second
-	// retryPause is the pause before a step is done again that a broker refused, and
-	// retryTries how often that is.
+	// retryDelay is the delay before a step that the broker rejected is retried, up to maxAttempts times.
 	retryPause = 500 * time.Millisecond
 	retryTries = 20
 )
 
-// opener opens one log of this region: it asks the other regions and carries out
-// what package opening decides. One goroutine runs it.
+// recovery recovers one log of this region: it queries the other regions and executes the decisions of package
+// geo/opening. One goroutine runs it.
 type opener struct {
 	origin  *Origin
 	held    logs.Stored
 	machine *opening.Machine
 	start   time.Time
-	// waited is how much of open_wait is used up. Only time in which other regions could have answered counts:
-	// not the origin's own work, however slow, and not a pull that makes progress.
+	// waited is how much of open_wait is used up. Only time in which other regions could have answered counts: not the
+	// origin's own work, however slow, and not a pull that makes progress.
 	waited  time.Duration
 	answers chan answer
-	asked   map[geo.Region]question // the last one to each region
+	asked   map[geo.Region]question // the last query to each region
 	said    string
-	// settled says that the log counts as open from now on: what was written down of
-	// it since is no trace of an earlier life.
+	// settled indicates that the log may be recorded as open, so later records are no evidence of an earlier run.
 	settled bool
-	// remade says that the log is being made anew, and kept which records of the
-	// ledger belong back into it.
+	// rebuilding indicates that the log is being rebuilt. kept has the ledger records that belong back in it.
 	remade bool
 	kept   map[geo.Offset]string
 }
@@ -78,12 +75,11 @@ func newOpener(ctx context.Context, l *Origin, fresh bool) (*opener, error) {
 	}, nil
 }
 
-// run carries out one decision after the other. An error of the broker ends it:
-// the next run begins with the facts as they are then.
+// run executes decisions until the log is open. It returns on a broker error, and the next run starts from the current
+// facts.
 func (o *opener) run(ctx context.Context) error {
 	if o.machine.Doubt() != "" {
-		// The gate keeps clients out, a fence whatever JetStream itself could be
-		// made to deliver.
+		// The gate blocks clients; the fence also blocks anything that JetStream itself could be made to deliver.
 		if _, err := o.held.Fence(ctx); err != nil {
 			return err
 		}
@@ -131,13 +127,13 @@ func (o *opener) run(ctx context.Context) error {
 	}
 }
 
-// hearRegions leaves the other regions, which are asked last, time to answer, however long the brokers took.
+// reserveQueryTime leaves the other regions, which are queried last, time to answer, however long the brokers took.
 func (o *opener) hearRegions() {
 	o.waited = min(time.Since(o.start), max(o.origin.openWait()-logs.AskPatience, 0))
 }
 
-// persist carries out again what the broker did not: decided anew, it would be
-// another epoch behind the half of this one.
+// retry repeats a step that the broker failed to execute. Deciding again instead would start another epoch after the
+// incomplete one.
 func (o *opener) persist(ctx context.Context, work func() (opening.Event, error)) (event opening.Event, err error) {
 	for range retryTries {
 		if event, err = work(); err == nil || ctx.Err() != nil {
@@ -149,7 +145,7 @@ func (o *opener) persist(ctx context.Context, work func() (opening.Event, error)
 	return event, err
 }
 
-// tell shows what is going on, and records what is news.
+// report updates the status, and logs the decision if it is new.
 func (o *opener) tell(decision opening.Decision) {
 	text := decision.String()
 	o.show(decision)
@@ -168,7 +164,7 @@ func isWait(decision opening.Decision) bool {
 	return waits
 }
 
-// wait asks whoever has not told and returns what happens first.
+// wait queries the regions that have not replied and returns the first event.
 func (o *opener) wait(ctx context.Context, step opening.Wait) opening.Event {
 	for _, region := range step.For {
 		if q := o.asked[region]; !q.open && time.Since(q.began) >= q.pause() {
@@ -177,7 +173,7 @@ func (o *opener) wait(ctx context.Context, step opening.Wait) opening.Event {
 	}
 	timer := time.NewTimer(askPause / 10)
 	defer timer.Stop()
-	// A timer that fires much too late means that this process was stalled, and its questions with it.
+	// A timer that fires much too late means that this process was stalled, and its queries with it.
 	defer func(began time.Time) { o.waited += min(time.Since(began), askPause) }(time.Now())
 	select {
 	case a := <-o.answers:
@@ -194,27 +190,27 @@ func (o *opener) wait(ctx context.Context, step opening.Wait) opening.Event {
 	return opening.Tick{Elapsed: o.waited}
 }
 
-// ask puts the question to a region in the background. There is one at a time
-// for each, and the channel has room for all of them.
+// ask queries a region in the background. There is at most one query per region in flight, and the channel has capacity
+// for all of them.
 func (o *opener) ask(ctx context.Context, region geo.Region) {
 	q := o.asked[region]
 	q.began, q.open, q.put = time.Now(), true, q.put+1
 	o.asked[region] = q
-	// Only where the tail may be lost is it worth the look.
+	// The search for holes is only worthwhile if the tail may be lost.
 	whole := o.machine.Doubt() != ""
 	answers, l := o.answers, o.origin
 	l.keeper.Go(func() {
 		a := askRegion(ctx, l.Log, region, whole, q.limit())
 		if whole && a.failed {
-			// Looking for holes in a large log can take longer than any question may. The region
-			// must still be able to say where its copy ends.
+			// Searching a large log for holes can take longer than any timeout. The region must still be able to report
+			// its last offset.
 			a.event = askRegion(ctx, l.Log, region, false, q.limit()).event
 		}
 		answers <- a
 	})
 }
 
-// askRegion asks where a region's copy ends and, if whole is set, which offsets it lacks.
+// askRegion queries a region for its last offset and, if whole is set, for its missing offsets.
 func askRegion(ctx context.Context, l *logs.Log, region geo.Region, whole bool, timeout time.Duration) answer {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -236,19 +232,19 @@ func told(region geo.Region, s mirror.Standing) opening.Told {
 	}
 }
 
-// question is one that a region is asked.
+// query is the state of the queries to one region.
 type question struct {
 	began  time.Time
-	open   bool // it has not been answered, nor given up
-	put    int  // how often it was asked
-	silent int  // how many were given up before
+	open   bool // in flight
+	put    int  // number of queries sent
+	silent int  // number of queries that timed out
 }
 
-// pause parts it from the next one. Regions are often started together, so the first come soon.
+// backoff returns the delay before the next query. Regions often start together, so the first delays are short.
 func (q question) pause() time.Duration { return min(askPause/8<<min(q.put, 3), askPause) }
 
-// limit is how long the question may take: every other time longer, up to
-// logs.AskPatience. One that is quick in between finds a path soon that has healed.
+// timeout returns the timeout of the query. Every other one is longer, up to logs.AskPatience. The short ones in
+// between detect a healed partition quickly.
 func (q question) limit() time.Duration {
 	if q.silent%2 == 0 {
 		return logs.AskLimit
@@ -256,9 +252,9 @@ func (q question) limit() time.Duration {
 	return min(logs.AskLimit<<min(q.silent/2+1, 4), logs.AskPatience)
 }
 
-// answer is what came of a question.
+// answer is the result of a query.
 type answer struct {
 	region geo.Region
 	event  opening.Event
-	failed bool // the question was not answered in full
+	failed bool // the query was not fully answered
 }

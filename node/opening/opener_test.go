@@ -18,8 +18,7 @@ import (
 	"geomq/node/marks"
 )
 
-// TestAStepThatFailsIsCarriedOutAgain: a broker that is slow while a new epoch's
-// holes are made must not cost the log a second epoch, and a third.
+// A broker that is slow while a new epoch's holes are written must not cause further epochs.
 func TestAStepThatFailsIsCarriedOutAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := &opener{origin: &Origin{Log: &logs.Log{Logger: slog.New(slog.DiscardHandler)}}}
@@ -34,20 +33,19 @@ func TestAStepThatFailsIsCarriedOutAgain(t *testing.T) {
 			t.Errorf("after %d tries: %v, %v", tries, event, err)
 		}
 		if _, err := o.persist(t.Context(), func() (opening.Event, error) { return nil, slow }); !errors.Is(err, slow) {
-			t.Errorf("what never succeeds ends with %v", err)
+			t.Errorf("a step that always fails returns %v", err)
 		}
 		gone, cancel := context.WithCancel(t.Context())
 		cancel()
 		tries = 0
 		_, _ = o.persist(gone, func() (opening.Event, error) { tries++; return nil, slow })
 		if tries != 1 {
-			t.Errorf("%d tries for nobody", tries)
+			t.Errorf("%d attempts after cancellation", tries)
 		}
 	})
 }
 
-// TestOtherRegionsAreHeardAfterSlowBrokers: the brokers of the region took all of open_wait, and what is lost here
-// may be in another region, which needs more than a moment to say so.
+// The local brokers used up all of open_wait. Another region may have the lost entries and needs time to reply.
 func TestOtherRegionsAreHeardAfterSlowBrokers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := &configs.Config{Broker: configs.Broker{OpenWait: 30 * time.Second}}
@@ -58,16 +56,16 @@ func TestOtherRegionsAreHeardAfterSlowBrokers(t *testing.T) {
 		time.Sleep(cfg.Broker.OpenWait)
 		o.hearRegions()
 		if next := o.machine.Step(opening.Tick{Elapsed: o.waited + time.Second}); !isWait(next) {
-			t.Errorf("eu-west isn't heard: %s", next)
+			t.Errorf("eu-west got no time to reply: %s", next)
 		}
 		if next := o.machine.Step(opening.Tick{Elapsed: o.waited + logs.AskPatience}); isWait(next) {
-			t.Errorf("it is waited for longer than it has: %s", next)
+			t.Errorf("the wait exceeds its limit: %s", next)
 		}
 	})
 }
 
-// TestWhatWasToldIsWrittenDownFirst: an opening that is broken off while it carries a
-// decision out begins anew behind what it knew, even if whoever told is silent then.
+// An interrupted recovery restarts beyond the offsets that it had learned, even if the reporting region is unreachable
+// by then.
 func TestWhatWasToldIsWrittenDownFirst(t *testing.T) {
 	folder := t.TempDir()
 	open := func() *marks.Folder {
@@ -96,14 +94,14 @@ func TestWhatWasToldIsWrittenDownFirst(t *testing.T) {
 	again.Step(opening.Silent{Region: "eu-west"})
 	second, ok := again.Step(opening.Tick{Elapsed: 2}).(opening.NewEpoch)
 	if !ok || second.Epoch.First < first.Epoch.First {
-		t.Errorf("begun anew it decides: %s", again.Decision())
+		t.Errorf("after the restart it decides: %s", again.Decision())
 	}
 	if second.Lost.Known {
 		t.Errorf("it claims to know what is lost: %s", second)
 	}
 }
 
-// slowSurveyor is a region that answers at once unless it is asked to look for holes in its copy.
+// slowSurveyor is a region that replies immediately unless it must search its copy for holes.
 type slowSurveyor struct{}
 
 func (slowSurveyor) Ask(ctx context.Context, to geo.Region, request []byte) ([]byte, error) {
@@ -118,7 +116,7 @@ func (slowSurveyor) Ask(ctx context.Context, to geo.Region, request []byte) ([]b
 	return json.Marshal(mirror.Standing{Region: to, Exists: true, Ready: true, Extent: geo.Extent{First: 1, Last: 110, Entries: 110, Epochs: geo.FirstEpochs()}})
 }
 
-// doubtfulOpener opens a log that ends at 100 and may have lost its tail.
+// uncleanRecovery returns the recovery of a log that ends at 100 and may have lost its tail.
 func doubtfulOpener(group *sync.WaitGroup) *opener {
 	id := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
 	cfg := &configs.Config{Broker: configs.Broker{OpenWait: 30 * time.Second}}

@@ -16,35 +16,33 @@ import (
 )
 
 const (
-	// handover is how long a broker that has begun to lead a log in doubt leaves it
-	// to the one before, which looks five times as often.
+	// handoverDelay is how long the new leader of an unclean log waits for the previous leader, which checks its
+	// leadership five times in that period.
 	handover = 2 * time.Second
-	// doubtPatience is how long a node that lost power waits for a leader that did, too, to
-	// close the log.
+	// leaderFenceTimeout is how long a node that lost power waits for a leader that also lost power to fence the log.
 	doubtPatience = 15 * time.Second
 )
 
-// Origin is a log of this region: Open opens it, Obey closes it to producers and lets them in
-// again, and Seal seals it. Of a log that a link copies nothing is done here.
+// Origin is a log of this region. Open recovers it, SyncFence blocks and admits producers, and Seal seals it. It does
+// nothing for a log that a link replicates.
 type Origin struct {
 	*logs.Log
 	keeper *Keeper
 	queue  Queue
 
-	Tail     ends.Tail     // what is known of the log's end
-	Late     atomic.Bool   // the log got the queue while the node ran, and it has yet to be opened
-	doubted  atomic.Bool   // the open log has to be opened again
-	shared   atomic.Uint64 // the ceiling of an open queue's note that the cluster knows
-	deleting sync.Mutex    // held while an order deletes entries
-	// shutBefore says that the log was seen shut since the start; only Open uses it.
+	Tail     ends.Tail     // cached extent
+	Late     atomic.Bool   // the queue was added while the node was running and is not open yet
+	doubted  atomic.Bool   // the open log must be recovered again
+	shared   atomic.Uint64 // the checkpoint ceiling that was last shared with the cluster
+	deleting sync.Mutex    // held during a delete operation
+	// seenClosed indicates that the log was seen closed since the start. Only Open uses it.
 	shutBefore bool
 
 	mu     sync.Mutex     // guards sealer
 	sealer *mirror.Sealer // of an open log
 }
 
-// Close takes the log for one that has yet to be opened. Who has found it open a
-// moment ago goes on with the stream as it is.
+// Close resets the log to its state before recovery. Callers that just saw it open continue to use the stream.
 func (l *Origin) Close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -58,9 +56,9 @@ func (l *Origin) Close() {
 	})
 }
 
-// Open opens the log, in a cluster only once this node leads its stream; the others let their
-// clients in when the log takes entries. A log that was open before, under a broker that has
-// been started again since, is opened again. It is false where ctx has ended before.
+// Open recovers the log. In a cluster only the stream's leader does; the other nodes admit their clients once the log
+// accepts writes. A log is recovered again after each restart of its broker. Open returns false if ctx is cancelled
+// first.
 func (l *Origin) Open(ctx context.Context) bool {
 	l.Close()
 	if !l.awaitLoadable(ctx) {
@@ -74,22 +72,22 @@ func (l *Origin) Open(ctx context.Context) bool {
 	return ok && l.create(ctx, home) && l.awaitOpen(ctx, fresh)
 }
 
-// Reopens tells, once, whether the open log has to be opened again.
+// Reopens reports, once, whether the open log must be recovered again.
 func (l *Origin) Reopens() bool { return l.doubted.Swap(false) }
 
-// Seal seals the open log until ctx ends.
+// Seal seals the open log until ctx is cancelled.
 func (l *Origin) Seal(ctx context.Context) {
 	l.mu.Lock()
 	sealer := l.sealer
 	l.mu.Unlock()
-	if sealer == nil { // entries of a bucket's log replace each other
+	if sealer == nil { // compacted logs have no seals
 		<-ctx.Done()
 		return
 	}
 	sealer.Run(ctx)
 }
 
-// Problem says why the log is not sealed, or nothing.
+// Problem returns the reason why the log is not being sealed, or "".
 func (l *Origin) Problem() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -102,13 +100,12 @@ func (l *Origin) Problem() string {
 	return ""
 }
 
-// openWait is how long a log in doubt waits for who may have more of it.
+// openWait returns how long an unclean log waits for regions that may have more of it.
 func (l *Origin) openWait() time.Duration {
 	return max(l.keeper.Now().Broker.OpenWait, logs.AskWait)
 }
 
-// awaitOpen opens the log when this node leads its stream, and returns when it is open, here
-// or at another broker.
+// awaitOpen recovers the log if this node leads its stream, and returns when it is open here or at another broker.
 func (l *Origin) awaitOpen(ctx context.Context, fresh bool) bool {
 	for ctx.Err() == nil {
 		if l.keeper.Lead.Writes(ctx, l.Log) {
@@ -127,9 +124,8 @@ func (l *Origin) awaitOpen(ctx context.Context, fresh bool) bool {
 	return false
 }
 
-// openLeading opens the log. In a cluster it does so only for as long as this node
-// leads the stream, and gives whoever led before the time to notice and to leave it:
-// two that decided at once would make two epochs.
+// openLeading recovers the log. In a cluster it continues only while this node leads the stream, and first gives the
+// previous leader time to notice and stop, because two concurrent recoveries would start two epochs.
 func (l *Origin) openLeading(ctx context.Context, fresh bool) error {
 	if !l.keeper.Config.Broker.Clustered() {
 		return l.openLog(ctx, fresh)
@@ -139,7 +135,7 @@ func (l *Origin) openLeading(ctx context.Context, fresh bool) error {
 		return err
 	}
 	if !l.Folder.SharedSafe(l.ID) {
-		if err := l.shut(ctx); err != nil { // at once: others take an open log for one that may be served
+		if err := l.shut(ctx); err != nil { // immediately: other nodes assume that an unfenced log may be served
 			l.fail(err)
 			return err
 		}
@@ -159,19 +155,19 @@ func (l *Origin) openLeading(ctx context.Context, fresh bool) error {
 	return l.openLog(leading, fresh)
 }
 
-// follow lets this node's clients in if the node that leads the log has done so.
+// follow admits this node's clients if the log's leader has admitted its own.
 func (l *Origin) follow(ctx context.Context) bool {
 	held := l.Stored()
-	if l.Pinned { // whoever keeps the queue opens it
+	if l.Pinned { // the broker that stores the queue recovers it
 		l.fail(l.queue.Admit())
 		l.settled(held, "")
 		return true
-	} else if !l.ID.Control() && l.queue.Former() { // it stays fenced, so that nobody sees whether it was opened
+	} else if !l.ID.Control() && l.queue.Former() { // it stays fenced, so its recovery is not observable
 		l.settled(held, "")
 		return true
 	} else if !l.openedElsewhere(ctx, held) {
 		if l.shutBefore && l.queue.Spread().Several() {
-			l.fail(l.queue.Admit()) // the fence keeps producers out
+			l.fail(l.queue.Admit()) // the fence still blocks producers
 		}
 		return false
 	}
@@ -180,7 +176,7 @@ func (l *Origin) follow(ctx context.Context) bool {
 		return false
 	}
 	if !l.ID.Control() {
-		err := held.RecallIDs(ctx) // this broker may be the next to lead
+		err := held.RecallIDs(ctx) // this broker may be the next leader
 		if err == nil {
 			err = l.queue.Admit()
 		}
@@ -193,15 +189,14 @@ func (l *Origin) follow(ctx context.Context) bool {
 	return true
 }
 
-// openedElsewhere tells whether the node that leads the log has opened it. Where this
-// node's machine has lost power, the others' may have as well, and that the log isn't
-// shut says nothing yet: the leader may be about to shut it. It says enough
-// where it was shut before, or where the leader had a majority without this
-// node. If neither shows for doubtPatience, the leader has no doubts.
+// openedElsewhere reports whether the log's leader has recovered it. If this node lost power, the others may have too,
+// so an unfenced log proves nothing: the leader may be about to fence it. It is sufficient if the log was seen closed
+// before, or if the leader had a majority without this node. If neither is observed within leaderFenceTimeout, the
+// leader is assumed to be clean.
 func (l *Origin) openedElsewhere(ctx context.Context, held logs.Stored) bool {
-	shut, err := l.isShut(ctx, held)
-	if err != nil || shut {
-		l.shutBefore = l.shutBefore || shut
+	closed, err := l.isShut(ctx, held)
+	if err != nil || closed {
+		l.shutBefore = l.shutBefore || closed
 		return false
 	}
 	if l.shutBefore || l.Folder.SharedSafe(l.ID) || time.Since(l.Now().Began) > doubtPatience {
@@ -211,8 +206,8 @@ func (l *Origin) openedElsewhere(ctx context.Context, held logs.Stored) bool {
 	return err == nil && led > time.Since(l.keeper.Started)
 }
 
-// shut shows the region's other nodes that the log has yet to be opened. A control log is always
-// fenced: what its writers may write is taken back.
+// markClosed signals to the region's other nodes that the log has not been recovered yet. A control log is always
+// fenced, so its writers' allowance is revoked instead.
 func (l *Origin) shut(ctx context.Context) error {
 	_, err := l.Stored().Fence(ctx)
 	if err == nil && l.ID.Control() {
@@ -221,22 +216,22 @@ func (l *Origin) shut(ctx context.Context) error {
 	return err
 }
 
-// isShut tells whether the log has yet to be opened, as far as it shows.
+// isClosed reports whether the stream shows that the log has not been recovered yet.
 func (l *Origin) isShut(ctx context.Context, held logs.Stored) (bool, error) {
 	if !l.ID.Control() {
 		return held.Fenced(ctx)
 	}
-	// Who writes to it before it is open stands in the way of what other regions bring back.
+	// A write before it is open would occupy offsets that recovery must restore from other regions.
 	announced, err := held.Announced(ctx)
 	if err != nil || announced < everything {
 		return err == nil, err
 	}
 	have, err := held.Extent(ctx)
-	return err == nil && have.Epochs.Latest().First > have.Last+1, err // the new epoch isn't made yet
+	return err == nil && have.Epochs.Latest().First > have.Last+1, err // the new epoch is incomplete
 }
 
-// create tries until the stream is there, created at home if it wasn't. A
-// conflict is tried again, too: a person may have mended it.
+// create retries until the stream exists, creating it on broker home if necessary. A conflict is retried too, since an
+// operator may fix it.
 func (l *Origin) create(ctx context.Context, home string) bool {
 	for pause := 200 * time.Millisecond; ; pause = min(2*pause, 5*time.Second) {
 		cfg := l.keeper.Stream(l.Log) // each time, since the configuration may change
@@ -259,8 +254,7 @@ func (l *Origin) create(ctx context.Context, home string) bool {
 	}
 }
 
-// openLog returns when the log is open; the error is ctx's. fresh tells that its
-// stream was not here before.
+// openLog returns when the log is open, or with the error of ctx. fresh indicates that its stream did not exist before.
 func (l *Origin) openLog(ctx context.Context, fresh bool) error {
 	for {
 		err := l.queue.Guard(ctx)
@@ -282,8 +276,7 @@ func (l *Origin) openLog(ctx context.Context, fresh bool) error {
 	}
 }
 
-// missing tells whether the stream has never been here; ok is false where ctx
-// ended before the broker could say so.
+// missing reports whether the stream does not exist. ok is false if ctx was cancelled before the broker answered.
 func (l *Origin) missing(ctx context.Context) (missing, ok bool) {
 	for {
 		_, err := l.keeper.Broker.Lookup(ctx, l.ID)
@@ -300,26 +293,24 @@ func (l *Origin) missing(ctx context.Context) (missing, ok bool) {
 	}
 }
 
-// fail takes note of why the log could not be opened, and tells news once; nil
-// says that what was wrong is over.
+// fail records why the log could not be recovered, and logs the error if it is new. nil clears it.
 func (l *Origin) fail(err error) {
 	l.Change(func(s *logs.State) {
 		if err != nil && (s.Err == nil || s.Err.Error() != err.Error()) {
-			l.Logger.Error("could not open the log, trying again", "error", err)
+			l.Logger.Error("could not recover the log, retrying", "error", err)
 		}
 		s.Err = err
 	})
 }
 
-// settled takes note that the log is open, though it may take nothing for the
-// reason given.
+// settled records that the log is open. fenced is the reason why it accepts no writes, if any.
 func (l *Origin) settled(held logs.Stored, fenced string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.Change(func(s *logs.State) { s.Open, s.Opening, s.Err, s.Fenced = true, nil, nil, fenced })
 	l.Late.Store(false)
 	if !l.ID.Control() {
-		l.Gate.Look() // it may have changed since it was asked
+		l.Gate.Look() // it may have changed since it was consulted
 	}
 	if !l.ID.Compacted() {
 		l.sealer = &mirror.Sealer{ID: l.ID, Log: logs.AtRest(held, &l.Tail), Logger: l.Logger}

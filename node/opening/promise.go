@@ -12,7 +12,7 @@ import (
 	"geomq/node/marks"
 )
 
-// Strange tells a broker of several what its folder may lack.
+// ConfigureUncleanBroker tells a clustered broker what its data directory may be missing.
 func Strange(cfg *broker.Config, all []configs.Log, folder *marks.Folder) {
 	cfg.Strange = slices.ContainsFunc(all, func(l configs.Log) bool { return l.Mode != configs.ModeSync })
 	if !cfg.SyncAlways {
@@ -23,8 +23,8 @@ func Strange(cfg *broker.Config, all []configs.Log, folder *marks.Folder) {
 	}
 }
 
-// learnDoubt writes down that a log of several copies may have lost entries which only
-// others had acknowledged. It tells whether that is so.
+// checkClusterUnclean marks a replicated log as unclean if it may have lost entries that only other brokers had
+// acknowledged, and reports whether it did.
 func (l *Origin) learnDoubt(ctx context.Context) (bool, error) {
 	if l.ID.Control() || l.Pinned {
 		return false, nil
@@ -33,11 +33,11 @@ func (l *Origin) learnDoubt(ctx context.Context) (bool, error) {
 	if err != nil || who == "" {
 		return false, err
 	}
-	return true, l.Folder.Mark.Doubt(l.ID.Stream(), who+" and others lost power at once, without an orderly end")
+	return true, l.Folder.Mark.Doubt(l.ID.Stream(), who+" and others lost power at the same time, without a clean shutdown")
 }
 
-// MustReopen tells whether a log that this node leads and has open may have lost such entries:
-// Reopens says so then, too. A log that is being opened learns it by itself.
+// MustReopen reports whether an open log that this node leads may have lost such entries. If so, Reopens reports it
+// too. A log in recovery checks this by itself.
 func (l *Origin) MustReopen(ctx context.Context) bool {
 	if !l.IsOrigin() || !l.Opened() {
 		return false
@@ -49,16 +49,15 @@ func (l *Origin) MustReopen(ctx context.Context) bool {
 	return err == nil && doubt
 }
 
-// shareNote has the cluster know what the note says, if that is due.
+// shareCheckpoint sends the checkpoint to the cluster, if that is due.
 func (l *Origin) shareNote(ctx context.Context) {
 	if err := l.share(ctx, l.Stored()); err != nil && ctx.Err() == nil {
-		l.Logger.Debug("could not tell the cluster how far the queue is, trying again", "error", err)
+		l.Logger.Debug("could not send the queue's checkpoint to the cluster, retrying", "error", err)
 	}
 }
 
-// share has the cluster know how far a queue may be that this broker keeps alone, as its
-// own note says. There is as much room again above the note's, so that the queue
-// can go on while the others are out of reach for a moment.
+// share sends the cluster the ceiling of a queue that only this broker stores. It doubles the checkpoint's headroom, so
+// that the queue can continue while the other brokers are briefly unreachable.
 func (l *Origin) share(ctx context.Context, held logs.Stored) error {
 	note, known := l.Folder.Notes.Note(l.ID.Stream())
 	if !l.Pinned || !known || uint64(note.Ceiling) <= l.shared.Load() {
@@ -72,9 +71,9 @@ func (l *Origin) share(ctx context.Context, held logs.Stored) error {
 	return nil
 }
 
-// recall adds to a note what the cluster knows of the log's end: in its place where it was
-// lost with the disk or is from an older one; and of a log of several copies what those
-// had written down that lost power.
+// recall merges the cluster's knowledge of the log's end into a checkpoint. That replaces a checkpoint that was lost
+// with the disk or comes from an older one. For a replicated log, it adds the checkpoints of the brokers that lost
+// power.
 func (l *Origin) recall(ctx context.Context, held logs.Stored, note *opening.Note) error {
 	if !l.keeper.Config.Broker.Clustered() || l.Pinned && note.Known && !note.Stale {
 		return nil

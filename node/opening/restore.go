@@ -13,18 +13,17 @@ import (
 )
 
 const (
-	// restoreSlack is how far behind what a holder told a restore is announced:
-	// the holder may have got more from another one since.
+	// restoreSlack is how far beyond a holder's reported end a restore is announced, since the holder may have received
+	// more from another one.
 	restoreSlack = 1_000_000
-	// pullPatience is how long a holder that is pulled from may bring nothing.
+	// pullTimeout is how long a pull may make no progress.
 	pullPatience = 10 * time.Second
-	// pullLook is how often a pull is looked at.
+	// pullPollInterval is how often the progress of a pull is checked.
 	pullLook = 100 * time.Millisecond
 )
 
-// doubtful takes back, before anything is done about it, that the log's tail is
-// safe: a process that dies half way must not find it so. And it promises what the
-// other regions told: they may be silent when the next one begins anew.
+// markUnclean marks the log as unclean before any repair, so that it does not look safe after a crash. It also
+// checkpoints the offsets that other regions reported, because they may be unreachable during the next recovery.
 func (o *opener) doubtful() error {
 	doubt, stream := o.machine.Doubt(), o.origin.ID.Stream()
 	if doubt == "" {
@@ -39,7 +38,7 @@ func (o *opener) doubtful() error {
 	return o.origin.Folder.Notes.PromiseFloor(stream, o.machine.Floor())
 }
 
-// setEpochs returns when the table is on the disk, since what follows counts on it.
+// setEpochs returns when the table is on disk, since later steps depend on it.
 func (o *opener) setEpochs(ctx context.Context, table geo.Epochs) error {
 	if err := o.held.SetEpochs(ctx, table); err != nil {
 		return err
@@ -47,7 +46,7 @@ func (o *opener) setEpochs(ctx context.Context, table geo.Epochs) error {
 	return o.held.Flush(ctx)
 }
 
-// pullBack fetches into the log what a holder has of it and this region lost.
+// pullBack fetches the entries that this region lost from a holder.
 func (o *opener) pullBack(ctx context.Context, step opening.PullBack) (opening.Event, error) {
 	if err := o.doubtful(); err != nil {
 		return nil, err
@@ -56,7 +55,7 @@ func (o *opener) pullBack(ctx context.Context, step opening.PullBack) (opening.E
 	if err != nil {
 		return nil, err
 	}
-	// Seals behind the end are those of entries that were lost.
+	// Seals beyond the end belong to lost entries.
 	if err := o.held.DropSeals(ctx, last); err != nil {
 		return nil, err
 	}
@@ -88,8 +87,8 @@ func (o *opener) pullBack(ctx context.Context, step opening.PullBack) (opening.E
 	return opening.PulledBack{Own: own}, nil
 }
 
-// jump empties the log and goes on where the holders begin: retention had removed
-// at the origin all that is before. Broken off anywhere, it is decided anew.
+// jump empties the log and continues at the holders' first offset, because the origin's retention had removed
+// everything before it. If it is interrupted, recovery decides again.
 func (o *opener) jump(ctx context.Context, last geo.Offset, step opening.PullBack) error {
 	if err := o.held.Trim(ctx, last+1); err != nil {
 		return err
@@ -100,12 +99,11 @@ func (o *opener) jump(ctx context.Context, last geo.Offset, step opening.PullBac
 	return o.skipTo(ctx, last, step.First-1)
 }
 
-// pull runs a link from the holders into the log until it has come through, and
-// says what went wrong if it doesn't.
+// pull runs a link from the holders into the log until it reaches step.Through, or returns the reason why it did not.
 func (o *opener) pull(ctx context.Context, step opening.PullBack) *opening.PullFailed {
 	cfg := o.origin.keeper.Link(o.origin.ID, step.From)
 	cfg.NoOrigin, cfg.Until = true, step.Through
-	cfg.Admission = nil // the wait for others would count against the holder
+	cfg.Admission = nil // waiting for admission would count against the holder
 	link := mirror.NewLink(cfg)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -136,8 +134,8 @@ func (o *opener) pull(ctx context.Context, step opening.PullBack) *opening.PullF
 	}
 }
 
-// newEpoch begins the epoch that the decision names. The table is recorded
-// before the holes are made, so that a crash leaves a table to go by.
+// newEpoch starts the decided epoch. The table is recorded before the holes are written, so that recovery can complete
+// it after a crash.
 func (o *opener) newEpoch(ctx context.Context, step opening.NewEpoch) (opening.Event, error) {
 	if err := o.doubtful(); err != nil {
 		return nil, err
@@ -168,7 +166,7 @@ func (o *opener) newEpoch(ctx context.Context, step opening.NewEpoch) (opening.E
 	return o.skip(ctx, step.Epoch.First-1)
 }
 
-// skip makes holes of everything behind the log's end up to through.
+// skip turns the offsets from the log's end up to through into holes.
 func (o *opener) skip(ctx context.Context, through geo.Offset) (opening.Event, error) {
 	last, err := o.held.Fence(ctx)
 	if err != nil {
@@ -185,7 +183,7 @@ func (o *opener) skipTo(ctx context.Context, last, through geo.Offset) error {
 	return o.held.SkipTo(ctx, last, through)
 }
 
-// admit lets producers in.
+// admit completes recovery and admits producers.
 func (o *opener) admit(ctx context.Context) error {
 	l := o.origin
 	own, err := o.held.Extent(ctx)
@@ -198,9 +196,9 @@ func (o *opener) admit(ctx context.Context) error {
 	if err := o.origin.keeper.Lead.Cover(ctx, o.origin.ID, own.Epochs, own.Last); err != nil {
 		return err
 	}
-	o.settled = true // it may be, from here on
+	o.settled = true // from here on it may be recorded as open
 	if err := l.Folder.Settle(l.ID, own.Last); err != nil {
-		return fmt.Errorf("write down that %s is open: %w", l.ID, err)
+		return fmt.Errorf("record that %s is open: %w", l.ID, err)
 	}
 	if l.keeper.Config.Broker.Clustered() {
 		if err := errors.Join(l.share(ctx, o.held), o.held.Trust(ctx)); err != nil {

@@ -9,7 +9,7 @@ import (
 	"geomq/node/logs"
 )
 
-// show keeps what the opening is about for the admin API.
+// show publishes the state of recovery for the admin API.
 func (o *opener) show(decision opening.Decision) {
 	o.origin.Change(func(s *logs.State) {
 		shown := admin.Opening{Text: decision.String(), Since: time.Now()}
@@ -37,7 +37,7 @@ func (o *opener) show(decision opening.Decision) {
 	})
 }
 
-// showPulled says how far a pull is.
+// showPulled publishes the progress of a pull.
 func (o *opener) showPulled(from geo.Region, applied geo.Offset) {
 	o.origin.Change(func(s *logs.State) {
 		if s.Opening != nil {

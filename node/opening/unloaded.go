@@ -13,17 +13,16 @@ import (
 	"geomq/mirror"
 )
 
-// unloadedPause is how often it is looked whether a person has taken away what
-// JetStream can't load.
+// unloadedPollInterval is how often to check whether an operator has removed a stream that JetStream cannot load.
 const unloadedPause = 2 * time.Second
 
-// Unloaded are streams that lie on the disk and that JetStream can't load, by name.
-// They are not changed after the start; what is gone from the disk counts no more.
+// Unloaded holds the streams on disk that JetStream cannot load, by name. It is not modified after the start; a stream
+// that is removed from the disk is ignored.
 type Unloaded map[string]broker.Unloaded
 
-// MendStreams makes loadable what can be, before the broker starts, and where the
-// files may not be what was written has it look into each. In a cluster
-// configurations come from the other brokers.
+// RepairStreams repairs unloadable streams before the broker starts. If doubt is set, the files may differ from what
+// was written, and the broker is made to scan all of them. In a cluster, stream configurations come from the other
+// brokers instead.
 func MendStreams(data, doubt string, clustered bool, log *slog.Logger) (Unloaded, error) {
 	if doubt != "" {
 		dropped, err := broker.DropIndexes(data)
@@ -31,7 +30,7 @@ func MendStreams(data, doubt string, clustered bool, log *slog.Logger) (Unloaded
 			return nil, err
 		}
 		if dropped {
-			log.Info("the files of all logs are read before they are used", "reason", doubt)
+			log.Info("scanning the files of all logs before using them", "reason", doubt)
 		}
 	}
 	if clustered {
@@ -39,10 +38,10 @@ func MendStreams(data, doubt string, clustered bool, log *slog.Logger) (Unloaded
 	}
 	mended, torn, err := broker.MendStreams(data)
 	for _, stream := range mended {
-		log.Warn("the checksum of a stream's configuration was damaged, as by a power cut, and has been written anew", "stream", stream)
+		log.Warn("the checksum of a stream's configuration was corrupt, probably after a power cut, and has been rewritten", "stream", stream)
 	}
 	if errors.Is(err, broker.ErrDataInUse) {
-		err = nil // whoever opens the broker says it better
+		err = nil // opening the broker reports this more clearly
 	}
 	left := Unloaded{}
 	for _, u := range torn {
@@ -52,31 +51,30 @@ func MendStreams(data, doubt string, clustered bool, log *slog.Logger) (Unloaded
 	return left, err
 }
 
-// advise adds what helps against a file that can't be opened. A broker of several that
-// started without it would answer for a stream that it doesn't have.
+// advise adds advice to an error about an inaccessible file. A clustered broker that started without the file would
+// answer for a stream that it does not have.
 func advise(err error, data string) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("%w; give everything in %s to the user whom the node runs as (chown -R), and start it again", err, data)
+	return fmt.Errorf("%w; make the node's user the owner of everything in %s (chown -R), and start it again", err, data)
 }
 
-// problem says what is the matter with a log's stream, and what to do; nil where
-// nothing is.
+// problem returns an error with advice if the log's stream cannot be loaded, and otherwise nil.
 func (u Unloaded) problem(id geo.CommitLog, region geo.Region) error {
 	torn, ok := u[id.Stream()]
 	if !ok || !torn.Present() {
 		return nil
 	}
 	if torn.Barred != nil {
-		return fmt.Errorf("%s lies on the disk of %s, but the node can't use it: %w", id, region, advise(torn.Barred, torn.Folder))
+		return fmt.Errorf("%s is on the disk of %s, but the node can't use it: %w", id, region, advise(torn.Barred, torn.Folder))
 	}
-	return fmt.Errorf("%s lies on the disk of %s, but JetStream can't load it: %s can't be read (%s); stop the node, put that file back from a backup together with meta.sum, or move %s away to have the log fetched from the other regions, and start the node",
+	return fmt.Errorf("%s is on the disk of %s, but JetStream can't load it: %s can't be read (%s); stop the node, restore that file from a backup together with meta.sum, or move %s away to have the log fetched from the other regions, and start the node",
 		id, region, torn.File, torn.Reason, torn.Folder)
 }
 
-// awaitLoadable waits while the log's stream lies on the disk and can't be loaded:
-// nothing may be made in its place. It is false when ctx has ended.
+// awaitLoadable blocks while the log's stream is on disk but cannot be loaded, because it must not be replaced. It
+// returns false if ctx is cancelled.
 func (l *Origin) awaitLoadable(ctx context.Context) bool {
 	for {
 		problem := l.keeper.Unloaded.problem(l.ID, l.Region)
@@ -90,8 +88,8 @@ func (l *Origin) awaitLoadable(ctx context.Context) bool {
 	}
 }
 
-// Creatable refuses to make a replica in the place of one that can't be loaded. An
-// order that makes it anew takes that away first.
+// Creatable refuses to create a replica in place of one that cannot be loaded. A repair operation removes the old one
+// first.
 func (k *Keeper) Creatable(id geo.CommitLog) error {
 	if problem := k.Unloaded.problem(id, k.Config.Region); problem != nil {
 		return fmt.Errorf("%w: %w", mirror.ErrStream, problem)

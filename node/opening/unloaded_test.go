@@ -8,7 +8,7 @@ import (
 	"geomq/node/marks"
 )
 
-// TestANewFolderSaysNothingOfAnEarlierRun: there was none, and there is nothing to read.
+// A new directory had no earlier run, so there is nothing to scan or log.
 func TestANewFolderSaysNothingOfAnEarlierRun(t *testing.T) {
 	folder, log := t.TempDir(), new(bytes.Buffer)
 	tails, err := marks.OpenFolder(folder, "us-east", false, nil)
@@ -16,7 +16,7 @@ func TestANewFolderSaysNothingOfAnEarlierRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	if tails.Doubt() == "" {
-		t.Error("a folder without a mark is trusted")
+		t.Error("a directory without a shutdown marker is trusted")
 	}
 	if _, err := MendStreams(folder, tails.Doubt(), false, slog.New(slog.NewTextHandler(log, nil))); err != nil || log.Len() > 0 {
 		t.Errorf("%v, %s", err, log)

@@ -14,7 +14,7 @@ type leaderReports interface {
 	News() <-chan struct{}
 }
 
-// Watch keeps the notes of this region's open logs ahead of them, until ctx ends.
+// Watch keeps the checkpoints of this region's open logs ahead of their ends until ctx is cancelled.
 func (k *Keeper) Watch(ctx context.Context) { k.watch(ctx, k.Broker.Reports()) }
 
 func (k *Keeper) watch(ctx context.Context, reports leaderReports) {
@@ -26,7 +26,7 @@ func (k *Keeper) watch(ctx context.Context, reports leaderReports) {
 	ends.Run(ctx, cfg)
 }
 
-// watched lists the logs of this region that are open: a note says that one ever was.
+// watched returns this region's open logs. Others are excluded because a checkpoint implies that the log has been open.
 func (k *Keeper) watched(reports leaderReports) (open []ends.Log) {
 	for _, l := range k.Origins() {
 		if !l.IsOrigin() || !l.Opened() {

@@ -1,13 +1,13 @@
-// Package own watches the streams that clients have made for themselves in a node's region.
+// Package own monitors the streams that clients have created in a node's region.
 //
-//	keeper := own.New(own.Deps{…})
-//	go keeper.Run(ctx)
-//	keeper.Hear(record) // of other regions
-//	keeper.Show()       // as they were seen last
+//	m := own.New(own.Deps{…})
+//	go m.Run(ctx)
+//	m.Apply(record) // from other regions
+//	m.Show()        // last known state
 //
-// They live in one region and count for none of geomq's guarantees. But they share its disk: where that is
-// full, or they have more than own.max_bytes together, nobody can write into them or make more, until there
-// is room again. Deleting and purging go on. A Keeper may be used by any number of goroutines.
+// These streams exist in one region, and none of geomq's guarantees covers them. They share its disk, however. While
+// the disk is full, or their total size exceeds own.max_bytes, writes and stream creation are rejected. Deleting and
+// purging still work. A Monitor is safe for concurrent use.
 package own
 
 import (
@@ -30,56 +30,55 @@ import (
 )
 
 const (
-	// pause is how often the disk's word is looked at, listPause how often the broker is asked.
+	// checkInterval is the interval of disk state checks, and listInterval that of stream listings.
 	pause     = time.Second
 	listPause = 10 * time.Second
-	// mostNamed is how many streams a record and a status name.
+	// maxListed limits the streams named in a record or a status.
 	mostNamed = 100
 )
 
-// Refusal says why clients have no streams of their own at a node, or nothing.
+// Refusal returns why clients may not create streams on a node, or "".
 func Refusal(cfg *configs.Config) string {
 	switch {
 	case !cfg.Own.Allow:
-		return "clients have no streams, buckets or object stores of their own here: the node's configuration has own.allow: false"
+		return "clients cannot create streams, buckets or object stores here: the node's configuration has own.allow: false"
 	case cfg.Broker.Elects():
-		return fmt.Sprintf("clients have no streams, buckets or object stores of their own in %s: its master and slaves keep logs only, and a new master would lack them", cfg.Region)
+		return fmt.Sprintf("clients cannot create streams, buckets or object stores in %s: its master and slaves replicate only logs, so a new master would not have them", cfg.Region)
 	}
 	return ""
 }
 
-// Deps are what a Keeper needs of its node.
+// Deps are the dependencies of a Monitor.
 type Deps struct {
 	Config *configs.Config
-	Now    func() *configs.Config // Config, as it has changed since the start
+	Now    func() *configs.Config // current configuration
 	Broker *broker.Broker
 	Gate   *gate.Gate
-	// Speaks tells whether this node is the one of its region that records what all should know, and
-	// Record does.
+	// IsReporter reports whether this node writes the region's records. Record writes one.
 	Speaks func(context.Context) bool
 	Record func(control.Record) (written <-chan struct{})
 	Log    *slog.Logger
 }
 
-// Keeper looks after them.
+// Monitor tracks clients' streams and enforces their limits.
 type Keeper struct {
 	Deps
 
-	// Of Run.
+	// Owned by Run.
 	listed time.Time
-	full   string             // what the disk's word was then
-	shut   string             // why they are closed
-	closed []broker.OwnStream // some may be gone since
+	full   string             // the disk's state at that time
+	shut   string             // why writes are blocked
+	closed []broker.OwnStream // may include deleted streams
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	streams []broker.OwnStream
-	heard   map[geo.Region]admin.OwnStreams // what regions recorded last
+	heard   map[geo.Region]admin.OwnStreams // last record of each region
 }
 
-// New is the Keeper of a node that has not looked yet.
+// New returns a Monitor.
 func New(deps Deps) *Keeper { return &Keeper{Deps: deps, heard: map[geo.Region]admin.OwnStreams{}} }
 
-// Show is what a status says of them: of this region as they are, of others as they were heard of last.
+// Show returns this region's streams, and the last reported streams of other regions.
 func (k *Keeper) Show() (all []admin.OwnStreams) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -94,7 +93,7 @@ func (k *Keeper) Show() (all []admin.OwnStreams) {
 	return all
 }
 
-// now needs mu.
+// now requires mu to be held.
 func (k *Keeper) now() admin.OwnStreams {
 	shown := admin.OwnStreams{Region: k.Config.Region}
 	for i, s := range k.streams {
@@ -106,11 +105,11 @@ func (k *Keeper) now() admin.OwnStreams {
 	return shown
 }
 
-// Hear takes in what a region has recorded.
+// Apply processes a record from any region's control log.
 func (k *Keeper) Hear(r control.Record) {
 	var told admin.OwnStreams
 	if err := json.Unmarshal([]byte(r.Payload), &told); err != nil {
-		k.Log.Warn("passed over a record of clients' own streams", "region", r.Region, "error", err)
+		k.Log.Warn("skipping an invalid record of client streams", "region", r.Region, "error", err)
 		return
 	}
 	k.mu.Lock()
@@ -118,7 +117,7 @@ func (k *Keeper) Hear(r control.Record) {
 	k.heard[told.Region] = told
 }
 
-// tell records which there are, if that is another answer than the last.
+// publish records the list of streams if it has changed.
 func (k *Keeper) tell(ctx context.Context) {
 	k.mu.Lock()
 	own := k.now()
@@ -127,19 +126,19 @@ func (k *Keeper) tell(ctx context.Context) {
 	if slices.Equal(own.Streams, last.Streams) && own.More == last.More || !k.Speaks(ctx) {
 		return
 	}
-	text := "clients have no streams of their own any more in " + string(own.Region)
+	text := "no client streams remain in " + string(own.Region)
 	if len(own.Streams) > 0 {
 		text = fmt.Sprintf("clients have %d streams of their own in %s: %s", len(own.Streams)+own.More, own.Region, strings.Join(own.Streams, ", "))
 	}
-	payload, _ := json.Marshal(own) // names and numbers: can't fail
+	payload, _ := json.Marshal(own) // cannot fail
 	k.Record(control.Record{Kind: control.OwnStreams, Key: string(control.OwnStreams), Text: text, Payload: control.Payload(payload)})
 }
 
-// Run looks until ctx ends.
+// Run monitors the streams until ctx is cancelled.
 func (k *Keeper) Run(ctx context.Context) {
 	for Refusal(k.Config) == "" && ctx.Err() == nil {
 		if err := k.look(ctx); err != nil && ctx.Err() == nil {
-			k.Log.Warn("could not look after clients' own streams, trying again", "error", err)
+			k.Log.Warn("could not check client streams, retrying", "error", err)
 		}
 		sleep.For(ctx, pause)
 	}
@@ -157,7 +156,7 @@ func (k *Keeper) look(ctx context.Context) error {
 	k.mu.Lock()
 	k.streams = streams
 	k.mu.Unlock()
-	if !k.listed.IsZero() { // what was recorded before is known by the second look
+	if !k.listed.IsZero() { // earlier records have been read by the second check
 		k.tell(ctx)
 	}
 	k.listed, k.full = time.Now(), full
@@ -165,7 +164,7 @@ func (k *Keeper) look(ctx context.Context) error {
 	if why == k.shut {
 		return nil
 	}
-	k.Log.Warn("clients' own streams", "streams", len(streams), "closed", why)
+	k.Log.Warn("the write block on client streams has changed", "streams", len(streams), "closed", why)
 	if why == "" {
 		err = k.Broker.AdmitOwn(k.closed)
 	} else {
@@ -173,7 +172,7 @@ func (k *Keeper) look(ctx context.Context) error {
 		err = k.Broker.ShutOwn(why, k.closed)
 	}
 	if err != nil {
-		k.listed = time.Time{} // it is tried again at once
+		k.listed = time.Time{} // retry immediately
 		return err
 	}
 	if k.shut = why; why == "" {
@@ -182,7 +181,7 @@ func (k *Keeper) look(ctx context.Context) error {
 	return nil
 }
 
-// why says why clients can't write into their own streams, or nothing.
+// why returns why clients cannot write to their streams, or "".
 func (k *Keeper) why(full string, streams []broker.OwnStream) string {
 	sum := uint64(0)
 	for _, s := range streams {
@@ -190,7 +189,7 @@ func (k *Keeper) why(full string, streams []broker.OwnStream) string {
 	}
 	switch most := k.Now().Own.MaxBytes; {
 	case full != "":
-		return fmt.Sprintf("clients' own streams in %s take nothing: %s", k.Config.Region, full)
+		return fmt.Sprintf("clients' own streams in %s are not accepting messages: %s", k.Config.Region, full)
 	case most > 0 && sum >= uint64(most):
 		return fmt.Sprintf("clients' own streams in %s have reached own.max_bytes (%v) together: purge or delete some", k.Config.Region, most)
 	}

@@ -1,4 +1,4 @@
-// Package peers reaches the admin APIs of other nodes.
+// Package peers connects to the admin APIs of other nodes.
 package peers
 
 import (
@@ -13,38 +13,38 @@ import (
 	"geomq/geo/gossip"
 )
 
-// Peers are the nodes that one node sees by gossip.
+// Peers provides admin clients for the nodes known to gossip.
 type Peers struct {
-	Region geo.Region // the node's own
-	Boot   string     // of itself
-	// Members are the nodes that gossip sees.
+	Region geo.Region // this node's region
+	Boot   string     // this node's boot ID
+	// Members returns the gossip members.
 	Members func() *gossip.Members
-	// TLS is how others are spoken to; nil: in clear.
+	// TLS returns the client configuration, or nil for plaintext.
 	TLS func() *tls.Config
-	// Secret is what the nodes of the deployment know each other by, by now.
+	// Secret returns the current secret by which nodes authenticate each other.
 	Secret func() []byte
 }
 
-// Client is a node's admin API.
+// Client returns an admin client for a node.
 func (p *Peers) Client(node gossip.Node) (*admin.Client, error) {
 	return admin.Login{Now: p.Secret}.Client(node.Admin, certs.Towards(p.TLS(), node.Region))
 }
 
-// Of are the nodes of a region.
+// Of returns the nodes of a region.
 func (p *Peers) Of(region geo.Region) []gossip.Node { return p.Members().Region(region) }
 
-// Named is the admin API of another node of this region.
+// Named returns an admin client for another node of this region.
 func (p *Peers) Named(name string) (*admin.Client, error) {
 	for _, peer := range p.Of(p.Region) {
 		if peer.Name == name && peer.Admin != "" {
 			return p.Client(peer)
 		}
 	}
-	return nil, fmt.Errorf("%w: node %s, whose ledger has the entries, is not heard of; start it", admin.ErrRefused, name)
+	return nil, fmt.Errorf("%w: node %s, whose ledger has the entries, is unreachable; start it", admin.ErrRefused, name)
 }
 
-// Holder is the admin API of a node in another region, or of this one's master. Of a
-// region's nodes one that is ready is taken, if any is: a slave may lack what its master has.
+// Holder returns an admin client for another node of a region. It prefers a ready node, because a slave may lag behind
+// its master.
 func (p *Peers) Holder(ctx context.Context, region geo.Region) (*admin.Client, error) {
 	err := fmt.Errorf("no node of region %s is known", region)
 	others := slices.DeleteFunc(p.Of(region), func(o gossip.Node) bool { return o.Boot == p.Boot })
@@ -61,7 +61,7 @@ func (p *Peers) Holder(ctx context.Context, region geo.Region) (*admin.Client, e
 	return nil, err
 }
 
-// Status asks a node of another region how it is.
+// Status returns the status of a node in another region.
 func (p *Peers) Status(ctx context.Context, region geo.Region) (admin.Status, error) {
 	client, err := p.Holder(ctx, region)
 	if err != nil {

@@ -14,11 +14,11 @@ import (
 	"geomq/node/logs"
 )
 
-// Pause is how often queues are looked at that wait for others.
+// PollInterval is the interval at which queues that wait for others are checked.
 const Pause = 50 * time.Millisecond
 
-// Advance has a queue that has all its entries come to its log's generation, and tells
-// whether that was news to it; then it is fenced.
+// Advance moves a complete queue to its log's generation. It reports whether the generation was new, in which case the
+// queue is now fenced.
 func (q *Queue) Advance(ctx context.Context, held logs.Stored) (news bool, err error) {
 	now := q.generation()
 	if q.reached.Load() >= now.Number {
@@ -33,7 +33,7 @@ func (q *Queue) Advance(ctx context.Context, held logs.Stored) (news bool, err e
 			return false, err
 		}
 	}
-	// Sessions of links that know nothing of the epoch can't pass the hole in front of it.
+	// The hole before the epoch stops link sessions that do not know the epoch.
 	if through := own.Epochs.Latest().First - 1; own.Last < through {
 		end, err := held.Fence(ctx)
 		if err == nil {
@@ -47,7 +47,7 @@ func (q *Queue) Advance(ctx context.Context, held logs.Stored) (news bool, err e
 	return news, nil
 }
 
-// begin records the epoch with which a generation begins for the queue.
+// begin records the epoch that starts a generation in the queue.
 func (q *Queue) begin(ctx context.Context, held logs.Stored, now logs.Generation) (geo.Extent, error) {
 	end, err := held.Fence(ctx)
 	if err == nil {
@@ -71,7 +71,7 @@ func (q *Queue) begin(ctx context.Context, held logs.Stored, now logs.Generation
 	if err := held.Respread(ctx, own.Epochs, now.Spread, q.Config.Topics); err != nil {
 		return own, err
 	}
-	text := fmt.Sprintf("%s goes on behind offset %d as one of %d queues", q.ID, end, max(now.Spread.Queues, 1))
+	text := fmt.Sprintf("%s continues after offset %d as one of %d queues", q.ID, end, max(now.Spread.Queues, 1))
 	if q.Former() {
 		text = fmt.Sprintf("%s ends at offset %d: its log has %d other queues now", q.ID, end, max(now.Spread.Queues, 1))
 	}
@@ -82,8 +82,8 @@ func (q *Queue) begin(ctx context.Context, held logs.Stored, now logs.Generation
 	return own, nil
 }
 
-// Waits says why a queue stays closed: the log is retired, or takes over a stream, or another queue
-// has yet to come to its generation. It is nothing when the queue may take entries.
+// Waits returns why a queue must stay closed, or "": the log is retired, a stream is being migrated into it, or another
+// queue has not reached the generation.
 func (q *Queue) Waits(ctx context.Context) (why string, err error) {
 	if why, err = q.Stored().Closed(ctx); err != nil || why != "" {
 		return why, err
@@ -91,7 +91,7 @@ func (q *Queue) Waits(ctx context.Context) (why string, err error) {
 	return q.keeper.incomplete(ctx, q.generation())
 }
 
-// incomplete says which queue of an own log has yet to come to a generation, or nothing.
+// incomplete describes a queue of an own log that has not reached the generation, or returns "".
 func (k *Keeper) incomplete(ctx context.Context, now logs.Generation) (why string, err error) {
 	if k.Config.Broker.Clustered() { // another node may have decided a moment ago
 		_, newer, err := k.Journal.RecordOf(ctx, now.Next(now.Spread).Key())
@@ -99,7 +99,7 @@ func (k *Keeper) incomplete(ctx context.Context, now logs.Generation) (why strin
 			return "", err
 		}
 		if newer {
-			return fmt.Sprintf("%s is about to get other queues", now.Log), k.read(ctx)
+			return fmt.Sprintf("%s is about to change its queues", now.Log), k.read(ctx)
 		}
 	}
 	if k.known.isWhole(now.Log, now.Number) {
@@ -112,22 +112,22 @@ func (k *Keeper) incomplete(ctx context.Context, now logs.Generation) (why strin
 		return "", err
 	}
 	if gone := k.away(now); gone != "" {
-		return fmt.Sprintf("%s gets other queues, and %s", now.Log, gone), nil
+		return fmt.Sprintf("%s is changing its queues, and %s", now.Log, gone), nil
 	}
 	for _, id := range now.CommitLogs(k.Config.Region) {
 		held, err := k.Broker.Lookup(ctx, id)
 		if errors.Is(err, broker.ErrNoLog) {
-			continue // it is made behind a fence
+			continue // it will be created fenced
 		}
 		var own geo.Extent
 		if err == nil {
 			own, err = held.Extent(ctx)
 		}
 		if err != nil {
-			return fmt.Sprintf("%s gets other queues, and %s has yet to be closed, which does not answer (%v)", now.Log, id, err), nil
+			return fmt.Sprintf("%s is changing its queues, and %s, which must be closed first, does not respond (%v)", now.Log, id, err), nil
 		}
 		if own.Epochs.Generation() < now.Number {
-			return fmt.Sprintf("%s gets other queues, and %s has yet to be closed", now.Log, id), nil
+			return fmt.Sprintf("%s is changing its queues, and %s is not closed yet", now.Log, id), nil
 		}
 	}
 	if _, err := k.Journal.Put(ctx, now.WholeKey(), now.Encode()); err != nil {
@@ -137,8 +137,8 @@ func (k *Keeper) incomplete(ctx context.Context, now logs.Generation) (why strin
 	return "", nil
 }
 
-// Advance has the open queues that this node leads come to their logs' generations.
-// Those that take entries go on until the new ones are ready.
+// Advance moves the open queues that this node leads to their logs' generations. Active queues keep accepting messages
+// until the new ones are ready.
 func (k *Keeper) Advance(ctx context.Context) {
 	for _, log := range k.Logs() {
 		now, _ := k.Known(log.Name, k.Config.Region)
@@ -147,7 +147,7 @@ func (k *Keeper) Advance(ctx context.Context) {
 		}
 		if k.known.routedBefore(log.Name, now.Number) {
 			if err := k.route(log); err != nil {
-				k.Log.Error("could not lead messages to the queues that their log has now, trying again", "log", log.Name, "error", err)
+				k.Log.Error("could not route messages to the log's current queues, retrying", "log", log.Name, "error", err)
 			}
 		}
 	}
@@ -157,15 +157,14 @@ func (k *Keeper) Advance(ctx context.Context) {
 		if now, _ := k.Known(q.ID.Log, k.Config.Region); q.worksHere() && q.reached.Load() < now.Number {
 			advancing.Go(func() {
 				if err := q.advanceOpen(ctx, now); err != nil && ctx.Err() == nil {
-					q.Logger.Error("could not close the queue for its log's new number of queues, trying again", "error", err)
+					q.Logger.Error("could not close the queue for its log's new number of queues, retrying", "error", err)
 				}
 			})
 		}
 	}
 }
 
-// prepared tells whether all queues are ready for a generation that take entries in it,
-// and take none now.
+// prepared reports whether all queues that the generation activates are ready for it.
 func (k *Keeper) prepared(ctx context.Context, now logs.Generation) bool {
 	for _, id := range now.Spread.CommitLogs(now.Log, k.Config.Region) {
 		held, err := k.Broker.Lookup(ctx, id)
@@ -183,8 +182,7 @@ func (k *Keeper) prepared(ctx context.Context, now logs.Generation) bool {
 	return true
 }
 
-// worksHere tells whether the queue is an own one that is open, or closed for good, and
-// led here.
+// worksHere reports whether this node leads the queue, and it is an origin that is open or permanently closed.
 func (q *Queue) worksHere() bool {
 	return q.IsOrigin() && !q.ID.Control() && q.Opened() && q.Leads.Load()
 }
@@ -193,13 +191,13 @@ func (q *Queue) advanceOpen(ctx context.Context, now logs.Generation) error {
 	if fenced, err := q.Stored().Fenced(ctx); err != nil || !fenced && !q.keeper.known.isReady(now.Log, now.Number) {
 		return err
 	}
-	// Leads move by themselves, which is noticed a second later: two nodes that close a
-	// queue at once would record two epochs.
+	// A leader change is noticed up to a second late, and two nodes that closed a queue at once would record two
+	// epochs.
 	if !q.keeper.Lead.Writes(ctx, q.Log) {
 		return nil
 	}
 	news, err := q.Advance(ctx, q.Stored())
-	if err == nil && !news { // another node has closed it, and may have opened it again
+	if err == nil && !news { // another node has closed it, and may have reopened it
 		_, err = q.Waits(ctx)
 	}
 	if err != nil || !news {
@@ -207,14 +205,13 @@ func (q *Queue) advanceOpen(ctx context.Context, now logs.Generation) error {
 	}
 	fenced := ""
 	if !q.Former() {
-		fenced = string(q.ID.Log) + " gets other queues"
+		fenced = string(q.ID.Log) + " is changing its queues"
 	}
 	q.Change(func(s *logs.State) { s.Fenced = fenced })
 	return nil
 }
 
-// Waiting tells whether a queue that is led here, or the gate, has yet to come to its
-// log's generation.
+// Waiting reports whether a queue led by this node, or the routing, has not reached its log's generation.
 func (k *Keeper) Waiting() bool {
 	return slices.ContainsFunc(k.Node.Queues(), func(q *Queue) bool {
 		now, _ := k.Known(q.ID.Log, k.Config.Region)

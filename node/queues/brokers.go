@@ -16,23 +16,21 @@ import (
 )
 
 const (
-	// startPatience is how long the first start of a region waits for all its brokers
-	// before it says which of them keeps which queue.
+	// startTimeout is how long a region's first start waits for all brokers before it places queues.
 	startPatience = 15 * time.Second
-	// brokersPause is how often the brokers are looked at.
+	// brokerPollInterval is the interval between checks of the brokers.
 	brokersPause = 500 * time.Millisecond
 )
 
-// pick has one of the brokers keep a CommitLog, so that the queues of a log are
-// spread evenly, and those of several logs don't begin at the same broker.
+// pick chooses the broker for a CommitLog. A log's queues are spread evenly, and different logs start at different
+// brokers.
 func pick(brokers []string, id geo.CommitLog) string {
 	h := fnv.New32a()
 	h.Write([]byte(string(id.Log) + "@" + string(id.Origin)))
 	return brokers[(uint64(h.Sum32())+uint64(max(id.Queue, 0)))%uint64(len(brokers))]
 }
 
-// BrokerFor is the broker that is to keep a log that has yet to be created; empty where
-// the server may choose.
+// BrokerFor returns the broker on which to create a log, or "" if the server may choose.
 func (k *Keeper) BrokerFor(ctx context.Context, id geo.CommitLog) string {
 	if log, _ := k.LogNamed(id.Log); !k.Config.Broker.Clustered() || log.Mode != configs.ModeMultiMaster {
 		return ""
@@ -48,8 +46,8 @@ func (k *Keeper) BrokerFor(ctx context.Context, id geo.CommitLog) string {
 	}
 }
 
-// away says which brokers that alone keep queues of a generation are away, or nothing.
-// Its other queues wait for them.
+// away describes the unreachable brokers that hold the only copy of a queue of g, or returns "". The other queues wait
+// for them.
 func (k *Keeper) away(g logs.Generation) string {
 	waiting := map[string][]string{} // streams by broker
 	for _, id := range g.CommitLogs(k.Config.Region) {
@@ -59,13 +57,12 @@ func (k *Keeper) away(g logs.Generation) string {
 	}
 	var all []string
 	for _, broker := range slices.Sorted(maps.Keys(waiting)) {
-		all = append(all, fmt.Sprintf("broker %s is away, which alone keeps %s: start it again", broker, strings.Join(waiting[broker], ", ")))
+		all = append(all, fmt.Sprintf("broker %s, which has the only copy of %s, is unreachable: start it again", broker, strings.Join(waiting[broker], ", ")))
 	}
 	return strings.Join(all, "; ")
 }
 
-// WatchBrokers has messages without a key pass by queues whose broker is away, until
-// ctx ends.
+// WatchBrokers routes messages without a key around queues whose broker is unreachable, until ctx is cancelled.
 func (k *Keeper) WatchBrokers(ctx context.Context) {
 	if !slices.ContainsFunc(k.Node.Queues(), func(q *Queue) bool { return q.Pinned }) {
 		return
@@ -86,14 +83,14 @@ func (k *Keeper) WatchBrokers(ctx context.Context) {
 		before = near
 		for _, log := range k.Logs() {
 			if err := k.route(log); err != nil {
-				k.Log.Error("could not lead messages past the queues of a broker that is away", "log", log.Name, "error", err)
+				k.Log.Error("could not route messages around the queues of an unreachable broker", "log", log.Name, "error", err)
 				before = nil
 			}
 		}
 	}
 }
 
-// lookFor finds out whether the broker that keeps the queue is there.
+// updateReachability records whether the queue's broker is reachable.
 func (q *Queue) lookFor(near []string) {
 	q.Change(func(s *logs.State) {
 		if s.Away = s.Home; slices.Contains(near, s.Home) {
@@ -102,8 +99,7 @@ func (q *Queue) lookFor(near []string) {
 	})
 }
 
-// TakeOver makes a queue that another broker has opened this one's: the cluster is told
-// where it is, and its end is as safe here as it was there.
+// TakeOver adopts a pinned queue that another broker opened. It announces the new location, and marks the tail as safe.
 func (q *Queue) TakeOver(ctx context.Context) error {
 	if !q.Pinned {
 		return nil
@@ -117,8 +113,8 @@ func (q *Queue) TakeOver(ctx context.Context) error {
 	return q.Folder.Mark.Settle(q.ID.Stream())
 }
 
-// BrokerAway tells whether a queue that can't be asked for waits for a broker that is
-// away, so that nobody can write it.
+// BrokerAway reports whether a queue that cannot be looked up is pinned to an unreachable broker, so that it cannot be
+// written.
 func (q *Queue) BrokerAway() bool {
 	if !q.Pinned || q.keeper.Broker.Keeps(q.ID) {
 		return false

@@ -18,17 +18,17 @@ import (
 	"geomq/node/steps"
 )
 
-// Orders are what persons order about the queues of logs. It implements admin.QueueOperator.
+// Operations implements admin.QueueOperator.
 type Orders struct{ *Keeper }
 
-// Queues implements admin.QueueOperator. The decision is what counts: whoever leads a queue
-// carries it out, whatever becomes of the order.
+// Queues implements admin.QueueOperator. Once the decision is stored, the queues' leaders complete the change even if
+// the operation is cancelled.
 func (o Orders) Queues(ctx context.Context, order admin.QueuesOrder, report admin.Report) (admin.Outcome, error) {
 	if err := o.Lead.Elsewhere(); err != nil {
 		return admin.Outcome{}, err
 	}
 	s := steps.New(report, order.DryRun)
-	if err := s.Patiently(ctx, "look how it is spread", o.read); err != nil { // another node may have decided a moment ago
+	if err := s.Patiently(ctx, "read the current queue layout", o.read); err != nil { // another node may have decided a moment ago
 		return admin.Outcome{}, err
 	}
 	log, next, err := o.wanted(order)
@@ -42,18 +42,18 @@ func (o Orders) Queues(ctx context.Context, order admin.QueuesOrder, report admi
 		}
 		now = now.Next(next)
 		const decide = "decide"
-		note := fmt.Sprintf("%s is spread as %q in %s, for good", log.Name, next, order.Region)
+		note := fmt.Sprintf("%s permanently has the layout %q in %s", log.Name, next, order.Region)
 		o.Features.Describe(ctx, s, lifecycle.Operation{Kind: lifecycle.LogQueues, Region: order.Region, Log: log.Name})
 		err = s.Do(ctx, decide, 0, note, func(ctx context.Context, _ func(uint64)) error {
 			return s.Patiently(ctx, decide, func(ctx context.Context) error { return o.Decisions.Decide(ctx, now) })
 		})
 		if errors.Is(err, broker.ErrTaken) {
-			err = fmt.Errorf("%w: the queues of %s were changed by somebody else at the same moment: see geomq log ls", admin.ErrRefused, log.Name)
+			err = fmt.Errorf("%w: the queues of %s were changed concurrently by another operation: see geomq log ls", admin.ErrRefused, log.Name)
 		}
 	}
 	if err == nil {
-		begin, total := "begin anew with each queue", uint64(len(now.Queues()))
-		err = s.Do(ctx, begin, total, "producers wait until all of them have", func(ctx context.Context, _ func(uint64)) error {
+		begin, total := "switch each queue to the new layout", uint64(len(now.Queues()))
+		err = s.Do(ctx, begin, total, "producers wait until all queues have switched", func(ctx context.Context, _ func(uint64)) error {
 			return o.await(ctx, now, func(done uint64, note string) {
 				report(admin.Step{Name: begin, State: admin.StepRunning, Done: done, Total: total, Note: note})
 			})
@@ -62,9 +62,9 @@ func (o Orders) Queues(ctx context.Context, order admin.QueuesOrder, report admi
 	if err != nil {
 		return admin.Outcome{}, err
 	}
-	text := "%s is spread as %q in %s"
+	text := "%s has the layout %q in %s"
 	if s.Dry {
-		text = "%s would be spread as %q in %s"
+		text = "%s would have the layout %q in %s"
 	}
 	text = fmt.Sprintf(text, log.Name, next, order.Region)
 	if note := o.Outdated(log); note != "" && !s.Dry {
@@ -73,8 +73,7 @@ func (o Orders) Queues(ctx context.Context, order admin.QueuesOrder, report admi
 	return admin.Outcome{Text: text}, nil
 }
 
-// wanted is the log that an order names, and how it is to be spread. What a
-// configuration may not say can't be ordered either.
+// wanted returns the log that op names and its new layout, which is validated like a configuration.
 func (o Orders) wanted(order admin.QueuesOrder) (log configs.Log, next geo.Spread, err error) {
 	cfg := *o.Now()
 	at := slices.IndexFunc(cfg.Logs, func(l configs.Log) bool {
@@ -102,20 +101,20 @@ func (o Orders) wanted(order admin.QueuesOrder) (log configs.Log, next geo.Sprea
 	return log, changed.Spread(), nil
 }
 
-// changeable refuses to begin what would leave producers waiting.
+// changeable rejects a change that would block producers.
 func (o Orders) changeable(ctx context.Context, log configs.Log, now logs.Generation) error {
-	if gone := o.away(now); gone != "" { // it would leave the others shut
-		return fmt.Errorf("%w: the queues of %s can't be changed while %s", admin.ErrRefused, log.Name, gone)
+	if gone := o.away(now); gone != "" { // the other queues would stay blocked
+		return fmt.Errorf("%w: the queues of %s cannot be changed while %s", admin.ErrRefused, log.Name, gone)
 	}
 	if why := o.Gate.Why(); why != "" {
-		return fmt.Errorf("%w: producers are refused already: %s", admin.ErrRefused, why)
+		return fmt.Errorf("%w: publishing is already blocked: %s", admin.ErrRefused, why)
 	}
-	held, err := o.Broker.CommitLogs(ctx) // with what those said last whose broker is silent
+	held, err := o.Broker.CommitLogs(ctx) // includes the last known state of queues on unreachable brokers
 	for _, id := range now.CommitLogs(o.Config.Region) {
 		if err == nil && !o.Node.QueueOf(id).Opened() {
-			err = fmt.Errorf("%s is not open: %s", id, cmp.Or(o.Node.Problem(id), "it is being opened"))
+			err = fmt.Errorf("%s is not open: %s", id, cmp.Or(o.Node.Problem(id), "it is recovering"))
 		}
-		if err == nil { // its offsets are those of the stream that it takes over
+		if err == nil { // its offsets are those of the stream that is being migrated
 			err = taking(held, id)
 		}
 	}
@@ -125,7 +124,7 @@ func (o Orders) changeable(ctx context.Context, log configs.Log, now logs.Genera
 	return ctx.Err()
 }
 
-// taking says that a queue takes over a stream, or nothing.
+// checkMigration returns an error if a stream is being migrated into the queue.
 func taking(held []broker.Held, id geo.CommitLog) error {
 	for _, h := range held {
 		if h.ID == id && h.Taking != "" {
@@ -135,8 +134,8 @@ func taking(held []broker.Held, id geo.CommitLog) error {
 	return nil
 }
 
-// await returns when all queues have come to the generation, and those that the log
-// has now take entries. Once there is a newer generation they may never do.
+// await blocks until all queues have reached the generation and the active ones accept messages. It fails if a newer
+// generation appears.
 func (o Orders) await(ctx context.Context, now logs.Generation, at func(through uint64, note string)) error {
 	open := now.Spread.CommitLogs(now.Log, o.Config.Region)
 	for {
@@ -149,9 +148,9 @@ func (o Orders) await(ctx context.Context, now logs.Generation, at func(through 
 		if through == len(now.Queues()) {
 			return nil
 		}
-		at(uint64(through), cmp.Or(o.away(now), "producers wait until all of them have"))
+		at(uint64(through), cmp.Or(o.away(now), "producers wait until all queues have switched"))
 		if newest, _ := o.Known(now.Log, o.Config.Region); newest.Number > now.Number {
-			return fmt.Errorf("%w: another order has spread %s as %q meanwhile: see geomq log ls", admin.ErrRefused, now.Log, newest.Spread)
+			return fmt.Errorf("%w: another operation has since changed the layout of %s to %q: see geomq log ls", admin.ErrRefused, now.Log, newest.Spread)
 		}
 		if !sleep.For(ctx, Pause) {
 			return context.Cause(ctx)

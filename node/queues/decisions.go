@@ -17,13 +17,12 @@ import (
 	"geomq/node/logs"
 )
 
-// retryPause parts two tries to write down what the control log says.
 const retryPause = 500 * time.Millisecond
 
-// journal keeps decisions where a region's brokers share one.
+// journal stores decisions in the journal that a region's brokers share.
 type journal struct{ keeper *Keeper }
 
-// Decide implements Decisions. Who hears of it first begins; the others follow.
+// Decide implements Decisions. This node applies the decision first, and the others follow.
 func (j journal) Decide(ctx context.Context, next logs.Generation) error {
 	if _, err := j.keeper.Journal.Put(ctx, next.Key(), next.Encode()); err != nil {
 		return err
@@ -35,12 +34,12 @@ func (j journal) Decide(ctx context.Context, next logs.Generation) error {
 // Epoch implements Decisions.
 func (journal) Epoch() uint64 { return uint64(time.Now().Unix()) }
 
-// Known is the newest generation of a region's log, as far as is known here.
+// Known returns the newest known generation of a region's log.
 func (k *Keeper) Known(log geo.LogName, origin geo.Region) (logs.Generation, bool) {
 	return k.known.of(log, origin)
 }
 
-// SpreadOf is how a region spreads a log, as far as is known here.
+// SpreadOf returns the known queue layout of a region's log.
 func (k *Keeper) SpreadOf(log configs.Log, origin geo.Region) geo.Spread {
 	if g, ok := k.Known(log.Name, origin); ok {
 		return g.Spread
@@ -48,15 +47,15 @@ func (k *Keeper) SpreadOf(log configs.Log, origin geo.Region) geo.Spread {
 	return log.Spread()
 }
 
-// Start learns how the region's own logs are spread, and what else is held here.
+// Start loads the layouts of the region's own logs, and returns the logs that the broker holds.
 func (k *Keeper) Start(ctx context.Context) (held []broker.Held, err error) {
-	if !k.Config.Broker.Clustered() { // whose brokers may have no leader yet
+	if !k.Config.Broker.Clustered() { // a cluster may have no leader yet
 		held, err = k.Broker.CommitLogs(ctx)
 	}
 	if err != nil {
 		return held, err
 	}
-	if k.elects() { // by the streams that are here, until a master or its voters say more
+	if k.elects() { // use the local streams until a master or the voters say otherwise
 		for _, log := range k.Logs() {
 			if g := first(&log, held, k.Config.Region); g.Former != nil {
 				k.known.put(k.Config.Region, g)
@@ -64,11 +63,11 @@ func (k *Keeper) Start(ctx context.Context) (held []broker.Held, err error) {
 		}
 		return held, nil
 	}
-	err = k.Broker.Await(ctx, "what is decided about its queues", func() error { return k.decideFirst(ctx, held) })
+	err = k.Broker.Await(ctx, "its queue layouts", func() error { return k.decideFirst(ctx, held) })
 	return held, err
 }
 
-// decideFirst reads what is decided, and writes down how logs begin of which nothing is.
+// decideFirst reads the stored decisions, and stores an initial layout for each log that has none.
 func (k *Keeper) decideFirst(ctx context.Context, held []broker.Held) error {
 	if err := k.read(ctx); err != nil {
 		return err
@@ -83,7 +82,7 @@ func (k *Keeper) decideFirst(ctx context.Context, held []broker.Held) error {
 	if len(firsts) == 0 {
 		return nil
 	}
-	// Another broker of the region may have been faster: what it wrote counts.
+	// If another broker was faster, its records win.
 	err := k.Journal.PutAll(ctx, maps.All(firsts), func(broker.Record, []byte) error { return nil })
 	if err != nil {
 		return err
@@ -91,8 +90,7 @@ func (k *Keeper) decideFirst(ctx context.Context, held []broker.Held) error {
 	return k.read(ctx)
 }
 
-// first is that of a log for which nothing was decided: as its streams are, if it has
-// any here, else as the configuration says.
+// first returns a log's initial generation: that of its local streams if there are any, otherwise the configured one.
 func first(log *configs.Log, held []broker.Held, region geo.Region) logs.Generation {
 	g := logs.Generation{Log: log.Name, Spread: log.Spread()}
 	for _, h := range held {
@@ -107,12 +105,12 @@ func first(log *configs.Log, held []broker.Held, region geo.Region) logs.Generat
 	return g
 }
 
-// read takes in what the region has decided about its logs.
+// read loads the region's decisions from the journal.
 func (k *Keeper) read(ctx context.Context) error {
 	return k.Journal.Each(ctx, 1, func(r broker.Record) error {
 		var g logs.Generation
 		if err := json.Unmarshal(r.Data, &g); err != nil {
-			return fmt.Errorf("%s, which says how a log is spread over its queues, can't be read: %w", r.Key, err)
+			return fmt.Errorf("cannot decode the queue layout %s: %w", r.Key, err)
 		}
 		if r.Key == g.WholeKey() {
 			k.known.setWhole(g.Log, g.Number)
@@ -122,17 +120,16 @@ func (k *Keeper) read(ctx context.Context) error {
 	})
 }
 
-// Adopt has an own log go by a generation that was decided, and other nodes and regions hear of
-// it.
+// Adopt applies a decided generation to an own log, and announces it to other nodes and regions.
 func (k *Keeper) Adopt(g logs.Generation) {
 	k.adopt(k.Config.Region, g)
 	k.tell(g)
 }
 
-// Inherit is Adopt for what masters before have decided, whatever was known here.
+// Inherit is like Adopt for a decision of earlier masters. It overrides local state.
 func (k *Keeper) Inherit(g logs.Generation) {
 	k.replace(g)
-	k.tell(g) // slaves whose files say something else copy what there is
+	k.tell(g) // so that slaves with another configuration copy the actual queues
 }
 
 func (k *Keeper) replace(g logs.Generation) {
@@ -140,15 +137,14 @@ func (k *Keeper) replace(g logs.Generation) {
 	k.Begin(k.Config.Region, g)
 }
 
-// adopt goes by a generation from now on, unless a newer one is known.
+// adopt applies a generation unless a newer one is known.
 func (k *Keeper) adopt(origin geo.Region, g logs.Generation) {
 	if k.known.put(origin, g) {
 		k.Begin(origin, g)
 	}
 }
 
-// Begin has the node work on the queues of a log that it has not had before. Before it works on
-// any there is nothing to do.
+// Begin starts the new queues of a log. It does nothing before the node has started its logs.
 func (k *Keeper) Begin(origin geo.Region, g logs.Generation) {
 	log, known := k.LogNamed(g.Log)
 	if !known || len(k.Node.Queues()) == 0 || !slices.Contains(log.Origins(), origin) || !slices.Contains(log.Regions, k.Config.Region) {
@@ -160,12 +156,11 @@ func (k *Keeper) Begin(origin geo.Region, g logs.Generation) {
 	}
 }
 
-// Hear takes in what a control log says of a region's queues, and tells whether that
-// is news to people.
+// Apply processes a control log record about a region's queues, and reports whether it is a user-visible event.
 func (k *Keeper) Hear(ctx context.Context, origin geo.Region, r control.Record) (news bool) {
 	var g logs.Generation
 	if err := json.Unmarshal([]byte(r.Payload), &g); err != nil {
-		k.Log.Error("passed over a change of a log's queues that can't be read", "text", r.Text, "error", err)
+		k.Log.Error("skipping an invalid record of a queue change", "text", r.Text, "error", err)
 		return true
 	}
 	switch {
@@ -173,7 +168,7 @@ func (k *Keeper) Hear(ctx context.Context, origin geo.Region, r control.Record) 
 		k.adopt(origin, g)
 	case k.Lead.Elsewhere() == nil:
 		k.recall(ctx, g)
-	default: // a slave goes by its master's word
+	default: // a slave follows its master
 		if _, known := k.Known(g.Log, origin); !known || !k.knows(g) {
 			k.replace(g)
 		}
@@ -181,18 +176,17 @@ func (k *Keeper) Hear(ctx context.Context, origin geo.Region, r control.Record) 
 	return g.Number > 0
 }
 
-// Recall is for a queue that has come to a generation which the region's records may lack.
+// Recall restores a generation that the queue has reached but the region's journal may have lost.
 func (q *Queue) Recall(ctx context.Context, generation uint64) {
 	g := q.generation()
 	g.Number = max(g.Number, generation)
 	q.keeper.recall(ctx, g)
 }
 
-// recall has a log go on as the region spread it last, by its control log, where the region
-// has lost its own records of that with its disks, and may have written queues as the
-// configuration says: the same spread is begun once more. seen is a generation that
-// something speaks of. It is tried until it is done: a node that missed a change would leave
-// the queues that it leads closed.
+// recall restores a log's last layout from the control log after the region has lost its journal with its disks. The
+// region may since have written the configured queues, so the layout is started as a new generation. seen is a
+// generation known to have existed. recall retries until it succeeds, because a node that missed a change would leave
+// its queues closed.
 func (k *Keeper) recall(ctx context.Context, seen logs.Generation) {
 	if k.knows(seen) {
 		return
@@ -203,20 +197,19 @@ func (k *Keeper) recall(ctx context.Context, seen logs.Generation) {
 			if err == nil {
 				return
 			}
-			k.Log.Warn("could not take in how a log's queues were changed, trying again", "log", seen.Log, "error", err)
+			k.Log.Warn("could not apply a change of a log's queues, retrying", "log", seen.Log, "error", err)
 			sleep.For(ctx, retryPause)
 		}
 	})
 }
 
-// errUnread says that the region's control log has yet to be read.
-var errUnread = errors.New("the region's control log has yet to be read")
+var errUnread = errors.New("the region's control log has not been read yet")
 
 func (k *Keeper) recallNow(ctx context.Context, seen logs.Generation) error {
 	if err := k.read(ctx); err != nil || k.knows(seen) {
 		return err
 	}
-	// What other regions have brought back may hold records that were replaced: the last one counts.
+	// A control log restored from other regions may contain replaced records, so use the last one.
 	r, read := k.Control.Last(controlKey(seen.Log, k.Config.Region))
 	if !read {
 		return errUnread
@@ -236,18 +229,18 @@ func (k *Keeper) recallNow(ctx context.Context, seen logs.Generation) error {
 	return k.Decisions.Decide(ctx, next)
 }
 
-// knows tells whether this region's records have a generation, or a later one.
+// knows reports whether this region has recorded g or a later generation.
 func (k *Keeper) knows(g logs.Generation) bool {
 	known, _ := k.Known(g.Log, k.Config.Region)
 	return known.Number > g.Number || known.Number == g.Number && known.Spread == g.Spread
 }
 
-// tell has the region's other nodes and the other regions hear of a generation.
+// announce writes a generation to the control log.
 func (k *Keeper) tell(g logs.Generation) {
 	id := geo.CommitLog{Log: g.Log, Queue: geo.SoleQueue, Origin: k.Config.Region}
 	r := control.Record{
 		Kind: control.LogQueues, Key: controlKey(g.Log, k.Config.Region), Region: k.Config.Region, Node: k.Config.Node, At: time.Now().UTC(),
-		Text: fmt.Sprintf("%s is spread over its queues as %q from now on", id, g.Spread), Payload: control.Payload(g.Encode()),
+		Text: fmt.Sprintf("%s now has the queue layout %q", id, g.Spread), Payload: control.Payload(g.Encode()),
 	}
 	k.Control.Insist(r, func(last control.Record, _ geo.Offset) bool {
 		var told logs.Generation
@@ -255,15 +248,15 @@ func (k *Keeper) tell(g logs.Generation) {
 	})
 }
 
-// controlKey is that of the record that tells how a region spreads a log.
+// controlKey returns the key of the record that holds a log's layout in a region.
 func controlKey(log geo.LogName, region geo.Region) string {
 	return string(control.LogQueues) + "/" + geo.CommitLog{Log: log, Queue: geo.SoleQueue, Origin: region}.Stream()
 }
 
-// TellAll tells again how all logs are spread: who decided it may have died before
-// others heard of it, and their files may say something else.
+// AnnounceAll announces all layouts again. The deciding node may have crashed before it announced one, and other nodes
+// may be configured differently.
 func (k *Keeper) TellAll() {
-	if k.elects() { // whose master tells
+	if k.elects() { // the master announces them
 		return
 	}
 	for _, log := range k.Logs() {
@@ -273,8 +266,8 @@ func (k *Keeper) TellAll() {
 	}
 }
 
-// Outdated says what the configuration had better say of a log's queues, where that isn't how
-// they are: each part can be written there as it stands.
+// Outdated returns a hint if a log's configured queues differ from the actual ones. The suggested options can be copied
+// into the configuration.
 func (k *Keeper) Outdated(log configs.Log) string {
 	g, known := k.Known(log.Name, k.Config.Region)
 	if !known || g.Spread == log.Spread() {
@@ -289,5 +282,5 @@ func (k *Keeper) Outdated(log configs.Log) string {
 	case log.Key != (configs.Key{}):
 		key = " and no key"
 	}
-	return fmt.Sprintf("the configuration of %s still says %q: write queues: %d%s there", k.Config.Node, log.Spread(), max(g.Spread.Queues, 1), key)
+	return fmt.Sprintf("the configuration of %s still says %q: set queues: %d%s there", k.Config.Node, log.Spread(), max(g.Spread.Queues, 1), key)
 }

@@ -1,26 +1,27 @@
-// Package queues has each log of a region spread over its queues as the region has decided, and
-// carries a change of their number out while producers write.
+// Package queues partitions a region's logs into queues, and changes the number of queues while producers are writing.
 //
-//	keeper := queues.New(queues.Deps{…})
-//	held, err := keeper.Start(ctx) // before any log is opened
-//	queue := keeper.Queue(log)     // for each log
-//	keeper.Advance(ctx)            // again and again, while logs are open
+//	m := queues.New(queues.Deps{…})
+//	held, err := m.Start(ctx) // before any log is opened
+//	queue := m.Queue(log)     // for each log
+//	m.Advance(ctx)            // periodically, while logs are open
 //
-// Each decision is a logs.Generation. It is kept for good (Decisions) by the region's journal, or by the
-// voters of an elected master, and counts whatever the configuration says then. The rules:
+// Each layout is a logs.Generation. It is stored durably (Decisions) in the region's journal or at the voters of an
+// elected master, and then overrides the configuration.
 //
-//   - Nobody leads a change. Each queue comes to the new generation by itself, at the node that
-//     leads it: it is fenced, and records an epoch that begins the generation. Whoever leads the
-//     queue next goes on with that.
-//   - No queue takes an entry of a generation before all queues have come to it. That is read from
-//     their streams. So a generation is over, at every queue, when the next one begins, and readers
-//     can keep the order of each key.
-//   - Producers are led to the queues of the generation before until the new ones are there.
-//   - A queue that the log has no more stays, fenced, for its readers.
+// # Guarantees
 //
-// Where a region's brokers share the queues of a log, each queue is kept by one of them alone: it is
-// pinned. While that broker is away its queues wait for it, and the others take what has no key.
+//   - A change has no coordinator. The leader of each queue fences it and records an epoch that starts the new
+//     generation. A new leader continues the change.
+//   - No queue accepts a message in a generation until the streams show that all queues have reached it. Generations
+//     therefore never overlap, and readers can preserve the order of each key.
+//   - Producers are routed to the previous generation's queues until the new ones exist.
+//   - A removed queue stays fenced and readable.
 //
-// A Keeper and its Queues may be used by any number of goroutines, but for Advance, which fences
-// logs, as a closed gate does: one goroutine does both.
+// When a region's brokers share a log's queues, each queue is pinned to one broker. While that broker is unreachable
+// its queues are unavailable, and messages without a key go to the others.
+//
+// # Concurrency
+//
+// A Manager and its Queues are safe for concurrent use, except for Advance. It fences logs, and must run on the
+// goroutine that fences them for a closed gate.
 package queues

@@ -13,9 +13,8 @@ import (
 	"geomq/node/steps"
 )
 
-// Even implements admin.QueueOperator: copies of queues are moved, one after the other, until the
-// brokers that are there share those of each region evenly. Who leads a queue of several
-// copies evens out by itself.
+// Even implements admin.QueueOperator. It moves queue copies one at a time until each origin's queues are spread evenly
+// over the reachable brokers. Leadership of replicated queues is balanced automatically.
 func (o Orders) Even(ctx context.Context, order admin.EvenOrder, report admin.Report) (admin.Outcome, error) {
 	near, err := o.Broker.Neighbours()
 	if err != nil {
@@ -26,7 +25,7 @@ func (o Orders) Even(ctx context.Context, order admin.EvenOrder, report admin.Re
 		return admin.Outcome{}, fmt.Errorf("%w: region %s holds no %s", admin.ErrNotFound, order.Region, order.Log)
 	}
 	if mode := log.Mode; !o.Config.Broker.Clustered() || mode != configs.ModeMultiMaster && mode != configs.ModeSync {
-		return admin.Outcome{}, fmt.Errorf("%w: the queues of %s aren't shared by several brokers in %s (mode multi-master or sync)", admin.ErrRefused, order.Log, order.Region)
+		return admin.Outcome{}, fmt.Errorf("%w: the queues of %s are not shared by several brokers in %s (mode multi-master or sync)", admin.ErrRefused, order.Log, order.Region)
 	}
 	moves, err := o.planMoves(ctx, order.Log, near)
 	if err != nil {
@@ -48,7 +47,7 @@ func (o Orders) Even(ctx context.Context, order admin.EvenOrder, report admin.Re
 	return admin.Outcome{Text: fmt.Sprintf(text, len(moves), order.Log, len(near), order.Region)}, nil
 }
 
-// move has another broker keep a copy.
+// move relocates a copy to another broker.
 type move struct {
 	id       geo.CommitLog
 	from, to string
@@ -65,7 +64,7 @@ func (o Orders) move(ctx context.Context, m move) error {
 	return held.MoveCopy(ctx, m.from, m.to)
 }
 
-// planMoves finds out who keeps what. Queues that aren't here yet have nothing to move.
+// planMoves computes the moves from the current placement. Queues that do not exist here yet are ignored.
 func (o Orders) planMoves(ctx context.Context, log geo.LogName, near []string) (moves []move, err error) {
 	held, err := o.Broker.CommitLogs(ctx)
 	if err != nil {
@@ -81,7 +80,7 @@ func (o Orders) planMoves(ctx context.Context, log geo.LogName, near []string) (
 		}
 		for _, c := range h.Copies {
 			if c.Offline || !slices.Contains(near, c.Broker) {
-				return nil, fmt.Errorf("%w: broker %s is away, which keeps %s: start it first", admin.ErrRefused, c.Broker, h.ID)
+				return nil, fmt.Errorf("%w: broker %s, which holds %s, is unreachable: start it first", admin.ErrRefused, c.Broker, h.ID)
 			}
 			kept[h.ID.Origin][h.ID] = append(kept[h.ID.Origin][h.ID], c.Broker)
 		}
@@ -92,8 +91,8 @@ func (o Orders) planMoves(ctx context.Context, log geo.LogName, near []string) (
 	return moves, nil
 }
 
-// evening are the moves after which no broker keeps two queues more than another one. It
-// changes kept, the brokers of each queue, accordingly.
+// balance returns the moves after which the brokers' queue counts differ by at most one. It updates placement, the
+// brokers of each queue.
 func evening(kept map[geo.CommitLog][]string, brokers []string) (moves []move) {
 	ids := slices.SortedFunc(maps.Keys(kept), func(a, b geo.CommitLog) int { return cmp.Compare(a.Stream(), b.Stream()) })
 	for {
@@ -108,7 +107,7 @@ func evening(kept map[geo.CommitLog][]string, brokers []string) (moves []move) {
 		if load[from]-load[to] < 2 {
 			return moves
 		}
-		// One of them keeps more than the other: there is a queue that the other lacks.
+		// from holds more queues than to, so it has one that to lacks.
 		at := slices.IndexFunc(ids, func(id geo.CommitLog) bool { return slices.Contains(kept[id], from) && !slices.Contains(kept[id], to) })
 		id := ids[at]
 		kept[id][slices.Index(kept[id], from)] = to

@@ -7,8 +7,8 @@ import (
 	"geomq/geo"
 )
 
-// TestEvening adds a broker to those that share queues, for many sizes: the load is even
-// then, each queue has as many copies as before, on as many brokers, and none is moved twice.
+// After a broker is added, the load is even, each queue keeps its number of copies on distinct brokers, and no copy
+// moves twice.
 func TestEvening(t *testing.T) {
 	t.Parallel()
 	for _, copies := range []int{1, 3, 5} {
@@ -38,7 +38,7 @@ func TestEvening(t *testing.T) {
 						load[k]++
 					}
 					if len(on) != copies {
-						t.Fatalf("%s is kept by %v", id, keepers)
+						t.Fatalf("%s is on %v", id, keepers)
 					}
 				}
 				got := 0

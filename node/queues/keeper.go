@@ -19,13 +19,13 @@ import (
 	"geomq/node/logs"
 )
 
-// Deps are what a Keeper needs of its node.
+// Deps are the dependencies of a Manager.
 type Deps struct {
 	Config  *configs.Config
-	Now     func() *configs.Config // Config, as it has changed since the start
+	Now     func() *configs.Config // current configuration
 	Started time.Time
 	Broker  *broker.Broker
-	Journal *broker.Journal // of how logs are spread
+	Journal *broker.Journal // stores queue layouts
 	Lead    lead.Lead
 	Gate    *gate.Gate // of the region
 	Control ControlLog
@@ -33,52 +33,51 @@ type Deps struct {
 	Log     *slog.Logger
 	// Features are consulted by operations.
 	Features *lifecycle.Registry
-	// Decisions are the region's voters, where a master is elected; nil: the journal.
+	// Decisions stores layouts at the voters if the region elects a master. If nil, the journal is used.
 	Decisions Decisions
-	// Logs are all that the region has, but for control logs, and LogNamed finds one.
+	// Logs returns the region's logs, except control logs. LogNamed finds one by name.
 	Logs     func() []configs.Log
 	LogNamed func(geo.LogName) (log configs.Log, known bool)
-	// Go does work that the node waits for when it stops.
+	// Go starts a goroutine that the node waits for on shutdown.
 	Go func(work func())
 }
 
-// Node is what a Keeper asks of its node.
+// Node is the part of a node that a Manager uses.
 type Node interface {
-	// Queues are all that the node works on, control logs too.
+	// Queues returns all running queues, including control logs.
 	Queues() []*Queue
-	// QueueOf finds one of them, or nil.
+	// QueueOf returns a running queue, or nil.
 	QueueOf(geo.CommitLog) *Queue
-	// Begin has the node work on these queues of a log, some of which it may know already.
+	// Begin starts those of a log's queues that are not running yet.
 	Begin(log configs.Log, all []geo.CommitLog)
-	// Problem says why a queue is not open.
+	// Problem returns why a queue is not open.
 	Problem(geo.CommitLog) string
 }
 
-// ControlLog is the region's.
+// ControlLog is the region's control log.
 type ControlLog interface {
-	// Insist writes a record if permit allows it, knowing the one that it replaces.
+	// PutReliable writes a record if permit allows it, given the record that it replaces.
 	Insist(r control.Record, permit func(last control.Record, at geo.Offset) bool) (written <-chan struct{})
-	// Last is what stands under a key; known is false until the control log was read.
+	// Last returns the current record of a key. known is false until the control log has been read.
 	Last(key string) (r control.Record, known bool)
 }
 
-// Decisions is where a region keeps for good how its logs are spread.
+// Decisions durably stores a region's queue layouts.
 type Decisions interface {
-	// Decide returns when the generation counts, whatever becomes of this node then, and the Keeper
-	// has adopted it. The error wraps broker.ErrTaken where somebody else has decided at the same
-	// moment.
+	// Decide blocks until the generation is durable and the Manager has adopted it. The error wraps broker.ErrTaken if
+	// a concurrent decision won.
 	Decide(ctx context.Context, next logs.Generation) error
-	// Epoch is the lowest number for an epoch that begins now.
+	// Epoch returns the lowest number for a new epoch.
 	Epoch() uint64
 }
 
-// Keeper has a node's logs spread over their queues.
+// Manager maintains the queue layouts of a node's logs.
 type Keeper struct {
 	Deps
 	known known
 }
 
-// New is the Keeper of a node whose logs are not open yet.
+// New returns a Manager. It is called before the node's logs are opened.
 func New(deps Deps) *Keeper {
 	k := &Keeper{Deps: deps, known: newKnown()}
 	if k.Decisions == nil {
@@ -87,23 +86,23 @@ func New(deps Deps) *Keeper {
 	return k
 }
 
-// elects tells whether the region's nodes have brokers of their own, and elect their master.
+// elects reports whether the region elects a master among standalone brokers.
 func (k *Keeper) elects() bool { return len(k.Config.Broker.Nodes) > 0 }
 
-// Queue is a log as one of its region's queues.
+// Queue is the queue state of one CommitLog.
 type Queue struct {
 	*logs.Log
 	keeper  *Keeper
-	reached atomic.Uint64 // the generation to which an open queue has come
+	reached atomic.Uint64 // generation that the open queue has reached
 
-	mu      sync.Mutex // guards what follows
-	guarded bool       // at the origin: open, or behind a fence until it is
+	mu      sync.Mutex // guards guarded
+	guarded bool       // origin only: open, or fenced until it opens
 }
 
-// Queue is a log's, which the node is about to work on.
+// Queue returns a new Queue for a log that the node is about to start.
 func (k *Keeper) Queue(log *logs.Log) *Queue { return &Queue{Log: log, keeper: k} }
 
-// Close takes the queue for one that has yet to be opened.
+// Close resets the queue to its unopened state.
 func (q *Queue) Close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -111,10 +110,10 @@ func (q *Queue) Close() {
 	q.reached.Store(0)
 }
 
-// Spread is how the queue's log is spread now.
+// Spread returns the current layout of the queue's log.
 func (q *Queue) Spread() geo.Spread { return q.keeper.SpreadOf(q.Config, q.ID.Origin) }
 
-// Generation is that of the queue's log now.
+// Generation returns the current generation number of the queue's log.
 func (q *Queue) Generation() uint64 { return q.generation().Number }
 
 func (q *Queue) generation() logs.Generation {
@@ -122,12 +121,12 @@ func (q *Queue) generation() logs.Generation {
 	return g
 }
 
-// Former tells whether the log has no such queue any more.
+// Former reports whether the queue was removed from its log's layout.
 func (q *Queue) Former() bool {
 	return !q.ID.Control() && !slices.Contains(q.Spread().CommitLogs(q.ID.Log, q.ID.Origin), q.ID)
 }
 
-// Label tells the queue from others of its log in metrics and statuses.
+// Label identifies the queue within its log in metrics and status.
 func (q *Queue) Label() string {
 	first := geo.CommitLog{Log: q.ID.Log, Queue: 0, Origin: q.ID.Origin}
 	if q.ID.Queue == geo.SoleQueue && q.keeper.Node.QueueOf(first) != nil {

@@ -7,16 +7,16 @@ import (
 	"geomq/node/logs"
 )
 
-// known are the newest generations that a node has heard of, and how far they are.
+// known holds the newest known generations and their progress.
 type known struct {
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the fields below
 	newest map[logOf]logs.Generation
-	// whole are those that all queues of an own log have come to, ready those that the
-	// queues have which take nothing yet, and routed those to whose queues producers are led.
+	// By own log, the newest generation that all queues have reached (whole), that the inactive queues are prepared for
+	// (ready), and that producers are routed to (routed).
 	whole, ready, routed map[geo.LogName]uint64
 }
 
-// logOf is a log as one region writes it.
+// logOf identifies a log at one origin.
 type logOf struct {
 	log    geo.LogName
 	origin geo.Region
@@ -35,7 +35,7 @@ func (k *known) of(log geo.LogName, origin geo.Region) (logs.Generation, bool) {
 	return g, ok
 }
 
-// put tells whether it is news.
+// put stores next if it is newer, and reports whether it was.
 func (k *known) put(origin geo.Region, next logs.Generation) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -47,7 +47,7 @@ func (k *known) put(origin geo.Region, next logs.Generation) bool {
 	return true
 }
 
-// set is put for who knows better than what was known.
+// set stores next unconditionally.
 func (k *known) set(origin geo.Region, next logs.Generation) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -78,8 +78,8 @@ func (k *known) isReady(log geo.LogName, number uint64) bool {
 	return number == 0 || max(k.ready[log], k.whole[log]) >= number
 }
 
-// route tells whether producers may be led to a generation's queues from now on. They go to
-// those of the one before until new queues are ready, so that they have somewhere to write.
+// route switches producers to a generation's queues if they are ready, and reports whether it did. Until then producers
+// use the previous generation.
 func (k *known) route(log geo.LogName, number uint64) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -91,7 +91,7 @@ func (k *known) route(log geo.LogName, number uint64) bool {
 	return true
 }
 
-// routedBefore tells whether producers have yet to be led to a generation's queues.
+// routedBefore reports whether producers are still routed to an earlier generation.
 func (k *known) routedBefore(log geo.LogName, number uint64) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -99,7 +99,7 @@ func (k *known) routedBefore(log geo.LogName, number uint64) bool {
 	return open && routed < number
 }
 
-// shut says that producers are led nowhere.
+// shut clears all routes.
 func (k *known) shut() {
 	k.mu.Lock()
 	defer k.mu.Unlock()

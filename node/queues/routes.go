@@ -7,13 +7,11 @@ import (
 	"geomq/geo"
 )
 
-// A log with several queues has one gate in front of them all, and each queue has
-// its fence. So before any queue opens, all are fenced; then the gate opens, and
-// each queue opens by its fence when it is ready, while the others wait.
+// A log with several queues has one gate for all of them, and a fence for each. All queues are fenced before the gate
+// opens. Each queue then removes its fence when it is ready, independently of the others.
 
-// Guard has producers kept out of a queue that has yet to be opened, whatever the
-// gate does. Where masters are elected, all queues are behind their fences since the node
-// promised to follow the next one, and the gate opens with the first that takes entries.
+// Guard fences a queue that is not open yet, so that the gate can open. With an elected master, all queues were fenced
+// when the node promised to follow the next master, and the gate opens with the first open queue.
 func (q *Queue) Guard(ctx context.Context) error {
 	if !q.Spread().Several() || q.keeper.elects() {
 		return nil
@@ -24,8 +22,7 @@ func (q *Queue) Guard(ctx context.Context) error {
 	return q.Admit()
 }
 
-// Admit opens the gate to the queue's log, which has a queue less to wait for now: this one is
-// open, or behind its fence.
+// Admit marks the queue as open or fenced, and opens the log's gate if all its queues are.
 func (q *Queue) Admit() error {
 	q.mu.Lock()
 	q.guarded = true
@@ -39,8 +36,7 @@ func (q *Queue) isGuarded() bool {
 	return q.guarded || q.keeper.elects()
 }
 
-// route leads what producers publish to a log to the queues that it has now, unless
-// one of them has yet to be guarded.
+// route directs a log's messages to its current queues, unless one of them is not guarded yet.
 func (k *Keeper) route(log configs.Log) error {
 	var away []geo.Queue
 	spread, own := k.SpreadOf(log, k.Config.Region), false
@@ -65,10 +61,10 @@ func (k *Keeper) route(log configs.Log) error {
 	return k.Broker.Spread(log.Name, log.Topics, spread, away...)
 }
 
-// Shut takes note that producers are led to no log any more.
+// Shut records that producers are not routed to any log.
 func (k *Keeper) Shut() { k.known.shut() }
 
-// QueueFor is this region's CommitLog for entries of a subject, the first one where they go to any.
+// QueueFor returns this region's CommitLog for a subject, or the first queue if any would do.
 func (k *Keeper) QueueFor(log geo.LogName, subject string) geo.CommitLog {
 	id := geo.CommitLog{Log: log, Queue: geo.SoleQueue, Origin: k.Config.Region}
 	if l, known := k.LogNamed(log); known {

@@ -1,13 +1,13 @@
-// Package reach finds out whether nodes reach each other at the ports that they advertise, both ways.
+// Package reach tests connectivity between nodes on their advertised ports, in both directions.
 //
 //	own := reach.Prober{Own: ports, TLS: secure, Key: key, Secret: secret}
-//	tried := own.Try(ctx, other.Ports)         // from here to there
-//	there, err := client.Reach(ctx, own.Own)   // the other node tries it from there to here
+//	tried := own.Try(ctx, other.Ports)       // from here to the other node
+//	there, err := client.Reach(ctx, own.Own) // from the other node to here
 //
-// Each port has to answer as the very node that is meant: who advertises 127.0.0.1 would else seem to be
-// reached by everybody. While a node doesn't run, a StandIn answers in its place.
+// Each port must identify itself as the expected node. Otherwise a node that advertises 127.0.0.1 would appear
+// reachable from everywhere. A Responder answers for a node that is not running.
 //
 // # Guarantees
 //
-// Nothing is joined, logged in to or changed. An attempt ends within Patience.
+// A probe joins no cluster, logs in nowhere and changes nothing. It ends within Timeout.
 package reach

@@ -20,22 +20,21 @@ import (
 	"geomq/geo/gossip"
 )
 
-// Patience is how long a port may take to answer. Somebody who waits for a node that tries ports needs
-// more.
+// Timeout limits the probe of one port. A request that makes another node probe needs longer.
 const Patience = 2 * time.Second
 
-// longestInfo is more than a NATS server says of itself.
+// maxInfoBytes limits a NATS server's INFO line.
 const longestInfo = 64 << 10
 
-// Prober tries ports for a node.
+// Prober probes ports on behalf of a node.
 type Prober struct {
 	// Own are the node's ports.
 	Own admin.Ports
-	// TLS is how others are spoken to; nil: in clear.
+	// TLS is the client configuration, or nil for plaintext.
 	TLS *tls.Config
-	// Key encrypts gossip, and Secret is what nodes know each other by.
+	// Key encrypts gossip. Secret authenticates nodes to each other.
 	Key, Secret []byte
-	// Via is where links into a region are dialled instead: link.via.
+	// Via overrides the address of links to a region (link.via).
 	Via map[geo.Region]string
 }
 
@@ -44,7 +43,7 @@ func (p *Prober) Reach(ctx context.Context, to admin.Ports) admin.Reached {
 	return admin.Reached{Tried: p.Try(ctx, to), Ports: p.Own, At: time.Now()}
 }
 
-// Try tries all ports of to that are not empty, at the same time.
+// Try concurrently probes all non-empty ports of to.
 func (p *Prober) Try(ctx context.Context, to admin.Ports) []admin.Attempt {
 	ctx, cancel := context.WithTimeout(ctx, Patience)
 	defer cancel()
@@ -57,7 +56,7 @@ func (p *Prober) Try(ctx context.Context, to admin.Ports) []admin.Attempt {
 	}
 	server := to
 	if via := p.Via[to.Region]; via != "" && to.NATS != "" {
-		server = admin.Ports{Region: to.Region, NATS: via} // whichever node of the region is behind it
+		server = admin.Ports{Region: to.Region, NATS: via} // any node of the region may answer
 	}
 	add("NATS", strings.TrimPrefix(server.NATS, "nats://"), func() error { return p.nats(ctx, server) })
 	add("admin", to.Admin, func() error { return p.admin(ctx, to) })
@@ -71,7 +70,7 @@ func (p *Prober) Try(ctx context.Context, to admin.Ports) []admin.Attempt {
 	return all
 }
 
-// member is how gossip calls the process; empty where it isn't known which one it is.
+// member returns the process's gossip name, or "" if its boot ID is unknown.
 func member(to admin.Ports) string {
 	if to.Boot == "" {
 		return ""
@@ -79,7 +78,7 @@ func member(to admin.Ports) string {
 	return gossip.Member(to.Region, to.Node, to.Boot)
 }
 
-// nats reads what a server says of itself to everybody who connects, and looks at its certificate.
+// nats reads a server's INFO line and verifies its certificate.
 func (p *Prober) nats(ctx context.Context, to admin.Ports) error {
 	address := strings.TrimPrefix(to.NATS, "nats://")
 	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
@@ -95,13 +94,13 @@ func (p *Prober) nats(ctx context.Context, to admin.Ports) error {
 	text, isNATS := strings.CutPrefix(line, "INFO ")
 	var there info
 	if !isNATS || json.Unmarshal([]byte(text), &there) != nil {
-		return errors.New("something answers that is no NATS server")
+		return errors.New("the response is not from a NATS server")
 	}
 	switch {
 	case to.Node != "" && there.Name != to.Node:
-		return fmt.Errorf("%.64q answers there", there.Name)
+		return fmt.Errorf("%.64q responds at that address", there.Name)
 	case p.TLS == nil && there.TLS:
-		return errors.New("it wants TLS, and this node speaks in clear: give all nodes certificates")
+		return errors.New("it requires TLS, but this node uses plaintext: give all nodes certificates")
 	case p.TLS == nil || !there.TLS && !there.Offers:
 		return nil
 	}
@@ -110,14 +109,14 @@ func (p *Prober) nats(ctx context.Context, to admin.Ports) error {
 	return tls.Client(conn, secure).HandshakeContext(ctx)
 }
 
-// info is what a NATS server says of itself.
+// info is the INFO line of a NATS server.
 type info struct {
 	Name   string `json:"server_name"`
 	TLS    bool   `json:"tls_required,omitempty"`
 	Offers bool   `json:"tls_available,omitempty"`
 }
 
-// Route connects to a port at which a broker expects others of its region.
+// Route connects to a broker's cluster port.
 func (p *Prober) Route(ctx context.Context, address string) error {
 	ctx, cancel := context.WithTimeout(ctx, Patience)
 	defer cancel()
@@ -126,7 +125,7 @@ func (p *Prober) Route(ctx context.Context, address string) error {
 		return err
 	}
 	defer conn.Close()
-	if p.TLS != nil { // whom it is for is seen at the other ports; without it the broker would log a failure
+	if p.TLS != nil { // other probes verify the identity; without a handshake the broker would log an error
 		secure := p.TLS.Clone()
 		secure.InsecureSkipVerify = true
 		tls.Client(conn, secure).HandshakeContext(ctx)
@@ -147,14 +146,14 @@ func (p *Prober) admin(ctx context.Context, to admin.Ports) error {
 	case err != nil:
 		return err
 	case to.Node != "" && (there.Region != to.Region || there.Node != to.Node):
-		return fmt.Errorf("%.64q of %.64q answers there", there.Node, there.Region)
+		return fmt.Errorf("%.64q of %.64q responds at that address", there.Node, there.Region)
 	case to.Boot != "" && there.Boot != to.Boot:
-		return errors.New("another process of this node answers there")
+		return errors.New("another process of this node responds at that address")
 	}
 	return nil
 }
 
-// Problem says in a few words why a port, or a node, was not reached.
+// Problem briefly describes why a port or node was unreachable.
 func Problem(err error) string {
 	var timed net.Error
 	var unreachable *admin.UnreachableError
@@ -165,9 +164,9 @@ func Problem(err error) string {
 	case err == nil:
 		return ""
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return "refused: nothing listens there, or a firewall says so"
+		return "refused: nothing is listening, or a firewall rejects it"
 	case errors.Is(err, gossip.ErrSilent), errors.Is(err, context.DeadlineExceeded), errors.As(err, &timed) && timed.Timeout():
-		return "no answer"
+		return "no response"
 	}
 	return err.Error()
 }

@@ -13,7 +13,7 @@ import (
 	"geomq/geo/ports"
 )
 
-// site is a node that doesn't run: somebody answers at its ports.
+// site returns the Prober of a stopped node, with a Responder on its ports.
 func site(t *testing.T, name string, key []byte, id *certs.Identity) *Prober {
 	t.Helper()
 	p := &Prober{Own: admin.Ports{Region: "us-east", Node: name, Boot: "boot-of-" + name}, Key: key, Secret: []byte("secret")}
@@ -46,7 +46,7 @@ func identity(t *testing.T, folder, name, host string) *certs.Identity {
 	return id
 }
 
-// problems are those of an attempt, by port.
+// problems lists the failed attempts by port.
 func problems(tried []admin.Attempt) string {
 	var all []string
 	for _, a := range tried {
@@ -60,7 +60,7 @@ func problems(tried []admin.Attempt) string {
 func TestNodesReachEachOther(t *testing.T) {
 	key, folder := bytes.Repeat([]byte{1}, 32), t.TempDir()
 	for name, ids := range map[string][2]*certs.Identity{
-		"in clear": {}, "with certificates": {identity(t, folder, "a", "127.0.0.1"), identity(t, folder, "b", "127.0.0.1")},
+		"plaintext": {}, "with certificates": {identity(t, folder, "a", "127.0.0.1"), identity(t, folder, "b", "127.0.0.1")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a, b := site(t, "a", key, ids[0]), site(t, "b", key, ids[1])
@@ -74,18 +74,18 @@ func TestNodesReachEachOther(t *testing.T) {
 	}
 }
 
-// Whoever advertises an address of somebody else, such as 127.0.0.1, is not reached there.
+// A node that advertises another node's address, such as 127.0.0.1, counts as unreachable.
 func TestAnotherNodeAnswers(t *testing.T) {
 	t.Parallel()
 	a, b := site(t, "a", nil, nil), site(t, "b", nil, nil)
 	wrong := a.Own
 	wrong.Node, wrong.Boot = "c", "boot-of-c"
-	if got := problems(b.Try(t.Context(), wrong)); got != `NATS: "a" answers there; admin: "a" of "us-east" answers there; gossip (TCP): no answer; gossip (UDP): no answer` {
+	if got := problems(b.Try(t.Context(), wrong)); got != `NATS: "a" responds at that address; admin: "a" of "us-east" responds at that address; gossip (TCP): no response; gossip (UDP): no response` {
 		t.Error(got)
 	}
 }
 
-// TestAPortIsTaken: nothing of a stand-in is left where one of its ports isn't free.
+// A Responder that cannot listen on one port releases the others.
 func TestAPortIsTaken(t *testing.T) {
 	taken := site(t, "taken", nil, nil)
 	for _, at := range []Place{{taken.Own.NATS, "127.0.0.1:0", "127.0.0.1:0"}, {"127.0.0.1:0", taken.Own.Gossip, "127.0.0.1:0"}, {"127.0.0.1:0", "127.0.0.1:0", taken.Own.Admin}} {
@@ -110,9 +110,9 @@ func TestWhatKeepsNodesApart(t *testing.T) {
 		to   admin.Ports
 		says []string
 	}{
-		"authority and key": {there.Own, []string{"NATS: ", "admin: ", "unknown authority", "gossip (TCP): gossip there is encrypted with another key"}},
-		"host":              {elsewhere.Own, []string{"NATS: ", "admin: ", "cannot validate certificate for 127.0.0.1"}},
-		"nobody":            {admin.Ports{NATS: closed}, []string{"NATS: refused"}},
+		"CA and key": {there.Own, []string{"NATS: ", "admin: ", "unknown authority", "gossip (TCP): gossip there is encrypted with another key"}},
+		"host":       {elsewhere.Own, []string{"NATS: ", "admin: ", "cannot validate certificate for 127.0.0.1"}},
+		"nobody":     {admin.Ports{NATS: closed}, []string{"NATS: refused"}},
 	} {
 		got := problems(here.Try(t.Context(), c.to))
 		for _, part := range c.says {

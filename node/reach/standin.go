@@ -19,11 +19,11 @@ import (
 	"geomq/geo/gossip"
 )
 
-// Place is where a StandIn listens, each host:port.
+// Addresses are the host:port addresses at which a Responder listens.
 type Place struct{ NATS, Gossip, Admin string }
 
-// StandIn answers at a node's ports, while the node itself doesn't run, to those who try them. Clients
-// that come meanwhile are turned away, and find another node.
+// Responder answers probes on the ports of a node that is not running. It disconnects clients, which then try another
+// node.
 type StandIn struct {
 	nats    net.Listener
 	gossip  *gossip.StandIn
@@ -32,8 +32,7 @@ type StandIn struct {
 	serving sync.WaitGroup
 }
 
-// Stand listens at the node's ports until Close. The Prober's Own tells others who answers, and id is the
-// certificate that it shows; nil: it speaks in clear.
+// Listen starts a Responder that identifies itself as p.Own. id is its certificate, or nil for plaintext.
 func (p *Prober) Stand(at Place, id *certs.Identity) (*StandIn, error) {
 	s := &StandIn{}
 	if err := p.open(s, at, id); err != nil {
@@ -63,9 +62,9 @@ func (p *Prober) open(s *StandIn, at Place, id *certs.Identity) (err error) {
 	return nil
 }
 
-// introduce tells who connects what a NATS server would, and shows its certificate.
+// serveInfo sends a NATS INFO line and the certificate to each connection.
 func (s *StandIn) introduce(name string, id *certs.Identity) {
-	line, _ := json.Marshal(info{Name: name, Offers: id != nil}) // can't fail
+	line, _ := json.Marshal(info{Name: name, Offers: id != nil}) // cannot fail
 	for {
 		conn, err := s.nats.Accept()
 		if err != nil {
@@ -78,15 +77,15 @@ func (s *StandIn) introduce(name string, id *certs.Identity) {
 			if id != nil {
 				conn = tls.Server(conn, id.Server(certs.Anybody))
 			}
-			io.Copy(io.Discard, io.LimitReader(conn, longestInfo)) // until the other side has seen all
+			io.Copy(io.Discard, io.LimitReader(conn, longestInfo)) // until the prober disconnects
 		})
 	}
 }
 
-// answer tells those who try the admin API who would be there.
+// answer serves probes of the admin API.
 func (p *Prober) answer(w http.ResponseWriter, r *http.Request) {
 	if !strings.HasSuffix(r.URL.Path, "/reach") {
-		http.Error(w, "this node does not run yet", http.StatusServiceUnavailable)
+		http.Error(w, "this node is not running yet", http.StatusServiceUnavailable)
 		return
 	}
 	json.NewEncoder(w).Encode(admin.Reached{Ports: p.Own, At: time.Now()})

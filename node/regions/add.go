@@ -37,14 +37,14 @@ func (o *Orders) AddRegion(ctx context.Context, order admin.AddRegionOrder, repo
 	if err := c.run(ctx); err != nil {
 		return admin.Outcome{}, err
 	}
-	text := fmt.Sprintf("%s is part of the deployment and gets %s; %s takes it in within seconds. See how far it is: geomq link ls", order.Region, c.logs(), k.Config.Region)
+	text := fmt.Sprintf("%s is part of the deployment and receives %s; %s applies the change within seconds. Check its progress with: geomq link ls", order.Region, c.logs(), k.Config.Region)
 	if order.DryRun {
-		text = fmt.Sprintf("%s would be part of the deployment, and get %s", order.Region, c.logs())
+		text = fmt.Sprintf("%s would be part of the deployment, and receive %s", order.Region, c.logs())
 	}
 	return admin.Outcome{Text: text}, nil
 }
 
-// mayAdd says why the region can't be taken in, or nothing.
+// mayAdd returns an error if the region cannot be added.
 func (c *change) mayAdd(ctx context.Context) error {
 	k, region := c.keeper, c.place.Region
 	known, _ := k.Places.Now()
@@ -60,11 +60,11 @@ func (c *change) mayAdd(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, logs.AskPatience)
 	defer cancel()
 	named := c.named(ctx)
-	if named != nil && k.Places.Of(region).Gone { // it knows what was ordered since, and goes by it once it is taken in
+	if named != nil && k.Places.Of(region).Gone { // it knows the later membership changes, and applies them once it is added
 		named = slices.Sorted(slices.Values(known.Regions(named)))
 	}
 	if named != nil && !slices.Equal(named, slices.Sorted(slices.Values(next.Regions))) {
-		return fmt.Errorf("%w: the configuration of %s names the regions %s, and has to name %s: change it, and start its nodes again", admin.ErrRefused, region, geo.Names(named), geo.Names(next.Regions))
+		return fmt.Errorf("%w: the configuration of %s lists the regions %s, but must list %s: change it, and restart its nodes", admin.ErrRefused, region, geo.Names(named), geo.Names(next.Regions))
 	}
 	for _, log := range next.Logs {
 		if !slices.Contains(log.Regions, region) {
@@ -74,17 +74,17 @@ func (c *change) mayAdd(ctx context.Context) error {
 			there, _, err := mirror.AskHolder(ctx, k.Network, region, id, k.Config.Region)
 			switch {
 			case err != nil:
-				return fmt.Errorf("%w: the node of %s does not answer: %w", admin.ErrRefused, region, err)
+				return fmt.Errorf("%w: the node of %s does not respond: %w", admin.ErrRefused, region, err)
 			case !there.Exists:
-				return fmt.Errorf("%w: %s has no %s yet: wait until its node is ready, write the log into its configuration, or spare it: --spare %s", admin.ErrRefused, region, id, log.Name)
+				return fmt.Errorf("%w: %s has no %s yet: wait until its node is ready, add the log to its configuration, or exclude the log: --spare %s", admin.ErrRefused, region, id, log.Name)
 			}
 		}
 	}
 	return c.keepsMajority()
 }
 
-// named are the regions that the new one's node goes by, in the order of their names; nil
-// where its admin API can't be asked.
+// configuredRegions returns the sorted regions that the new region's node is configured with, or nil if its admin API
+// is unreachable.
 func (c *change) named(ctx context.Context) (named []geo.Region) {
 	status, err := c.keeper.Status(ctx, c.place.Region)
 	if err != nil {
@@ -99,7 +99,7 @@ func (c *change) named(ctx context.Context) (named []geo.Region) {
 	return named
 }
 
-// logs names those that a new region gets.
+// logs lists the logs that a new region receives.
 func (c *change) logs() string {
 	_, next := c.keeper.Places.Now()
 	if c.steps.Dry {

@@ -14,15 +14,15 @@ import (
 	"geomq/node/steps"
 )
 
-// change is one order that adds a region or takes one out.
+// change is an operation that adds or removes a region.
 type change struct {
 	*Orders
 	steps   steps.Steps
 	place   states.Place
-	without []geo.Region // need not have all entries of a region that is taken out
+	without []geo.Region // regions that need not have all entries of the removed one
 }
 
-// others are the parties that are to follow the order beside this one, and answer.
+// others returns the other reachable parties that must apply the change.
 func (c *change) others() []geo.Region {
 	silent := c.keeper.Silent()
 	return slices.DeleteFunc(c.keeper.Config.Parties(), func(r geo.Region) bool {
@@ -30,61 +30,60 @@ func (c *change) others() []geo.Region {
 	})
 }
 
-// run writes the order down and waits until the others go by it.
+// run records the change and waits until the others have applied it.
 func (c *change) run(ctx context.Context) error {
-	k, verb := c.keeper, "take "+string(c.place.Region)+" in"
+	k, verb := c.keeper, "add "+string(c.place.Region)
 	if c.place.Gone {
-		verb = "take " + string(c.place.Region) + " out"
+		verb = "remove " + string(c.place.Region)
 	}
 	if err := c.awaitLast(ctx); err != nil {
 		return err
 	}
-	err := c.steps.Do(ctx, verb, 0, "written down in the control log", func(ctx context.Context, _ func(uint64)) error {
+	err := c.steps.Do(ctx, verb, 0, "recorded in the control log", func(ctx context.Context, _ func(uint64)) error {
 		if c.place.By != "" {
-			return nil // it was, by an order that was broken off
+			return nil // an interrupted operation has already recorded it
 		}
 		c.place.By, c.place.Since, c.place.Voters = k.Config.Region, time.Now().UTC(), k.Places.Parties()
 		return c.write(ctx)
 	})
 	if err == nil && !c.steps.Dry && c.takesTurn() {
-		return fmt.Errorf("%w: the order is written down, and %s has to go by it before others do: give it again once its node has begun anew", admin.ErrNotReady, k.Config.Region)
+		return fmt.Errorf("%w: the change is recorded, and %s must apply it before other regions do: repeat the command once its node has restarted", admin.ErrNotReady, k.Config.Region)
 	}
 	for _, other := range c.others() {
 		if err != nil {
 			return err
 		}
-		err = c.steps.Do(ctx, "have "+string(other)+" go by it", 0, "its node begins anew; its clients are away for a second or two", func(ctx context.Context, _ func(uint64)) error {
+		err = c.steps.Do(ctx, "apply the change in "+string(other), 0, "its node restarts; its clients are disconnected for a second or two", func(ctx context.Context, _ func(uint64)) error {
 			return steps.Until(ctx, func() bool { return k.Places.GoesBy(other) || slices.Contains(k.Silent(), other) })
 		})
 	}
 	return err
 }
 
-// behindLast refuses a new order while this node has yet to begin anew with a region that was
-// taken in. It reads no votes of that one: the next change of the voters would need them, and
-// the node would wait for ever.
+// checkRestarted rejects a new change until this node has restarted with a previously added region. Until then it does
+// not read that region's votes, which the next voter change would need, so it would wait forever.
 func (c *change) behindLast() error {
 	_, next := c.keeper.Places.Now()
 	for _, region := range next.Regions {
 		if !c.steps.Dry && !slices.Contains(c.keeper.Config.Regions, region) {
-			return fmt.Errorf("%w: %s has yet to take %s in: give this order again once its node has begun anew", admin.ErrNotReady, c.keeper.Config.Region, region)
+			return fmt.Errorf("%w: %s has not applied the addition of %s yet: repeat the command once its node has restarted", admin.ErrNotReady, c.keeper.Config.Region, region)
 		}
 	}
 	return nil
 }
 
-// awaitLast waits until those vote whom the orders before this one name: two changes of the
-// voters at once can divide them until all are back.
+// awaitLast waits until earlier changes of the voters are complete. Two concurrent changes can split the voters until
+// all of them are reachable.
 func (c *change) awaitLast(ctx context.Context) error {
 	if c.place.By != "" || c.keeper.votersSettled(ctx) {
 		return nil
 	}
-	return c.steps.Do(ctx, "have the voters take up the change before", 0, "waits for a majority", func(ctx context.Context, _ func(uint64)) error {
+	return c.steps.Do(ctx, "complete the previous change of voters", 0, "waiting for a majority", func(ctx context.Context, _ func(uint64)) error {
 		return steps.Until(ctx, func() bool { return c.keeper.votersSettled(ctx) })
 	})
 }
 
-// write returns when the order is on the disk, and known here.
+// write blocks until the change is on disk and known locally.
 func (c *change) write(ctx context.Context) error {
 	k, place := c.keeper, c.place
 	record := places.Record{Place: place}.Control()
@@ -100,8 +99,7 @@ func (c *change) write(ctx context.Context) error {
 	return k.Places.Take(place)
 }
 
-// keepsMajority says whether too few voters would answer for anything to be decided,
-// before the change, which they have to take up, or behind it.
+// keepsMajority returns an error unless a majority of the voters is reachable, both before and after the change.
 func (c *change) keepsMajority() error {
 	k := c.keeper
 	silent, region := k.Silent(), c.place.Region
@@ -118,7 +116,7 @@ func (c *change) keepsMajority() error {
 		if len(answer) > len(voters)/2 {
 			continue
 		}
-		text := fmt.Sprintf("of the voters %s only %s answer, which is no majority: bring others back first", geo.Names(voters), geo.Names(answer))
+		text := fmt.Sprintf("of the voters %s only %s are reachable, which is no majority: bring others back first", geo.Names(voters), geo.Names(answer))
 		if slices.Contains(silent, region) {
 			text += fmt.Sprintf("; %s itself may come back with an empty data folder, on any machine", region)
 		}

@@ -15,8 +15,7 @@ import (
 	"geomq/node/regions/places"
 )
 
-// TestWhoCompletesAnOrderLetsItsOwnNodeBeginAnew: others may wait for it, unless it gave
-// the order and comes last.
+// Other regions may wait for this node's restart, unless its region made the change and restarts last.
 func TestWhoCompletesAnOrderLetsItsOwnNodeBeginAnew(t *testing.T) {
 	for _, c := range []struct {
 		self, by geo.Region
@@ -31,39 +30,37 @@ func TestWhoCompletesAnOrderLetsItsOwnNodeBeginAnew(t *testing.T) {
 		}
 		o := (&Keeper{Deps: Deps{Config: p.Begin(), Places: p}}).Orders()
 		if o.takesTurn() {
-			t.Errorf("%s has a turn without an order", c.self)
+			t.Errorf("%s must restart without a change", c.self)
 		}
 		if err := p.Take(states.Place{Region: "tokyo", Number: 1, Gone: true, By: c.by, Since: time.Unix(1, 0)}); err != nil {
 			t.Fatal(err)
 		}
 		if got := o.takesTurn(); got != c.want {
-			t.Errorf("%s, by order of %s: %v", c.self, c.by, got)
+			t.Errorf("%s, after a change by %s: %v", c.self, c.by, got)
 		}
 		known, _ := p.Now()
 		if o.keeper.Config = p.Config(known); o.takesTurn() {
-			t.Errorf("%s has a turn though it goes by the order", c.self)
+			t.Errorf("%s must restart although it has applied the change", c.self)
 		}
 	}
 }
 
-// TestANodeThatHasYetToVoteDoesNotKnowWhoVotes: one that went by an order about another region in
-// its first second would never read what that one had to say.
+// A node that applied a removal in its first second would never read the removed region's votes.
 func TestANodeThatHasYetToVoteDoesNotKnowWhoVotes(t *testing.T) {
 	k := &Keeper{
 		Deps:     Deps{Config: &configs.Config{Region: "us-east"}, Lead: lead.Alone{}, Logs: func() []*logs.Log { return nil }},
 		deciders: map[geo.Region]*decider{"eu-west": {}},
 	}
 	if k.votersSettled(t.Context()) {
-		t.Error("it takes the voters for settled")
+		t.Error("the voters count as settled")
 	}
 	k.Config.Broker.Brokers = 3
 	if !k.votersSettled(t.Context()) {
-		t.Error("it waits for a vote that another node of its region has")
+		t.Error("it waits although another node votes for its region")
 	}
 }
 
-// TestWhoNamesARegionThatIsNotThereLearnsWhichAre: the region may be lost or left out, so
-// that no other node was asked for it.
+// The region may be down or excluded, so that no other node has checked its name.
 func TestWhoNamesARegionThatIsNotThereLearnsWhichAre(t *testing.T) {
 	o := (&Keeper{Deps: Deps{Config: &configs.Config{Regions: []geo.Region{"us-east", "eu-west"}}}}).Orders()
 	err := o.check("us-east", "us-eest")

@@ -15,27 +15,26 @@ import (
 	"geomq/node/regions/votes"
 )
 
-// decider is the region's part in decisions about one region: who is to do its work. It
-// implements votes.Work.
+// decider takes part in the votes that decide which region serves one region's work. It implements votes.Work.
 type decider struct {
 	keeper *Keeper
 	region geo.Region
 	target vote.Target
 
-	mu   sync.Mutex  // guards what follows
+	mu   sync.Mutex  // guards the fields below
 	poll *votes.Poll // nil while another node of the region votes
 	wish *wish
 }
 
-// votePatience is how long an order waits for a node that has just begun to vote.
+// voteReadyTimeout is how long an operation waits for a starting node to begin voting.
 const votePatience = 10 * time.Second
 
-// wish is what a person wants decided.
+// intent is a decision that an operator has requested.
 type wish struct {
-	// decide says what it is once the claim has won, from what is decided by then.
+	// decide computes the new state from the current one, once the claim has won.
 	decide   func(now states.Standing) (states.Standing, error)
 	override *vote.Override
-	outcome  chan outcome // has room for one
+	outcome  chan outcome // capacity 1
 }
 
 type outcome struct {
@@ -43,7 +42,7 @@ type outcome struct {
 	err      error
 }
 
-// end tells what has come of it, the first time.
+// end reports the outcome. Only the first call has an effect.
 func (w *wish) end(s states.Standing, err error) {
 	select {
 	case w.outcome <- outcome{s, err}:
@@ -51,9 +50,8 @@ func (w *wish) end(s states.Standing, err error) {
 	}
 }
 
-// firstVoters are those that everybody begins with. Where the deployment has changed
-// since, the control logs say how. About a region that was added by order it says who they
-// are: files may differ by then.
+// firstVoters returns the initial voters; later changes are in the control logs. For a region that was added by an
+// operation they come from that operation, because configuration files may differ by then.
 func (d *decider) firstVoters() vote.Voters {
 	places := d.keeper.Places
 	if ordered := places.Of(d.region).Voters; len(ordered) > 0 {
@@ -62,7 +60,7 @@ func (d *decider) firstVoters() vote.Voters {
 	return votersOf(places.File().Parties())
 }
 
-// voters are those who are to vote.
+// voters returns the desired voters.
 func (d *decider) voters() vote.Voters { return votersOf(d.keeper.Places.Parties()) }
 
 func votersOf(parties []geo.Region) vote.Voters {
@@ -73,7 +71,7 @@ func votersOf(parties []geo.Region) vote.Voters {
 	return vote.FirstVoters(members...)
 }
 
-// run votes until ctx ends.
+// run votes until ctx is cancelled.
 func (d *decider) run(ctx context.Context) {
 	k := d.keeper
 	poll := k.voter.Poll(votes.Target{
@@ -81,9 +79,9 @@ func (d *decider) run(ctx context.Context) {
 	})
 	d.use(poll)
 	defer d.use(nil)
-	d.ended() // what was claimed before is claimed anew
+	d.ended() // repeat any earlier claim
 	if err := poll.Run(ctx); err != nil {
-		k.Log.Error("no part in decisions about a region", "about", d.region, "error", err)
+		k.Log.Error("cannot take part in decisions about a region", "about", d.region, "error", err)
 		<-ctx.Done()
 	}
 }
@@ -94,7 +92,7 @@ func (d *decider) use(poll *votes.Poll) {
 	d.poll = poll
 }
 
-// ended has what is still wanted be claimed again.
+// ended repeats a claim that is still wanted.
 func (d *decider) ended() {
 	d.mu.Lock()
 	wish, poll := d.wish, d.poll
@@ -110,7 +108,7 @@ func (d *decider) ended() {
 	poll.Claim(wish.override)
 }
 
-// changeVoters brings the voters to what the configuration says, one at a time.
+// changeVoters moves the voters one step towards the desired set.
 func (d *decider) changeVoters() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -119,7 +117,7 @@ func (d *decider) changeVoters() {
 	}
 	status, ok := d.poll.Status()
 	want, have := d.voters().Members, status.Voters
-	if !ok || slices.Equal(want, have.Members) || !have.Has(vote.Party(d.keeper.Config.Region)) { // who does not vote yet follows
+	if !ok || slices.Equal(want, have.Members) || !have.Has(vote.Party(d.keeper.Config.Region)) { // a non-voter only follows
 		return
 	}
 	next, err := have, error(nil)
@@ -133,7 +131,7 @@ func (d *decider) changeVoters() {
 	}
 }
 
-// settled tells whether those vote who are to; votes is false while this node doesn't.
+// settled reports whether the voters are the desired ones. votes is false while this node does not vote.
 func (d *decider) settled() (settled, votes bool) {
 	d.mu.Lock()
 	poll := d.poll
@@ -145,7 +143,7 @@ func (d *decider) settled() (settled, votes bool) {
 	return ok && status.Settled && slices.Equal(status.Voters.Members, d.voters().Members), true
 }
 
-// claim begins to claim what the judge wants.
+// claim starts a claim for the evaluator.
 func (d *decider) claim(alone bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -154,7 +152,7 @@ func (d *decider) claim(alone bool) {
 	}
 	var override *vote.Override
 	if alone {
-		override = &vote.Override{By: "failover.on_silence", Reason: "the only other voter is silent"}
+		override = &vote.Override{By: "failover.on_silence", Reason: "the only other voter is unreachable"}
 		for _, p := range d.keeper.Places.Parties() {
 			if p != d.keeper.Config.Region {
 				override.Without = append(override.Without, vote.Party(p))
@@ -164,7 +162,7 @@ func (d *decider) claim(alone bool) {
 	d.poll.Claim(override)
 }
 
-// withdraw ends what claim began; a person's wish stays.
+// withdraw ends the evaluator's claim, but not an operator's.
 func (d *decider) withdraw() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -173,7 +171,7 @@ func (d *decider) withdraw() {
 	}
 }
 
-// Decide implements votes.Work: the claim has won, and what is decided is written down.
+// Decide implements votes.Work. It records the decision of a claim that has won.
 func (d *decider) Decide(ctx context.Context, term vote.Term) error {
 	d.mu.Lock()
 	wish := d.wish
@@ -193,7 +191,7 @@ func (d *decider) decide(ctx context.Context, wish *wish, term uint64) (standing
 	if wish != nil {
 		standing, err = wish.decide(k.Decisions.Of(d.region))
 	} else {
-		k.judge.tick() // who was stopped since it claimed has old reasons
+		k.judge.tick() // the process may have been suspended since it claimed
 		k.judge.ask(func(m *states.Machine) { standing, err = m.Win(d.region, term) })
 	}
 	if err != nil {
@@ -204,11 +202,11 @@ func (d *decider) decide(ctx context.Context, wish *wish, term uint64) (standing
 		standing.Since = time.Now().UTC()
 	}
 	if wish == nil && d.region == k.Config.Region {
-		k.judge.order(false) // it comes home though a person had ordered it away
+		k.judge.order(false) // it fails back although an operator had drained it
 	}
 	select {
 	case <-k.records.insist(stateRecord(standing), d.target):
-	case <-ctx.Done(): // it was read in the control log already, or the node stops
+	case <-ctx.Done(): // the decision was already read from the control log, or the node is stopping
 		return standing, nil
 	}
 	k.Log.Info("decided", "term", term, "what", standing.String())
@@ -216,9 +214,8 @@ func (d *decider) decide(ctx context.Context, wish *wish, term uint64) (standing
 	return standing, nil
 }
 
-// want has a person's wish decided, and returns what was. The error wraps
-// admin.ErrRefused where it can't be; else it is the context's, and the wish is given
-// up.
+// want runs a vote on an operator's intent and returns the decision. The error wraps admin.ErrRefused if the intent is
+// impossible. If ctx is cancelled, the intent is withdrawn.
 func (d *decider) want(ctx context.Context, w *wish) (states.Standing, error) {
 	w.outcome = make(chan outcome, 1)
 	d.awaitVote(ctx)
@@ -226,10 +223,10 @@ func (d *decider) want(ctx context.Context, w *wish) (states.Standing, error) {
 	switch {
 	case d.wish != nil:
 		d.mu.Unlock()
-		return states.Standing{}, fmt.Errorf("%w: another order about %s is under way here", admin.ErrRefused, d.region)
+		return states.Standing{}, fmt.Errorf("%w: another operation on %s is in progress on this node", admin.ErrRefused, d.region)
 	case d.poll == nil:
 		d.mu.Unlock()
-		return states.Standing{}, fmt.Errorf("%w: node %s does not vote for its region just now: try another node, or again in a few seconds", admin.ErrRefused, d.keeper.Config.Node)
+		return states.Standing{}, fmt.Errorf("%w: node %s is not voting for its region now: try another node, or again in a few seconds", admin.ErrRefused, d.keeper.Config.Node)
 	}
 	d.wish = w
 	d.poll.Claim(w.override)
@@ -244,8 +241,7 @@ func (d *decider) want(ctx context.Context, w *wish) (states.Standing, error) {
 	}
 }
 
-// awaitVote waits while this node, which has just begun, has yet to vote. Where another
-// node speaks for the region it doesn't.
+// awaitVote waits for a starting node to begin voting, unless another node votes for the region.
 func (d *decider) awaitVote(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, votePatience)
 	defer cancel()
@@ -259,7 +255,7 @@ func (d *decider) awaitVote(ctx context.Context) {
 	}
 }
 
-// drop forgets a wish, and withdraws its claim if it is still under way.
+// drop discards an intent, and withdraws its claim if it is still in progress.
 func (d *decider) drop(w *wish) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

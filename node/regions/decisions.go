@@ -8,16 +8,15 @@ import (
 	"geomq/geo/states"
 )
 
-// Decisions is what this node knows to be decided about regions. The zero value says
-// that nothing is, so that every region does its own work.
+// Decisions holds the region states that this node knows. In the zero value nothing is decided, so every region serves
+// its own work.
 type Decisions struct {
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	table   states.Table
-	changed chan struct{} // closed with the next change
+	changed chan struct{} // closed on the next change
 }
 
-// Now returns the table, which is never changed, and a channel that is closed when
-// there is another one.
+// Now returns an immutable table, and a channel that is closed when it is replaced.
 func (d *Decisions) Now() (states.Table, <-chan struct{}) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -27,13 +26,13 @@ func (d *Decisions) Now() (states.Table, <-chan struct{}) {
 	return d.table, d.changed
 }
 
-// Of is what is decided about one region.
+// Of returns the state of one region.
 func (d *Decisions) Of(region geo.Region) states.Standing {
 	table, _ := d.Now()
 	return table.Of(region)
 }
 
-// Take takes in a decision, unless a later one is known.
+// Apply stores a decision unless a later one is known.
 func (d *Decisions) Take(standing states.Standing) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -13,13 +13,13 @@ func TestALaterDecisionIsNotTakenBackByAnEarlierOne(t *testing.T) {
 	select {
 	case <-changed:
 	default:
-		t.Fatal("nobody is told of the change")
+		t.Fatal("the change is not signalled")
 	}
 	after, changed := d.Now()
 	d.Take(states.Standing{Region: "us-east", State: states.Up, Term: 1, StandIn: "us-east"})
 	select {
 	case <-changed:
-		t.Error("an old decision is told as news")
+		t.Error("an old decision is signalled as a change")
 	default:
 	}
 	if before.Of("us-east").State != states.Up || after.Of("us-east").StandIn != "eu-west" {

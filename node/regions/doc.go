@@ -1,32 +1,29 @@
-// Package regions has a node take part in what is decided about regions: which are lost, drained
-// or home again, who does their work meanwhile, and which there are at all.
+// Package regions implements a node's part in decisions about regions: which are down, drained or back, which region
+// takes over meanwhile, and which regions belong to the deployment.
 //
-//	keeper := regions.New(regions.Deps{…})
-//	go keeper.Run(ctx)          // judges regions, and votes for this one
-//	keeper.Read(region, record) // what is read in other regions' control logs
-//	answer := keeper.Hear(text) // what their nodes say straight
+//	c := regions.New(regions.Deps{…})
+//	go c.Run(ctx)           // evaluates regions, and votes for this one
+//	c.Read(region, record)  // a record from a control log
+//	reply := c.Handle(text) // a direct message from another region
 //
-// What is to be decided is judged by package states, and who may decide it by package vote; both
-// are pure. A Keeper feeds them and carries out what they say:
+// The pure packages states and vote determine what to decide and who may decide it. A Controller feeds them events and
+// executes their actions:
 //
-//   - A judge tells the machine of package states what is seen of regions, and Decisions is what
-//     came of it: the one thing here that other jobs ask for.
-//   - A decider has a part in the votes about one region. Takeover, drain, failover and failback are
-//     claims on the same target, so that of two at once one comes after the other, and replaces it
-//     or finds it pointless.
-//   - Orders are what a person wants decided. They wait for a majority, and say how far they are.
-//   - An order that adds a region or takes one out is written down, and has each node begin anew with
-//     another configuration when it is its turn: everybody who votes knows the new voters before.
+//   - An evaluator passes observations to the state machine of package states. The result is Decisions, which other
+//     jobs read.
+//   - A decider takes part in the votes about one region. Takeover, drain, failover and failback are claims on the same
+//     target, so concurrent ones are serialised, and the later one replaces the earlier or becomes unnecessary.
+//   - Commands are an operator's requests. They wait for a majority and report their progress.
+//   - Adding or removing a region is recorded, and then causes a rolling restart with the new configuration. Every
+//     voter learns the new set of voters first.
 //
 // # Guarantees
 //
-// Of several decisions about a region the one with the highest term counts, here and everywhere.
-// Producers are kept out of the own logs before others can be told that the region is drained, and
-// let in again when a drain does not come to its end, whether or not a majority can be asked.
+// The decision with the highest term wins everywhere. Producers are blocked before other regions can learn that this
+// one is drained. They are unblocked if the drain fails, even without a majority.
 //
 // # Concurrency and failure
 //
-// Everything may be called from any goroutine. Of a region's nodes the one that leads its control
-// log votes; when another one takes over, what the first still writes is not taken. A node that
-// dies goes on from the control log.
+// All methods are safe for concurrent use. The node that leads the region's control log votes for the region, and the
+// writes of a former leader are rejected. After a crash, a node resumes from the control log.
 package regions

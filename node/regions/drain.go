@@ -35,38 +35,36 @@ func (o *Orders) DrainRegion(ctx context.Context, order admin.DrainRegionOrder, 
 	if err := d.run(ctx); err != nil {
 		return admin.Outcome{}, err
 	}
-	text := fmt.Sprintf("%s has handed its work to %s and may be stopped; once it is started again its work comes home, or by `geomq failback %s`", order.Region, d.to, order.Region)
+	text := fmt.Sprintf("%s has handed its work over to %s and may be stopped; it fails back when it is restarted, or with `geomq failback %s`", order.Region, d.to, order.Region)
 	if d.late != nil {
-		text = fmt.Sprintf("%s has handed its work to %s, but %v: before you stop it, wait until geomq group show names another region", order.Region, d.to, d.late)
+		text = fmt.Sprintf("%s has handed its work over to %s, but %v: before you stop it, wait until geomq group show names another region", order.Region, d.to, d.late)
 	}
 	if order.DryRun {
-		text = fmt.Sprintf("%s would hand its work to %s", order.Region, d.to)
+		text = fmt.Sprintf("%s would hand its work over to %s", order.Region, d.to)
 	}
 	return admin.Outcome{Entries: d.entries, Text: text}, nil
 }
 
-// beginDrain lets one order at a time drain the own region, from its first look at how
-// things are to its end: a second one that was refused on the way would open the logs
-// that the first has closed.
+// beginDrain serialises drains of the local region, including their checks. Otherwise a second drain that fails would
+// reopen the logs that the first has closed.
 func (o *Orders) beginDrain() (end func(), err error) {
 	if !o.keeper.draining.TryLock() {
-		return nil, fmt.Errorf("%w: another order drains %s already: geomq region ls shows when it is done", admin.ErrRefused, o.keeper.Config.Region)
+		return nil, fmt.Errorf("%w: %s is already being drained: geomq region ls shows when that is done", admin.ErrRefused, o.keeper.Config.Region)
 	}
 	return o.keeper.draining.Unlock, nil
 }
 
-// drain is one order to hand over the own region's work.
+// drain is one operation that hands over the local region's work.
 type drain struct {
 	*Orders
 	order   admin.DrainRegionOrder
 	steps   steps.Steps
-	to      geo.Region // who stands in
-	entries uint64     // that others lacked
-	late    error      // why consumer groups have not gone along, or nil
+	to      geo.Region // the failover region
+	entries uint64     // entries that other regions lacked
+	late    error      // why consumer groups have not moved, or nil
 }
 
-// check finds out whether there is somebody to hand over to, and whether all who are
-// to get everything answer.
+// check verifies that there is a failover region, and that all regions that must catch up are reachable.
 func (d *drain) check() error {
 	k, region := d.keeper, d.order.Region
 	if err := d.Orders.check(d.order.Without...); err != nil {
@@ -83,34 +81,33 @@ func (d *drain) check() error {
 		silent = m.Silent()
 	})
 	if !ok {
-		return fmt.Errorf("%w: no other region serves, so nobody could do the work of %s", admin.ErrRefused, region)
+		return fmt.Errorf("%w: no other region is serving, so none could take over from %s", admin.ErrRefused, region)
 	}
 	for _, silent := range silent {
 		if slices.Contains(k.Config.Regions, silent) && !slices.Contains(d.order.Without, silent) {
-			return fmt.Errorf("%w: %s does not answer, and would not get everything: wait for it, or drain --without %s", admin.ErrRefused, silent, silent)
+			return fmt.Errorf("%w: %s is unreachable, and would not receive all entries: wait for it, or drain --without %s", admin.ErrRefused, silent, silent)
 		}
 	}
 	return nil
 }
 
-// instead is what to do with a region that has nothing to hand over now.
+// drainHint returns advice for a region that cannot be drained now.
 func instead(now states.Standing) string {
 	switch now.State {
 	case states.Drained:
 		return "; it may be stopped"
 	case states.Returning:
-		return fmt.Sprintf("; drain it once its work is home, which geomq failback %s brings about now", now.Region)
+		return fmt.Sprintf("; drain it after it has failed back, which geomq failback %s does now", now.Region)
 	case states.Joining:
 		return "; drain it once it has caught up"
 	}
 	return ""
 }
 
-// run closes the logs, waits for the others and hands over. Whatever ends it before
-// has the logs opened again.
+// run closes the logs, waits for the replicas and hands over. On failure the logs are reopened.
 func (d *drain) run(ctx context.Context) (err error) {
 	k, region := d.keeper, d.order.Region
-	var closing states.Standing // zero where nothing is closed, as in a dry run
+	var closing states.Standing // zero if nothing was closed, as in a dry run
 	defer func() {
 		if err != nil {
 			k.judge.abandon()
@@ -124,7 +121,7 @@ func (d *drain) run(ctx context.Context) (err error) {
 			if now.State != states.Up {
 				return now, fmt.Errorf("%w: %s", errOvertaken, now)
 			}
-			return states.Standing{Region: region, State: states.Draining, StandIn: region, Reason: steps.Reasoned("it was ordered", d.order.Reason)}, nil
+			return states.Standing{Region: region, State: states.Draining, StandIn: region, Reason: steps.Reasoned("an operator requested it", d.order.Reason)}, nil
 		})
 		if err != nil {
 			return err
@@ -159,21 +156,19 @@ func (d *drain) run(ctx context.Context) (err error) {
 	})
 }
 
-// closed tells whether no log of the region takes anything from producers, and all that was let in
-// before is in the logs.
+// closed reports whether all logs of the region reject producers, and all accepted messages are stored.
 func (d *drain) closed(ctx context.Context) bool {
 	return !slices.ContainsFunc(d.written(), func(log *logs.Log) bool {
 		taking, err := takes(ctx, log)
 		if err != nil || taking || log.Leads.Load() || log.Now().Away != "" {
 			return err != nil || taking
 		}
-		_, err = log.Stored().Fence(ctx) // it is there already, and says where the log ends
+		_, err = log.Stored().Fence(ctx) // already fenced; this waits for the log's final end
 		return err != nil
 	})
 }
 
-// until waits for something as long as the drain has not been overtaken, and there is
-// somebody to hand over to.
+// until waits for done. It fails if the drain is superseded or no failover region remains.
 func (d *drain) until(ctx context.Context, closing states.Standing, done func() (bool, error)) error {
 	for {
 		if now := d.keeper.Decisions.Of(d.order.Region); now.Term != closing.Term {
@@ -191,9 +186,8 @@ func (d *drain) until(ctx context.Context, closing states.Standing, done func() 
 	}
 }
 
-// heir is the region that a drain hands over to: one that served after the own logs
-// had been closed, by its own control log. What is known of it without asking may be
-// older, and two regions that are drained at once would hand over to each other.
+// successor returns a region whose own control log shows that it was serving after the local logs were closed. Cached
+// state may be stale, and two regions that are drained at once would then hand over to each other.
 func (d *drain) heir(ctx context.Context, closing states.Standing) (next geo.Region, err error) {
 	k := d.keeper
 	err = d.until(ctx, closing, func() (bool, error) {
@@ -207,11 +201,11 @@ func (d *drain) heir(ctx context.Context, closing states.Standing) (next geo.Reg
 	return next, err
 }
 
-// spread waits until every region that is to has everything of one log.
+// awaitReplicas waits until every required region has all entries of a log.
 func (d *drain) spread(ctx context.Context, closing states.Standing, own *logs.Log) error {
 	lacking, behind := d.lacking(ctx, own)
 	d.entries += lacking
-	name := "bring " + own.ID.Stream() + " everywhere"
+	name := "replicate " + own.ID.Stream() + " to all regions"
 	return d.steps.Do(ctx, name, lacking, behind, func(ctx context.Context, _ func(uint64)) error {
 		return d.until(ctx, closing, func() (bool, error) {
 			left, behind := d.lacking(ctx, own)
@@ -221,8 +215,8 @@ func (d *drain) spread(ctx context.Context, closing states.Standing, own *logs.L
 	})
 }
 
-// lacking is how many entries the region that is furthest behind lacks, and who lacks
-// some. Who does not answer lacks one at least.
+// lag returns the largest lag of any region, and a note on the lagging regions. An unreachable region lags by at least
+// one.
 func (d *drain) lacking(ctx context.Context, own *logs.Log) (most uint64, who string) {
 	extent, err := own.Stored().Extent(ctx)
 	if err != nil {
@@ -250,19 +244,18 @@ func (d *drain) lacking(ctx context.Context, own *logs.Log) (most uint64, who st
 
 const resumeHint = "; if a link is paused (geomq link ls), run geomq link resume"
 
-// waitsFor tells a person for whom a drain waits, and what to do about those who may
-// never come.
+// waitsFor describes the regions that a drain is waiting for, and how to proceed without them.
 func waitsFor(behind, silent []geo.Region) string {
 	if len(behind) == 0 {
 		return ""
 	}
-	text := "waits for " + geo.Names(behind)
+	text := "waiting for " + geo.Names(behind)
 	away := slices.DeleteFunc(slices.Clone(behind), func(r geo.Region) bool { return !slices.Contains(silent, r) })
 	if lagging := slices.DeleteFunc(slices.Clone(behind), func(r geo.Region) bool { return slices.Contains(silent, r) }); len(lagging) > 0 {
 		text += resumeHint + ", or repeat the command with --without " + strings.ReplaceAll(geo.Names(lagging), " ", "")
 	}
 	if len(away) > 0 {
-		text += fmt.Sprintf("; no answer from %s: break off, and drain --without %s", geo.Names(away), strings.ReplaceAll(geo.Names(away), " ", ""))
+		text += fmt.Sprintf("; no response from %s: cancel, and drain --without %s", geo.Names(away), strings.ReplaceAll(geo.Names(away), " ", ""))
 	}
 	return text
 }

@@ -12,20 +12,18 @@ import (
 	"geomq/geo/states"
 )
 
-// judge tells the machine of package states what happens, and has carried out what that says.
+// evaluator feeds events to the state machine of package states, and executes its actions.
 type judge struct {
 	keeper *Keeper
 	clock  clock.Clock
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	machine *states.Machine
 	own     states.Own
 	fault   string // the last result of Health.Fault
-	// ordered says that a drain is under way here, or was completed: the region does not
-	// claim its work until it is ordered home.
+	// ordered is set during and after a drain. The region does not reclaim its work until an operator fails it back.
 	ordered bool
-	// abandoned is when a drain was broken off: what was decided before it does not
-	// close the logs.
+	// abandoned is when a drain was cancelled. Earlier decisions do not close the logs.
 	abandoned time.Time
 }
 
@@ -41,7 +39,7 @@ func newJudge(k *Keeper, c clock.Clock) *judge {
 	}, c.Now())}
 }
 
-// step tells the machine of an event and carries out what it says.
+// step applies an event and executes the resulting actions.
 func (j *judge) step(e states.Event) {
 	k := j.keeper
 	j.mu.Lock()
@@ -56,12 +54,12 @@ func (j *judge) step(e states.Event) {
 		case states.Withdraw:
 			k.deciders[a.Region].withdraw()
 		case states.Join:
-			go k.join(a.Standing) // it may ask the broker
+			go k.join(a.Standing) // it may query the broker
 		}
 	}
 }
 
-// show has the node know what the machine does. Needs the lock.
+// publish copies the machine's table to Decisions. mu must be held.
 func (j *judge) show() {
 	table := j.machine.Table()
 	for _, region := range j.keeper.Config.Regions {
@@ -69,7 +67,7 @@ func (j *judge) show() {
 	}
 }
 
-// tick has time pass.
+// tick advances the machine's time.
 func (j *judge) tick() {
 	away := j.keeper.Drained() || j.keeper.Places.Of(j.keeper.Config.Region).Gone
 	j.mu.Lock()
@@ -79,7 +77,7 @@ func (j *judge) tick() {
 	j.step(states.Tick{Own: own})
 }
 
-// see takes note of how the own region is, for the next tick.
+// observe records the local region's state for the next tick.
 func (j *judge) see(own states.Own) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -93,25 +91,24 @@ func (j *judge) setFault(fault string) {
 	j.fault = fault
 }
 
-// ask asks the machine, which question must not keep.
+// query calls fn under the lock. fn must not retain the machine.
 func (j *judge) ask(question func(*states.Machine)) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	question(j.machine)
 }
 
-// heir is the region to hand over to as far as is known here, or nothing while another
-// one that is drained is about to yield. The error wraps admin.ErrRefused.
+// successor returns the failover region according to local state, or "" while another draining region is about to
+// yield. The error wraps admin.ErrRefused.
 func (j *judge) heir() (next geo.Region, err error) {
 	j.ask(func(m *states.Machine) { next, err = m.Heir() })
 	if err != nil {
-		return "", fmt.Errorf("%w: %w; the logs of %s are opened again", admin.ErrRefused, err, j.keeper.Config.Region)
+		return "", fmt.Errorf("%w: %w; the logs of %s are reopened", admin.ErrRefused, err, j.keeper.Config.Region)
 	}
 	return next, nil
 }
 
-// abandon opens the own logs again after a drain that did not come to its end, whether
-// or not a majority can be asked. The region claims its work by itself then.
+// abandon reopens the local logs after a failed drain, even without a majority. The region then reclaims its work.
 func (j *judge) abandon() {
 	j.mu.Lock()
 	j.abandoned = time.Now()
@@ -119,8 +116,8 @@ func (j *judge) abandon() {
 	j.order(false)
 }
 
-// decided is what is decided about the own region. Decisions tells what this node makes of it, too:
-// one that did not get the order to drain takes it for one that wants its work back until the next tick.
+// decided returns the voted state of the local region. Decisions also reflects this node's interpretation: until the
+// next tick, a node that did not run the drain treats the region as returning.
 func (j *judge) decided() (own states.Standing) {
 	j.ask(func(m *states.Machine) { own = m.Decided().Of(j.keeper.Config.Region) })
 	return own
@@ -132,7 +129,7 @@ func (j *judge) abandonedAt() time.Time {
 	return j.abandoned
 }
 
-// order has the machine know at once whether the region stays away by order.
+// setOrdered records whether an operator has drained the region, with immediate effect.
 func (j *judge) order(away bool) {
 	j.mu.Lock()
 	j.ordered = away

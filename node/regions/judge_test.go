@@ -15,7 +15,7 @@ import (
 	"geomq/node/regions/places"
 )
 
-// placesOfTwo is what us-east knows of itself and eu-west.
+// placesOfTwo returns the registry of us-east in a deployment with eu-west.
 func placesOfTwo(t *testing.T) *places.Register {
 	t.Helper()
 	file := configs.Defaults()
@@ -28,8 +28,8 @@ func placesOfTwo(t *testing.T) *places.Register {
 	return register
 }
 
-// TestADrainedRegionIsClosedAtAllItsNodes: those that did not carry the order out learn of it from
-// the control log, and opened their logs again when they had not seen the region being drained.
+// Nodes that did not run the drain learn of it from the control log, and must close their logs even if they missed the
+// draining state.
 func TestADrainedRegionIsClosedAtAllItsNodes(t *testing.T) {
 	register := placesOfTwo(t)
 	k := &Keeper{
@@ -39,19 +39,19 @@ func TestADrainedRegionIsClosedAtAllItsNodes(t *testing.T) {
 	k.judge = newJudge(k, clock.Boot())
 	k.judge.step(states.Decided{Standing: states.Standing{Region: "us-east", State: states.Drained, StandIn: "eu-west", Term: 2, Since: time.Now()}})
 	if !k.Drained() || k.Gate.Why() == "" {
-		t.Errorf("producers are let in: %s", k.Decisions.Of("us-east"))
+		t.Errorf("producers are admitted: %s", k.Decisions.Of("us-east"))
 	}
 	k.judge.tick()
 	if now := k.Decisions.Of("us-east"); now.State != states.Drained || k.Gate.Why() == "" {
-		t.Errorf("it wants its work back: %s", now)
+		t.Errorf("the region reclaims its work: %s", now)
 	}
 	k.judge.abandon()
 	if k.Drained() || k.Gate.Why() != "" {
-		t.Errorf("a drain that was broken off keeps the logs closed: %s", k.Gate.Why())
+		t.Errorf("a cancelled drain keeps the logs closed: %s", k.Gate.Why())
 	}
 }
 
-// TestACopyThatAnOrderHasRestIsToldApart from those that are just late: others don't wait for it.
+// Other regions do not wait for a paused replica.
 func TestACopyThatAnOrderHasRestIsToldApart(t *testing.T) {
 	copyOf := func(name geo.LogName, origin geo.Region) *logs.Log {
 		id := geo.CommitLog{Log: name, Origin: origin}
@@ -70,7 +70,7 @@ func TestACopyThatAnOrderHasRestIsToldApart(t *testing.T) {
 	}
 }
 
-// TestNoRegionIsUpBeforeItHasJoined, also in a node's first moment: who waits for that would lose one that nobody stands in for.
+// This holds from a node's first moment. A region that has not joined would get no failover.
 func TestNoRegionIsUpBeforeItHasJoined(t *testing.T) {
 	register := placesOfTwo(t)
 	k := New(Deps{Config: register.Begin(), Decisions: &Decisions{}, Places: register})

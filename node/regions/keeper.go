@@ -31,21 +31,20 @@ import (
 )
 
 const (
-	// sightEvery is how often others are told what this region sees of them.
+	// heartbeatInterval is the interval at which this region sends its view to others.
 	sightEvery = 500 * time.Millisecond
-	// judgeEvery is how often time passes for the machine that judges regions.
+	// tickInterval is the interval between ticks of the state machine.
 	judgeEvery = 250 * time.Millisecond
-	// lookEvery is how often the own logs and links are looked at for it.
+	// observeInterval is the interval between checks of the local logs and links.
 	lookEvery = time.Second
-	// upToDate is how old an entry may be that a replica lacks and that still counts
-	// as just being on its way.
+	// upToDate is the lag up to which a replica counts as caught up.
 	upToDate = 2 * time.Second
 )
 
-// Deps are what a Keeper needs of its node.
+// Deps are the dependencies of a Controller.
 type Deps struct {
 	Config    *configs.Config
-	Now       func() *configs.Config // Config, as it has changed since the start
+	Now       func() *configs.Config // current configuration
 	Started   time.Time              // of the node
 	Decisions *Decisions
 	Places    *places.Register
@@ -59,29 +58,27 @@ type Deps struct {
 	Health    Health
 	Log       *slog.Logger
 
-	// Logs are all that the node has, control logs too. Former tells of one that producers don't
-	// write any more, since the log is spread over other queues.
+	// Logs returns all logs of the node, including control logs. Former reports whether a queue was removed from its
+	// log's layout.
 	Logs   func() []*logs.Log
 	Former func(*logs.Log) bool
-	// Named is what the configuration says of a log, if it names it.
+	// Named returns the configuration of a log.
 	Named func(geo.LogName) (log configs.Log, named bool)
-	// Record writes into the region's control log.
+	// Record appends to the region's control log.
 	Record func(control.Record) (written <-chan struct{})
-	// Nodes are those of all regions that gossip sees, and Address is where it is reached here.
+	// Nodes returns the nodes of all regions known to gossip. Address returns this node's gossip address.
 	Nodes   func() []gossip.Node
 	Address func() string
-	// Status is what a node of another region tells of itself.
+	// Status returns the status of a node in another region.
 	Status func(context.Context, geo.Region) (admin.Status, error)
-	// Unready says which of the node's own logs are not open, or nothing.
+	// Unready returns an error if any of the node's own logs is not open.
 	Unready func() error
-	// Problem says why a log could not be opened or does not go on, or nothing, and Counted how
-	// much of each log the ledger has.
+	// Problem returns why a log is not open or is stalled, or "". Counted returns the ledger's totals by log.
 	Problem func(*logs.Log) string
 	Counted func() map[geo.CommitLog]ledger.Sum
-	// Paused tells whether an order has the link of another region's log rest.
+	// Paused reports whether an operator has paused a log's link.
 	Paused func(*logs.Log) bool
-	// BeginAnew has the node end, and begin with the configuration that orders have made. Ending
-	// tells whether it is about to.
+	// Restart restarts the node with the current membership. Ending reports whether it is about to.
 	BeginAnew func()
 	Ending    func() bool
 }
@@ -92,10 +89,10 @@ type Health interface {
 	Fault() string
 }
 
-// Records is the region's control log, for what must not be lost.
+// Records is the region's control log, for records that must not be lost.
 type Records interface {
-	// Insist writes a record behind all that came before it, unless permit says no to what stands
-	// under its key.
+	// PutReliable appends a record after all earlier ones, unless permit rejects it, given the current record of its
+	// key.
 	Insist(r control.Record, permit func(last control.Record, at geo.Offset) bool) (written <-chan struct{})
 	Last(key string) (r control.Record, known bool)
 	All(control.Kind) []control.Record
@@ -105,7 +102,7 @@ type Records interface {
 // Network reaches nodes of other regions.
 type Network interface {
 	mirror.Asker
-	// Tell brings a message to a region and returns the answer.
+	// Tell sends a message to a region and returns the reply.
 	Tell(ctx context.Context, to geo.Region, text []byte) (answer []byte, err error)
 }
 
@@ -114,7 +111,7 @@ type Work interface {
 	HandOver(context.Context) error
 }
 
-// Keeper is a node's part in what is decided about regions.
+// Controller takes part in decisions about regions on behalf of a node.
 type Keeper struct {
 	Deps
 	judge    *judge
@@ -122,32 +119,32 @@ type Keeper struct {
 	records  *records
 	voter    *votes.Voter
 
-	draining sync.Mutex // held while an order drains the own region
+	draining sync.Mutex // held during a drain of the local region
 
 	mu   sync.Mutex                // guards read
-	read map[geo.Region]geo.Offset // how far the decisions in each region's control log are known here
+	read map[geo.Region]geo.Offset // how far each region's control log has been read
 }
 
-// New is the Keeper of a node whose logs are not open yet.
+// New returns a Controller. It is called before the node's logs are opened.
 func New(deps Deps) *Keeper {
 	k := &Keeper{Deps: deps, deciders: map[geo.Region]*decider{}, read: map[geo.Region]geo.Offset{}}
 	boot := clock.Boot()
 	k.judge = newJudge(k, boot)
-	k.judge.show() // else all regions count as up until the first tick
+	k.judge.show() // otherwise all regions count as up until the first tick
 	k.records = &records{keeper: k, read: map[vote.Target]geo.Offset{}}
 	k.voter = votes.New(vote.Party(k.Config.Region), k.records, boot, k.Log)
-	// Who votes on a region that was taken out changes along: it may be added again when
-	// none of those are left who voted before.
+	// The voters for a removed region are kept up to date too, because it may be added again after all its earlier
+	// voters are gone.
 	for _, region := range append(k.Places.Gone(), k.Config.Regions...) {
 		k.deciders[region] = &decider{keeper: k, region: region, target: vote.Target("region/" + region)}
 	}
 	return k
 }
 
-// Orders are those that this node carries out.
+// Commands returns the admin operations on regions.
 func (k *Keeper) Orders() *Orders { return &Orders{k} }
 
-// Run judges regions, votes, and follows orders about them until ctx ends.
+// Run evaluates regions, votes, and applies membership changes until ctx is cancelled.
 func (k *Keeper) Run(ctx context.Context) {
 	k.judge.setFault(k.Health.Fault())
 	k.judge.tick() // the first message must not report a node with a fault as working
@@ -166,7 +163,7 @@ func (k *Keeper) Run(ctx context.Context) {
 			k.look()
 		}
 	})
-	group.Go(func() { // not part of look, which waits for brokers that may be down
+	group.Go(func() { // not part of observe, which waits for brokers that may be down
 		for sleep.For(ctx, judgeEvery) {
 			k.judge.setFault(k.Health.Fault())
 		}
@@ -176,7 +173,7 @@ func (k *Keeper) Run(ctx context.Context) {
 	}
 }
 
-// vote takes part in all decisions about regions while this node speaks for its own.
+// vote takes part in all decisions about regions while this node represents its region.
 func (k *Keeper) vote(ctx context.Context) {
 	for ctx.Err() == nil {
 		if !k.leads(ctx) {
@@ -199,10 +196,10 @@ func (k *Keeper) vote(ctx context.Context) {
 	}
 }
 
-// look sees how the own region is, and which links bring signs of life.
+// observe samples the local region's state, and treats link activity as heartbeats.
 func (k *Keeper) look() {
 	own := states.Own{Serves: k.Unready() == nil}
-	late := map[geo.Region]bool{} // of which something is missing that no order holds back
+	late := map[geo.Region]bool{} // origins whose replicas lag without being paused
 	heard := map[geo.Region]time.Time{}
 	for _, log := range k.Logs() {
 		if log.Link == nil || !log.Leads.Load() {
@@ -228,18 +225,18 @@ func (k *Keeper) look() {
 	own.Paused = slices.DeleteFunc(slices.Clone(own.Behind), func(r geo.Region) bool { return late[r] })
 	if own.Serves && len(own.Behind) == 0 {
 		if err := k.Mark.Fill(); err != nil {
-			k.Log.Warn("could not write down that the region has everything", "error", err)
+			k.Log.Warn("could not record that the region has caught up", "error", err)
 		}
 	}
 	k.judge.see(own)
 }
 
-// caughtUp tells whether a replica has all that its origin had a moment ago.
+// caughtUp reports whether a replica lags by less than upToDate.
 func caughtUp(s mirror.LinkStatus) bool {
 	return s.State == mirror.StateStreaming && s.Fresh && (s.Behind.IsZero() || time.Since(s.Behind) < upToDate)
 }
 
-// leads tells whether this node speaks for its region.
+// leads reports whether this node represents its region.
 func (k *Keeper) leads(ctx context.Context) bool {
 	own := geo.ControlLog(k.Config.Region)
 	for _, log := range k.Logs() {
@@ -250,7 +247,7 @@ func (k *Keeper) leads(ctx context.Context) bool {
 	return false
 }
 
-// speaks tells whether this node votes for its region. The error says who does.
+// checkVoter returns an error unless this node votes for its region.
 func (k *Keeper) speaks(ctx context.Context) error {
 	switch {
 	case k.leads(ctx):
@@ -264,9 +261,8 @@ func (k *Keeper) speaks(ctx context.Context) error {
 	return fmt.Errorf("%w: the control log of %s is not open yet", admin.ErrRefused, k.Config.Region)
 }
 
-// votersSettled tells whether all decisions are made by those who vote from now on, as far
-// as this node takes part in them. It doesn't know before it votes, which may be a second or
-// two after its start, unless another node votes for its region.
+// votersSettled reports whether all deciders on this node have the desired voters. It is false until the node votes, a
+// second or two after startup, unless another node votes for the region.
 func (k *Keeper) votersSettled(ctx context.Context) bool {
 	elsewhere := errors.Is(k.speaks(ctx), admin.ErrElsewhere)
 	for _, d := range k.deciders {
@@ -277,7 +273,7 @@ func (k *Keeper) votersSettled(ctx context.Context) bool {
 	return true
 }
 
-// Witnesses are how this region sees them.
+// Witnesses returns this region's view of the witnesses.
 func (k *Keeper) Witnesses() (all []admin.Witness) {
 	k.judge.ask(func(m *states.Machine) {
 		for _, w := range k.Config.Witnesses {
@@ -293,8 +289,7 @@ func (k *Keeper) Silent() (silent []geo.Region) {
 	return silent
 }
 
-// Drained tells whether the region has been told to hand its work over since this
-// node began. What was drained before is back.
+// Drained reports whether the region was drained since this node started. A restart ends a drain.
 func (k *Keeper) Drained() bool {
 	s, since := k.judge.decided(), k.Started
 	if abandoned := k.judge.abandonedAt(); abandoned.After(since) {
@@ -303,16 +298,15 @@ func (k *Keeper) Drained() bool {
 	return (s.State == states.Draining || s.State == states.Drained) && s.Since.After(since)
 }
 
-// removed says that the own region was taken out of the deployment, or nothing.
+// removed returns an explanation if the local region was removed from the deployment, or "".
 func (k *Keeper) removed() string {
 	if !k.Places.Of(k.Config.Region).Gone {
 		return ""
 	}
-	return fmt.Sprintf("%s is no part of the deployment any more: stop its node, or take it in again: geomq region add %s", k.Config.Region, k.Config.Region)
+	return fmt.Sprintf("%s is no longer part of the deployment: stop its node, or add it again: geomq region add %s", k.Config.Region, k.Config.Region)
 }
 
-// tellGate keeps producers out while the region's work is elsewhere, or it is no part of the
-// deployment.
+// updateGate blocks producers while the region is drained or removed.
 func (k *Keeper) tellGate() {
 	why := ""
 	if own := k.Config.Region; k.Drained() {

@@ -8,7 +8,7 @@ import (
 	"geomq/node/steps"
 )
 
-// Operations are the Orders with their consequences for features.
+// Operations extends Commands with their consequences for features.
 type Operations struct {
 	*Orders
 	Features *lifecycle.Registry

@@ -14,27 +14,26 @@ import (
 	"geomq/node/regions/votes"
 )
 
-// tellPatience bounds how long a message to another region may take.
+// sendTimeout limits a message to another region.
 const tellPatience = 2 * time.Second
 
-// Message is what nodes of different regions tell each other straight, and the answer.
+// Message is a direct request or reply between nodes of different regions.
 type Message struct {
 	Region geo.Region      `json:"region"`
 	Node   string          `json:"node"`
 	Letter json.RawMessage `json:"letter,omitempty"`
-	Groups json.RawMessage `json:"groups,omitempty"` // news of consumer groups
+	Groups json.RawMessage `json:"groups,omitempty"` // consumer group positions
 	Sight  *states.Sight   `json:"sight,omitempty"`
 	// Decisions are those that the sender knows. The control logs carry them too, but their replicas may lag.
 	Decisions states.Table `json:"decisions,omitempty"`
-	// Gone tells a region that it was taken out of the deployment.
+	// Gone informs a region that it was removed from the deployment.
 	Gone *states.Place `json:"gone,omitempty"`
-	// Places tells one that has yet to go by them of all orders about regions: it may read no
-	// control log that has them.
+	// Places holds all membership changes, for a region that has not applied them and may not read any control log that
+	// has them.
 	Places states.Places `json:"places,omitempty"`
 }
 
-// talk tells another region what this one sees, again and again. Its answer says
-// what it sees itself.
+// heartbeat periodically exchanges views with another region.
 func (k *Keeper) talk(ctx context.Context, to geo.Region) {
 	for {
 		k.tell(ctx, to, Message{Sight: k.sight()})
@@ -46,14 +45,14 @@ func (k *Keeper) talk(ctx context.Context, to geo.Region) {
 
 func (k *Keeper) sight() *states.Sight {
 	if k.Gate.For(gate.Rival) != "" {
-		return nil // another process speaks for the region
+		return nil // another process represents the region
 	}
 	var sight states.Sight
 	k.judge.ask(func(m *states.Machine) { sight = m.Sight() })
 	return &sight
 }
 
-// tell brings a message to another region; nothing comes of one that can't be reached.
+// send sends a message to another region. It is lost if the region is unreachable.
 func (k *Keeper) tell(ctx context.Context, to geo.Region, m Message) {
 	m.Region, m.Node, m.Gone, m.Decisions = k.Config.Region, k.Config.Node, k.gone(to), k.NewMessage().Decisions
 	if !k.Places.GoesBy(to) {
@@ -61,7 +60,7 @@ func (k *Keeper) tell(ctx context.Context, to geo.Region, m Message) {
 	}
 	text, err := json.Marshal(m)
 	if err != nil {
-		k.Log.Error("a message to another region can't be written", "error", err)
+		k.Log.Error("could not encode a message to another region", "error", err)
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, tellPatience)
@@ -73,16 +72,16 @@ func (k *Keeper) tell(ctx context.Context, to geo.Region, m Message) {
 	k.heed(answer)
 }
 
-// Hear takes a message of another region's node and answers it, with news of consumer groups.
+// Handle processes a message from another region and returns the reply, which includes groups.
 func (k *Keeper) Hear(text []byte, groups json.RawMessage) (answer []byte) {
 	m := k.NewMessage()
 	m.Sight, m.Groups = k.sight(), groups
 	m.Gone = k.gone(k.heed(text))
-	answer, _ = json.Marshal(m) // as it was written: can't fail
+	answer, _ = json.Marshal(m) // cannot fail
 	return answer
 }
 
-// gone is the order that took a region out, if one did.
+// gone returns the record of a region's removal, or nil.
 func (k *Keeper) gone(region geo.Region) *states.Place {
 	if place := k.Places.Of(region); place.Gone {
 		return &place
@@ -90,7 +89,7 @@ func (k *Keeper) gone(region geo.Region) *states.Place {
 	return nil
 }
 
-// heed takes in what a message says, and returns from which other region it comes.
+// receive processes a message and returns the sender's region.
 func (k *Keeper) heed(text []byte) (from geo.Region) {
 	var m Message
 	if err := json.Unmarshal(text, &m); err != nil || m.Region == "" || m.Region == k.Config.Region {

@@ -17,13 +17,13 @@ import (
 	"geomq/node/steps"
 )
 
-// voteLimit is how long an order waits for a majority.
+// voteTimeout is how long an operation waits for a majority.
 const voteLimit = 15 * time.Second
 
-// errOvertaken says that something else was decided while an order was under way.
-var errOvertaken = errors.New("something else has been decided meanwhile")
+// errSuperseded reports that another decision was made during an operation.
+var errOvertaken = errors.New("another decision was made in the meantime")
 
-// Orders are a person's orders about regions. It implements that part of admin.Operator.
+// Commands implements the region operations of admin.Operator.
 type Orders struct{ keeper *Keeper }
 
 // RebuildRegion implements admin.Operator.
@@ -32,16 +32,14 @@ func (o *Orders) RebuildRegion(ctx context.Context, order admin.RebuildRegionOrd
 	return r.run(ctx)
 }
 
-// have has a person's decision about a region taken. One that nobody decides in time
-// is given up, and refused.
+// propose runs a vote on an operator's decision about a region. It is withdrawn after voteTimeout.
 func (o *Orders) have(ctx context.Context, region geo.Region, by *vote.Override, decide func(now states.Standing) (states.Standing, error)) (states.Standing, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, voteLimit, fmt.Errorf("%w: too few voters have answered within %v", admin.ErrNotReady, voteLimit))
+	ctx, cancel := context.WithTimeoutCause(ctx, voteLimit, fmt.Errorf("%w: too few voters responded within %v", admin.ErrNotReady, voteLimit))
 	defer cancel()
 	return o.keeper.deciders[region].want(ctx, &wish{decide: decide, override: by})
 }
 
-// may tells whether this node can have something decided about regions. One whose
-// region was taken out can't: no vote of it counts.
+// may returns an error if this node cannot propose decisions, for example because its region was removed.
 func (o *Orders) may(ctx context.Context) error {
 	if why := o.keeper.removed(); why != "" {
 		return fmt.Errorf("%w: %s", admin.ErrRefused, why)
@@ -56,7 +54,7 @@ func (o *Orders) may(ctx context.Context) error {
 	return o.keeper.speaks(ctx)
 }
 
-// check refuses regions that are no part of the deployment.
+// check rejects regions that are not part of the deployment.
 func (o *Orders) check(named ...geo.Region) error {
 	for _, region := range named {
 		if all := o.keeper.Config.Regions; !slices.Contains(all, region) {
@@ -66,8 +64,7 @@ func (o *Orders) check(named ...geo.Region) error {
 	return nil
 }
 
-// awaitSigns waits until it is known of these regions whether they answer: a node that has
-// just begun can't tell yet.
+// awaitReachability waits until it is known whether these regions are reachable, which a starting node cannot tell yet.
 func (o *Orders) awaitSigns(ctx context.Context, report admin.Report, of ...geo.Region) error {
 	unsure := func() (some []geo.Region) {
 		o.keeper.judge.ask(func(m *states.Machine) { some = m.Unsure() })
@@ -77,13 +74,13 @@ func (o *Orders) awaitSigns(ctx context.Context, report admin.Report, of ...geo.
 	if len(first) == 0 {
 		return nil
 	}
-	note := "no sign of life yet since node " + o.keeper.Config.Node + " began"
-	return steps.New(report, false).Do(ctx, "see whether "+geo.Names(first)+" answers", 0, note, func(ctx context.Context, _ func(uint64)) error {
+	note := "no heartbeat yet since node " + o.keeper.Config.Node + " started"
+	return steps.New(report, false).Do(ctx, "check whether "+geo.Names(first)+" is reachable", 0, note, func(ctx context.Context, _ func(uint64)) error {
 		return steps.Until(ctx, func() bool { return len(unsure()) == 0 })
 	})
 }
 
-// written are the region's logs that producers write, whichever of its brokers leads them.
+// written returns the region's logs that producers write, on any of its brokers.
 func (o *Orders) written() (all []*logs.Log) {
 	for _, log := range o.keeper.Logs() {
 		if log.IsOrigin() && !log.ID.Control() && !o.keeper.Former(log) {
@@ -93,8 +90,7 @@ func (o *Orders) written() (all []*logs.Log) {
 	return all
 }
 
-// takes tells whether a log takes entries from producers. Of one that another broker leads its
-// stream says so.
+// acceptsWrites reports whether a log accepts producers. If another broker leads it, its stream's fence decides.
 func takes(ctx context.Context, log *logs.Log) (bool, error) {
 	now := log.Now()
 	if log.Leads.Load() || now.Away != "" {
@@ -108,27 +104,27 @@ func takes(ctx context.Context, log *logs.Log) (bool, error) {
 	return !fenced, err
 }
 
-// takesTurn tells whether others wait for this node to begin anew. It doesn't while it
-// carries an order out, which suits the last one only: the region that gave the order.
+// blocksRestarts reports whether other regions are waiting for this node to restart. A node does not restart during an
+// operation, which only suits the region that restarts last: the one that made the change.
 func (o *Orders) takesTurn() bool {
 	k := o.keeper
 	known, next := k.Places.Now()
 	return !known[k.Config.Region].Gone && known.Latest().By != k.Config.Region && !reflect.DeepEqual(next, k.Config)
 }
 
-// othersHave says what would be lost with the region's disks, or nothing. That others get
-// the end of its own logs a drain makes sure of.
+// checkReplicated returns an error if the region's disks hold entries that no other region has. A drain ensures that
+// for the tails of its own logs.
 func (o *Orders) othersHave(ctx context.Context, without []geo.Region) error {
 	k, region := o.keeper, o.keeper.Config.Region
 	for id, sum := range k.Counted() {
 		if open := sum.Entries - sum.Republished; open > 0 {
-			return fmt.Errorf("%w: the ledger of %s has %d entries of %s that are in no log: publish them again first (geomq ledger republish --log %s --region %s)", admin.ErrRefused, region, open, id, id, region)
+			return fmt.Errorf("%w: the ledger of %s has %d entries of %s that are in no log: republish them first (geomq ledger republish --log %s --region %s)", admin.ErrRefused, region, open, id, id, region)
 		}
 	}
 	for _, d := range k.Logs() {
 		held, err := d.Lookup(ctx)
 		if err != nil {
-			continue // it can't be read here anyway
+			continue // unreadable here anyway
 		}
 		extent, err := held.Extent(ctx)
 		if err != nil {
@@ -147,7 +143,7 @@ func (o *Orders) othersHave(ctx context.Context, without []geo.Region) error {
 			most = max(most, s.Extent.Last)
 		}
 		if most < extent.Last {
-			return fmt.Errorf("%w: no other region that answers has offsets %d…%d of %s; no answer from %s", admin.ErrRefused, most+1, extent.Last, d.ID, geo.Names(slices.Sorted(maps.Keys(silent))))
+			return fmt.Errorf("%w: no other reachable region has offsets %d…%d of %s; no response from %s", admin.ErrRefused, most+1, extent.Last, d.ID, geo.Names(slices.Sorted(maps.Keys(silent))))
 		}
 	}
 	return nil

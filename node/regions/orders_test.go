@@ -7,8 +7,7 @@ import (
 	"geomq/node/logs"
 )
 
-// TestWhichLogsTakeEntries, of those that this node leads and those whose broker is away: of others
-// their brokers are asked.
+// Covers logs that this node leads and logs whose broker is unreachable. Others need a broker request.
 func TestWhichLogsTakeEntries(t *testing.T) {
 	log := func(name geo.LogName, leads bool, state logs.State) *logs.Log {
 		l := &logs.Log{ID: geo.CommitLog{Log: name, Origin: "us-east"}}
@@ -31,7 +30,7 @@ func TestWhichLogsTakeEntries(t *testing.T) {
 	}
 	for _, l := range written {
 		if taking, err := takes(t.Context(), l); err != nil || taking != (l.ID.Log == "OPEN") {
-			t.Errorf("%s takes entries: %v, %v", l.ID, taking, err)
+			t.Errorf("%s accepts writes: %v, %v", l.ID, taking, err)
 		}
 	}
 }

@@ -16,22 +16,20 @@ import (
 )
 
 const (
-	// placesPause is how often it looks whether there is something to take over.
+	// membershipInterval is the interval between checks for membership changes.
 	placesPause = 500 * time.Millisecond
-	// answerPatience is how long a node that has just begun waits for others that are there to
-	// say whether its region was taken out, and answerPause how often it looks who is.
+	// startupCheckTimeout is how long a starting node waits for reachable regions to say whether its region was
+	// removed.
 	answerPatience = 5 * time.Second
 	answerPause    = 50 * time.Millisecond
-	// turnPatience is how long a node waits for its turn to begin anew.
+	// restartTimeout is how long a node waits for its turn to restart.
 	turnPatience = 2 * time.Minute
-	// nodePause is how long a node of the own region is left to settle after it has begun
-	// anew, before the next one does.
+	// restartSpacing is how long a restarted node may settle before the next node of its region restarts.
 	nodePause = 10 * time.Second
 )
 
-// AwaitAnswer gives others the time to say that the region was taken out while it was away,
-// before its producers are let in. It does not wait for those who are silent, but for a
-// while for those who are there and have yet to answer.
+// AwaitAnswer lets other regions report that this one was removed while it was down, before producers are admitted. It
+// waits longer if gossip sees other regions.
 func (k *Keeper) AwaitAnswer(ctx context.Context) {
 	defer k.tellGate()
 	for len(k.Config.Parties()) > 1 {
@@ -52,8 +50,7 @@ func (k *Keeper) AwaitAnswer(ctx context.Context) {
 	}
 }
 
-// followPlaces has the node go by orders about regions until ctx ends: it begins anew
-// with another configuration, when it is its turn.
+// followMembership applies membership changes until ctx is cancelled, by restarting the node when it is its turn.
 func (k *Keeper) followPlaces(ctx context.Context) {
 	wasGone := false
 	for sleep.For(ctx, placesPause) {
@@ -71,24 +68,24 @@ func (k *Keeper) followPlaces(ctx context.Context) {
 			continue
 		}
 		if err := k.Places.Enforce(first); err != nil {
-			k.Log.Error("an order about regions is not followed yet", "error", err)
+			k.Log.Error("could not apply a membership change yet", "error", err)
 		} else {
-			k.Log.Info("regions were added or taken out by order", "regions", next.Regions)
+			k.Log.Info("an operator added or removed regions", "regions", next.Regions)
 			k.BeginAnew()
 			return
 		}
 	}
 }
 
-// tellPlaces writes down which orders the region goes by, once its logs are open: another
-// one begins anew then.
+// reportApplied records the membership changes that the region has applied, once its logs are open. The next region
+// then restarts.
 func (k *Keeper) tellPlaces(ctx context.Context, known states.Places) {
 	if k.Unready() != nil {
 		return
 	}
 	if k.Places.Settled() {
 		if err := k.Places.Enforce(known); err != nil {
-			k.Log.Warn("could not write down which orders about regions are followed", "error", err)
+			k.Log.Warn("could not record the applied membership changes", "error", err)
 		}
 	}
 	for _, place := range known {
@@ -105,8 +102,8 @@ func (k *Keeper) tellPlaces(ctx context.Context, known states.Places) {
 	}
 }
 
-// keepDecisions writes down what is decided about regions: the control log that has it may
-// be that of one that was taken out, and new regions will not read it.
+// keepDecisions copies the region states to the local control log. The original may be in a removed region's control
+// log, which new regions will not read.
 func (k *Keeper) keepDecisions() {
 	var decided states.Table
 	k.judge.ask(func(m *states.Machine) { decided = m.Decided() })
@@ -121,9 +118,9 @@ func (k *Keeper) keepDecisions() {
 	}
 }
 
-// mayBeginAnew tells whether it is this node's turn. Everybody who votes must know the new
-// voters before: what they say is read from control logs, and one may not be read later. One
-// that grows reads all of them later, too, and may need those of the new regions for that.
+// mayRestart reports whether it is this node's turn to restart. The voters must be settled first, because votes are
+// read from control logs, and a removed region's log is not read afterwards. A node that adds regions still reads all
+// logs, and may need the new ones to settle the voters.
 func (k *Keeper) mayBeginAnew(ctx context.Context, known states.Places, grows bool) bool {
 	waited, held := k.Places.Waits()
 	if held || !grows && !k.votersSettled(ctx) {
@@ -136,9 +133,8 @@ func (k *Keeper) mayBeginAnew(ctx context.Context, known states.Places, grows bo
 	return waited > turnPatience || turn == k.Config.Region && k.firstOfRegion(waited)
 }
 
-// firstOfRegion tells whether the region can do without this node for a moment: all its
-// nodes are there, and those whose names come first have begun anew and had time to
-// catch up.
+// firstOfRegion reports whether this node is next to restart in its region: all nodes are up, and those that sort
+// before it have restarted and had time to catch up.
 func (k *Keeper) firstOfRegion(waited time.Duration) bool {
 	nodes := k.nodesOf(k.Config.Region)
 	for _, node := range nodes {

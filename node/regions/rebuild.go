@@ -16,7 +16,7 @@ import (
 	"geomq/node/steps"
 )
 
-// rebuild has the region get its logs from others.
+// rebuild restores a region's logs from other regions.
 type rebuild struct {
 	*Orders
 	steps steps.Steps
@@ -25,25 +25,24 @@ type rebuild struct {
 
 func (r *rebuild) run(ctx context.Context) (admin.Outcome, error) {
 	if k := r.keeper; k.Ending() {
-		return admin.Outcome{}, fmt.Errorf("%w: node %s is about to begin anew", admin.ErrNotReady, k.Config.Node)
+		return admin.Outcome{}, fmt.Errorf("%w: node %s is about to restart", admin.ErrNotReady, k.Config.Node)
 	}
 	isNew, _ := r.keeper.Mark.New()
 	if !isNew {
-		return admin.Outcome{}, fmt.Errorf("%w: the disks of %s are not empty, and it uses what is there: what it lacks it fetches by itself. If they are not to be trusted, --set-aside has it begin with nothing", admin.ErrRefused, r.Region)
+		return admin.Outcome{}, fmt.Errorf("%w: the disks of %s are not empty, so it uses their data and fetches missing entries automatically. If the data cannot be trusted, --set-aside restarts it empty", admin.ErrRefused, r.Region)
 	}
 	entries, err := r.refill(ctx)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
-	text := fmt.Sprintf("%s has everything that other regions have of its logs and theirs; its work comes home by itself", r.Region)
+	text := fmt.Sprintf("%s has fetched all logs from the other regions; it fails back automatically", r.Region)
 	if r.DryRun {
-		return admin.Outcome{Entries: entries, Text: fmt.Sprintf("%s fetches its logs from other regions already: without --dry-run this command waits until it has them", r.Region)}, nil
+		return admin.Outcome{Entries: entries, Text: fmt.Sprintf("%s is already fetching its logs from other regions: without --dry-run this command waits until it has them", r.Region)}, nil
 	}
 	return admin.Outcome{Entries: entries, Text: text}, r.keeper.Mark.Fill()
 }
 
-// refill waits until this region has what others have of each log. How many entries
-// that are is an upper bound: there may be holes among them.
+// refill waits until this region has caught up on each log. The count is an upper bound, because it includes holes.
 func (r *rebuild) refill(ctx context.Context) (entries uint64, err error) {
 	for _, log := range r.keeper.Logs() {
 		if log.ID.Control() {
@@ -54,7 +53,7 @@ func (r *rebuild) refill(ctx context.Context) (entries uint64, err error) {
 		name := "fetch " + log.ID.Stream()
 		err := r.steps.Do(ctx, name, now.there, now.note, func(ctx context.Context, _ func(uint64)) error {
 			for !now.done {
-				if why := r.keeper.removed(); why != "" { // nobody gives it anything
+				if why := r.keeper.removed(); why != "" { // no region replicates to it
 					return fmt.Errorf("%w: %s", admin.ErrRefused, why)
 				}
 				if !sleep.For(ctx, steps.Pause) {
@@ -72,9 +71,9 @@ func (r *rebuild) refill(ctx context.Context) (entries uint64, err error) {
 	return entries, nil
 }
 
-// refilled is how far one log has come in a region that began with nothing.
+// refillProgress is the progress of one log in a rebuild.
 type refilled struct {
-	here, there uint64 // up to which offset it is here, and in the region that has most
+	here, there uint64 // last offset here, and in the most complete copy
 	done        bool
 	note        string
 }
@@ -95,17 +94,17 @@ func (r *rebuild) refilled(ctx context.Context, log *logs.Log) (now refilled) {
 	now.done = now.here == now.there
 	switch {
 	case log.IsOrigin():
-		// Nobody may have it, or it opens without who is silent, after open_wait.
+		// No region may have it, or it opens without the unreachable ones after open_wait.
 		if now.done = log.Opened(); !now.done && now.there == 0 {
 			now.note = r.keeper.Problem(log)
 		}
 	case len(told) == 0:
-		now.done, now.note = false, "waits for a region that has it: no answer from "+geo.Names(slices.Sorted(maps.Keys(silent)))
+		now.done, now.note = false, "waiting for a region that has it: no response from "+geo.Names(slices.Sorted(maps.Keys(silent)))
 	}
 	return now
 }
 
-// setAside hands the region's work over and has its node begin with an empty folder.
+// setAside drains the region and restarts its node with an empty data directory.
 func (r *rebuild) setAside(ctx context.Context, o Operations) (admin.Outcome, error) {
 	k, region := r.keeper, r.Region
 	if err := r.mayBeginEmpty(ctx); err != nil {
@@ -118,26 +117,26 @@ func (r *rebuild) setAside(ctx context.Context, o Operations) (admin.Outcome, er
 	}
 	out := admin.Outcome{Entries: entries}
 	name := "aside-" + time.Now().UTC().Format("20060102-150405")
-	err = r.steps.Do(ctx, "set aside what is on its disks", 0, "kept in the data folder, as "+name, func(context.Context, func(uint64)) error {
+	err = r.steps.Do(ctx, "set aside the data on its disks", 0, "kept in the data directory, as "+name, func(context.Context, func(uint64)) error {
 		return marks.PlanAside(k.Config.Data, name)
 	})
 	switch {
 	case err != nil:
-		return admin.Outcome{}, fmt.Errorf("%w; its work can be brought home again: geomq failback %s", err, region)
+		return admin.Outcome{}, fmt.Errorf("%w; to fail back: geomq failback %s", err, region)
 	case r.DryRun:
-		out.Text = fmt.Sprintf("%s would begin with nothing, and fetch its logs from other regions", region)
+		out.Text = fmt.Sprintf("%s would restart empty, and fetch its logs from other regions", region)
 		return out, nil
 	}
 	k.BeginAnew()
-	out.Text = fmt.Sprintf("%s begins with nothing; what it had is kept in the folder %s/%s of node %s until you remove it", region, k.Config.Data, name, k.Config.Node)
+	out.Text = fmt.Sprintf("%s restarts empty; its data is kept in the directory %s/%s on node %s until you remove it", region, k.Config.Data, name, k.Config.Node)
 	return out, nil
 }
 
-// mayBeginEmpty says why the region can't do without what is on its disks, or nothing.
+// mayBeginEmpty returns an error if the region's data cannot be set aside.
 func (r *rebuild) mayBeginEmpty(ctx context.Context) error {
 	k, region := r.keeper, r.keeper.Config.Region
 	if k.Config.Broker.Clustered() || k.Config.Broker.Elects() {
-		return fmt.Errorf("%w: %s has several nodes, which would fill each other from the disks in question: drain it (geomq region drain %s), stop all of them, start them with empty data folders, and see how far they are with geomq region rebuild %s", admin.ErrRefused, region, region, region)
+		return fmt.Errorf("%w: %s has several nodes, which would restore each other from the suspect disks: drain it (geomq region drain %s), stop all of them, start them with empty data directories, and follow the progress with geomq region rebuild %s", admin.ErrRefused, region, region, region)
 	}
 	if err := k.Disk.ForTwo(); err != nil {
 		return err

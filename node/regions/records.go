@@ -19,19 +19,17 @@ import (
 	"geomq/node/steps"
 )
 
-// records is how a region takes part in votes: through its control log, and straight to
-// the nodes of other regions. It implements votes.Transport.
+// records implements votes.Transport with the region's control log and direct messages to other regions.
 //
-// In a region of several brokers the node that leads the control log takes part.
-// Which one that is changes, and the one before may not know it yet. So a record is
-// written only if nobody else has written under its key since this node began.
+// In a region with several brokers, the leader of the control log votes. A former leader may not know that it was
+// replaced, so a record is written only if no other node has written its key since this node began voting.
 type records struct {
 	keeper  *Keeper
-	sending sync.WaitGroup // letters
+	sending sync.WaitGroup // direct messages in flight
 
-	mu      sync.Mutex                 // guards what follows
-	read    map[vote.Target]geo.Offset // how far the control log went when Own read it
-	overrun func()                     // has the votes begun anew
+	mu      sync.Mutex                 // guards the fields below
+	read    map[vote.Target]geo.Offset // end of the control log when Own read it
+	overrun func()                     // restarts voting
 }
 
 // Own implements votes.Transport.
@@ -57,22 +55,21 @@ func (r *records) Own(ctx context.Context, target vote.Target) ([]vote.Record, e
 // Write implements votes.Transport.
 func (r *records) Write(v vote.Record) (written <-chan struct{}) {
 	payload, err := v.Encode()
-	if err != nil { // it would be an error of package vote
-		r.keeper.Log.Error("a vote can't be written", "error", err)
+	if err != nil { // a bug in package vote
+		r.keeper.Log.Error("could not encode a vote", "error", err)
 		return make(chan struct{})
 	}
 	return r.insist(control.Record{Kind: control.Vote, Key: v.Key(), Text: v.String(), Payload: control.Payload(payload)}, v.Target)
 }
 
-// insist writes a record that belongs to a decision about target.
+// put writes a record that belongs to a decision about target.
 func (r *records) insist(record control.Record, target vote.Target) (written <-chan struct{}) {
 	record.Region, record.Node, record.At = r.keeper.Config.Region, r.keeper.Config.Node, time.Now().UTC()
 	return r.keeper.Records.Insist(record, func(last control.Record, at geo.Offset) bool { return r.permit(target, last, at) })
 }
 
-// permit tells whether the last record of a key is one that this node knew of, or
-// its own. Else another node takes part now: this one stops voting before anybody
-// counts the record as written.
+// permit reports whether the last record of a key is this node's, or was known to it. Otherwise another node is voting,
+// and this one stops before the record can count as written.
 func (r *records) permit(target vote.Target, last control.Record, at geo.Offset) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -86,7 +83,7 @@ func (r *records) permit(target vote.Target, last control.Record, at geo.Offset)
 	return false
 }
 
-// onOverrun says what ends the votes when another node of the region takes part.
+// onOverrun sets the function that stops voting when another node of the region takes over.
 func (r *records) onOverrun(giveUp func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -95,22 +92,22 @@ func (r *records) onOverrun(giveUp func()) {
 
 // Send implements votes.Transport. Parties are regions and witnesses.
 func (r *records) Send(to vote.Party, l votes.Letter) {
-	// A node that stops takes it along, or not: letters may be lost.
+	// The message may be lost during shutdown, which the protocol allows.
 	r.sending.Go(func() { r.keeper.tell(context.Background(), geo.Region(to), Message{Letter: l.Encode()}) })
 }
 
 func decodeVote(r control.Record) (vote.Record, error) { return vote.Decode([]byte(r.Payload)) }
 
-// stateRecord is the record of a decision.
+// stateRecord returns the control log record of a decision.
 func stateRecord(s states.Standing) control.Record {
-	payload, _ := json.Marshal(s) // names and numbers: can't fail
+	payload, _ := json.Marshal(s) // cannot fail
 	return control.Record{
 		Kind: control.RegionState, Key: string(control.RegionState) + "/" + string(s.Region),
 		Text: s.String(), Payload: control.Payload(payload),
 	}
 }
 
-// Read takes in what stands in a region's control log about regions.
+// Read processes a control log record about regions.
 func (k *Keeper) Read(from geo.Region, r control.Record) {
 	switch r.Kind {
 	case control.Vote:
@@ -125,7 +122,7 @@ func (k *Keeper) Read(from geo.Region, r control.Record) {
 func (k *Keeper) readVote(from geo.Region, r control.Record) {
 	v, err := decodeVote(r)
 	if err != nil {
-		k.Log.Warn("passed over what is no vote", "from", from, "error", err)
+		k.Log.Warn("skipping an invalid vote", "from", from, "error", err)
 		return
 	}
 	k.voter.Read(vote.Party(from), v)
@@ -135,7 +132,7 @@ func (k *Keeper) readDecision(r control.Record) {
 	var s states.Standing
 	err := json.Unmarshal([]byte(r.Payload), &s)
 	if err != nil || k.deciders[s.Region] == nil {
-		k.Log.Warn("passed over a decision about a region that can't be", "text", r.Text, "error", err)
+		k.Log.Warn("skipping an invalid decision about a region", "text", r.Text, "error", err)
 		return
 	}
 	k.judge.step(states.Decided{Standing: s})
@@ -144,23 +141,22 @@ func (k *Keeper) readDecision(r control.Record) {
 func (k *Keeper) readPlace(from geo.Region, r control.Record) {
 	var p places.Record
 	if err := json.Unmarshal([]byte(r.Payload), &p); err != nil || p.Region == "" || p.Number == 0 {
-		k.Log.Warn("passed over what is no order about a region", "from", from, "text", r.Text, "error", err)
+		k.Log.Warn("skipping an invalid membership change", "from", from, "text", r.Text, "error", err)
 		return
 	}
 	if err := k.Places.Read(from, p); err != nil {
-		k.Log.Error("an order about a region is not followed here", "about", p.Region, "error", err)
+		k.Log.Error("could not store a membership change", "about", p.Region, "error", err)
 	}
 }
 
-// HasRead notes how far a region's control log was read.
+// HasRead records how far a region's control log has been read.
 func (k *Keeper) HasRead(region geo.Region, at geo.Offset) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.read[region] = at
 }
 
-// readAll asks a region to where its control log goes now, and waits a little until it
-// has been read up to there.
+// readAll queries the end of a region's control log, and briefly waits until it has been read that far.
 func (k *Keeper) readAll(ctx context.Context, region geo.Region) bool {
 	ctx, cancel := context.WithTimeout(ctx, tellPatience)
 	defer cancel()
@@ -209,8 +205,7 @@ func (k *Keeper) Learn(ctx context.Context) {
 	})
 }
 
-// join writes down that the own region takes part from now on. It needs no vote, and
-// stands beside whatever is decided later.
+// join records that the local region has joined. That needs no vote, and has a separate key from later decisions.
 func (k *Keeper) join(s states.Standing) {
 	if !k.leads(context.Background()) {
 		return

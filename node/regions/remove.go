@@ -21,7 +21,7 @@ func (o Operations) RemoveRegion(ctx context.Context, order admin.RemoveRegionOr
 	k := o.keeper
 	may := o.may
 	if order.Region == k.Config.Region {
-		may = k.speaks // also to complete an order that was broken off
+		may = k.speaks // also to complete an interrupted removal
 	}
 	if err := may(ctx); err != nil {
 		return admin.Outcome{}, err
@@ -34,7 +34,7 @@ func (o Operations) RemoveRegion(ctx context.Context, order admin.RemoveRegionOr
 	var entries uint64
 	var err error
 	switch {
-	case now.Gone: // an order that was broken off is completed
+	case now.Gone: // complete an interrupted removal
 		c.place = now
 	case !slices.Contains(k.Config.Regions, order.Region):
 		return admin.Outcome{}, admin.NoRegion(order.Region, k.Config.Regions)
@@ -55,9 +55,9 @@ func (o Operations) RemoveRegion(ctx context.Context, order admin.RemoveRegionOr
 	if err != nil {
 		return admin.Outcome{}, err
 	}
-	text := fmt.Sprintf("%s is no part of the deployment any more: stop its nodes. What others have of its logs stays on their disks. Take its name out of the configuration files when you next change them", order.Region)
+	text := fmt.Sprintf("%s is no longer part of the deployment: stop its nodes. The replicas of its logs stay on the other regions' disks. Remove its name from the configuration files when you next change them", order.Region)
 	if order.DryRun {
-		text = fmt.Sprintf("%s would be no part of the deployment any more", order.Region)
+		text = fmt.Sprintf("%s would be removed from the deployment", order.Region)
 	}
 	return admin.Outcome{Entries: entries, Text: text}, nil
 }
@@ -73,7 +73,7 @@ func (o Operations) prepareRemoval(ctx context.Context, c *change, order admin.R
 		if err := o.othersHave(ctx, order.Without); err != nil {
 			return 0, err
 		}
-		return o.vacate(ctx, c.steps, op, steps.Reasoned("it is taken out", order.Reason))
+		return o.vacate(ctx, c.steps, op, steps.Reasoned("it is being removed", order.Reason))
 	}
 	op.DisksLost = order.Lost
 	for _, log := range o.keeper.Now().Logs {
@@ -89,7 +89,7 @@ func (o Operations) prepareRemoval(ctx context.Context, c *change, order admin.R
 		return 0, err
 	}
 	if !slices.Contains(o.keeper.Silent(), order.Region) {
-		return 0, fmt.Errorf("%w: %s answers again: repeat the command, so that it is drained first", admin.ErrRefused, order.Region)
+		return 0, fmt.Errorf("%w: %s is reachable again: repeat the command, so that it is drained first", admin.ErrRefused, order.Region)
 	}
 	return 0, nil
 }
@@ -124,18 +124,18 @@ func (o Operations) vacate(ctx context.Context, s steps.Steps, op lifecycle.Oper
 	return entries, err
 }
 
-// giveUp makes sure that a region that is lost can be done without, and that all others
-// have what any of them has of its logs.
+// prepareUnreachable checks that an unreachable region may be removed, and waits until all other regions have the
+// longest copy of its logs.
 func (c *change) giveUp(ctx context.Context, order admin.RemoveRegionOrder) error {
 	k, region := c.keeper, c.place.Region
 	now := k.Decisions.Of(region)
 	switch {
 	case !slices.Contains(k.Silent(), region):
-		return fmt.Errorf("%w: %s answers: have it hand its work over, by the same order in %s", admin.ErrRefused, region, region)
+		return fmt.Errorf("%w: %s is reachable: run the same command in %s, so that it hands its work over", admin.ErrRefused, region, region)
 	case !now.State.Away():
-		return fmt.Errorf("%w: %s; have another region do its work first: geomq failover --from %s", admin.ErrRefused, now, region)
+		return fmt.Errorf("%w: %s; fail over to another region first: geomq failover --from %s", admin.ErrRefused, now, region)
 	case now.State != states.Drained && !order.Lost:
-		return fmt.Errorf("%w: %s was lost, and its disks may have entries that nobody else has: start it, and take it out then. If its disks are gone for good, say --lost", admin.ErrRefused, region)
+		return fmt.Errorf("%w: %s is down, and its disks may have entries that no other region has: start it, and then remove it. If its disks are permanently lost, add --lost", admin.ErrRefused, region)
 	}
 	for _, d := range k.Logs() {
 		if d.ID.Origin != region {
@@ -148,7 +148,7 @@ func (c *change) giveUp(ctx context.Context, order admin.RemoveRegionOrder) erro
 	return nil
 }
 
-// even waits until all regions, except those in without, have the longest copy of a log.
+// equalize waits until all regions, except those in without, have the longest copy of a log.
 func even(ctx context.Context, s steps.Steps, d *logs.Log, without []geo.Region) error {
 	look := func() (least, most geo.Offset, note string) {
 		others := slices.DeleteFunc(d.OtherRegions(), func(r geo.Region) bool { return r == d.ID.Origin || slices.Contains(without, r) })
@@ -164,16 +164,16 @@ func even(ctx context.Context, s steps.Steps, d *logs.Log, without []geo.Region)
 		}
 		note = waitsFor(slices.DeleteFunc(slices.Sorted(maps.Keys(told)), func(r geo.Region) bool { return told[r].Extent.Last == most }), nil)
 		if local < most { // --without cannot exclude the local region
-			note = "waits for " + string(d.Region) + resumeHint
+			note = "waiting for " + string(d.Region) + resumeHint
 		}
 		if len(silent) > 0 {
-			least, note = 0, fmt.Sprintf("no answer from %s: wait for it, or go on --without it", geo.Names(slices.Sorted(maps.Keys(silent))))
+			least, note = 0, fmt.Sprintf("no response from %s: wait for it, or continue --without it", geo.Names(slices.Sorted(maps.Keys(silent))))
 			most = max(most, 1)
 		}
 		return least, most, note
 	}
 	least, most, note := look()
-	name := "bring " + d.ID.Stream() + " everywhere"
+	name := "replicate " + d.ID.Stream() + " to all regions"
 	return s.Do(ctx, name, uint64(most-least), note, func(ctx context.Context, _ func(uint64)) error {
 		for total := most - least; least < most; least, most, note = look() {
 			s.Report(admin.Step{Name: name, State: admin.StepRunning, Done: uint64(total - min(total, most-least)), Total: uint64(total), Note: note})

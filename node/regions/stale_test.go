@@ -17,7 +17,7 @@ type manualClock struct{ now time.Duration }
 func (c *manualClock) Now() time.Duration     { return c.now }
 func (c *manualClock) CountsSuspension() bool { return true }
 
-// newStandIn returns a keeper of us-east that has just started and read that it stands in for eu-west.
+// newFailoverRegion returns a controller of us-east that has just started and read that it has taken over from eu-west.
 func newStandIn(t *testing.T) (*Keeper, *manualClock) {
 	register, c := placesOfTwo(t), &manualClock{}
 	k := New(Deps{Config: register.Begin(), Decisions: &Decisions{}, Places: register, Gate: gate.New()})
@@ -38,12 +38,12 @@ func TestFailoverIsConfirmedAgainAfterStartOrStall(t *testing.T) {
 		}
 	}
 	expect("before eu-west had time to answer", 5*time.Second, states.Returning)
-	expect("once eu-west counts as silent", 15*time.Second, states.Down)
+	expect("once eu-west counts as unreachable", 15*time.Second, states.Down)
 	c.now += time.Minute
 	expect("after a stall", 0, states.Returning)
-	expect("when eu-west is still silent", 3*time.Second, states.Down)
+	expect("when eu-west is still unreachable", 3*time.Second, states.Down)
 	k.judge.step(states.Heard{From: "eu-west"})
-	expect("when a link hears eu-west", 0, states.Returning)
+	expect("when a link receives from eu-west", 0, states.Returning)
 	k.judge.step(states.Told{From: "eu-west", Sight: states.Sight{Term: 1}})
 	expect("when eu-west confirms the decision", 0, states.Down)
 }
@@ -67,7 +67,7 @@ func TestLearnWaitsAfterAFailedRead(t *testing.T) {
 			done <- struct{}{}
 		}()
 		if synctest.Wait(); len(done) > 0 {
-			t.Error("Learn returned although eu-west has neither answered nor been found silent")
+			t.Error("Learn returned although eu-west has neither answered nor been found unreachable")
 		}
 		k.judge.step(states.Told{From: "eu-west"})
 		<-done

@@ -14,27 +14,27 @@ import (
 )
 
 const (
-	// damaged is why a slave's copy is looked at, and put in doubt when it lacks something.
-	damaged = "its files were damaged, or came to the disk in part"
-	// wholePause is how often it is looked whether a slave's copy is whole.
+	// corruptReason is the reason for checking a slave's copy, and for marking it unclean if it is missing entries.
+	damaged = "its files were corrupted or only partly written to disk"
+	// integrityInterval is how often a slave's copy is checked for missing entries.
 	wholePause = 3 * time.Second
 )
 
-// Copy is a log as this node keeps it: another region's, a slave's of its master's, or the
-// origin's own, of which only blocks are read again.
+// Copy is a node's copy of a log: a replica of another region's log, a slave's copy of its master's, or the origin's
+// own, which is only scrubbed.
 type Copy struct {
 	*logs.Log
 	keeper *Keeper
-	told   news // of Tell
+	told   news // the link state that was last recorded
 
-	mu       sync.Mutex // guards what follows
+	mu       sync.Mutex // guards the fields below
 	scrubber *scrub.Scrubber
 	mending  mending
-	pause    *pause        // an order works on the copy
-	ask      chan struct{} // closed while one wants to
+	pause    *pause        // set while an operation works on the copy
+	ask      chan struct{} // closed while an operation waits to
 }
 
-// Follow runs the log's link until ctx ends, and makes the copy anew where it has to be.
+// Follow runs the log's link until ctx is cancelled, and rebuilds the copy when necessary.
 func (c *Copy) Follow(ctx context.Context) {
 	var beside sync.WaitGroup
 	defer beside.Wait()
@@ -46,20 +46,19 @@ func (c *Copy) Follow(ctx context.Context) {
 	c.pull(ctx, m)
 }
 
-// keepWhole has a slave's copy of its region's log made anew where it lacks entries in its
-// middle: a file was damaged, or not all of them had come to the disk before a power cut.
-// That shows at a start, when all files are read, when the link compares a seal, or when
-// blocks are read again.
+// checkIntegrity rebuilds a slave's copy of its region's log if entries are missing in its middle, because a file was
+// corrupted or not written before a power cut. That is detected at startup when all files are read, when the link
+// verifies a seal, or by the scrubber.
 func (c *Copy) keepWhole(ctx context.Context) {
 	if c.ID.Control() {
-		return // of its records only the last ones stay
+		return // control logs are compacted
 	}
 	m := newMend(c)
 	m.doubt = damaged
 	defer c.showMend("", false)
 	for whole := false; sleep.For(ctx, wholePause); {
 		if err := c.keeper.PassOver(ctx, c.Log); err != nil && ctx.Err() == nil {
-			c.Logger.Warn("could not have the copy go on where its master's log begins, trying again", "error", err)
+			c.Logger.Warn("could not advance the copy to the first offset of its master's log, retrying", "error", err)
 		}
 		if whole && !c.looksDamaged() {
 			continue
@@ -76,14 +75,14 @@ func (c *Copy) looksDamaged() bool {
 	return c.Link.Status().State == mirror.StateHalted || s != nil && len(s.Status().Broken) > 0
 }
 
-// mending is what is being done about a copy that lacks offsets.
+// repairStatus describes the repair of a copy that is missing offsets.
 type mending struct {
-	text  string // nothing: it lacks none
-	holds bool   // the link does not run meanwhile
+	text  string // empty if no repair is needed
+	holds bool   // the link is paused meanwhile
 	since time.Time
 }
 
-// showMend keeps what is being done for the admin API, and nothing when it is over.
+// showRepair publishes the state of a repair for the admin API. An empty text clears it.
 func (c *Copy) showMend(text string, holds bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -94,15 +93,14 @@ func (c *Copy) showMend(text string, holds bool) {
 	c.mending = mending{text, holds, since}
 }
 
-// Mending says what is being done about what the copy lacks, or nothing.
+// RepairStatus describes the repair in progress, or returns "".
 func (c *Copy) Mending() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.mending.text
 }
 
-// Remove takes the copy away, for its link to make it anew. Until that is done a slave had better
-// not become master.
+// Remove deletes the copy, so that its link rebuilds it. A slave should not become master until that is complete.
 func (c *Copy) Remove(ctx context.Context) error {
 	if !c.IsOwn() {
 		return c.keeper.Broker.Remove(ctx, c.ID)
@@ -113,7 +111,7 @@ func (c *Copy) Remove(ctx context.Context) error {
 	return c.keeper.Broker.RemoveOrigin(ctx, c.ID)
 }
 
-// owner names who has this copy, for people: a slave is no region.
+// owner returns the name of this copy's holder for messages: the node for a slave, and otherwise the region.
 func (c *Copy) owner() geo.Region {
 	if c.IsOwn() {
 		return geo.Region(c.keeper.Config.Node)
@@ -121,7 +119,7 @@ func (c *Copy) owner() geo.Region {
 	return c.Region
 }
 
-// holders are who else has the log. A slave asks its master as it would another region.
+// holders returns the other holders of the log. A slave queries its master like another region.
 func (c *Copy) holders() []geo.Region {
 	if c.IsOwn() {
 		return append([]geo.Region{c.ID.Origin}, c.OtherRegions()...)
@@ -129,10 +127,10 @@ func (c *Copy) holders() []geo.Region {
 	return c.OtherRegions()
 }
 
-// askPatience bounds how long one region is asked what it has.
+// queryTimeout limits a query for the entries that one region has.
 const askPatience = 20 * time.Second
 
-// has are the stretches of ranges in which a region holds entries.
+// has returns the parts of ranges in which a region has entries.
 func (c *Copy) has(ctx context.Context, region geo.Region, ranges geo.Ranges) (has geo.Ranges, extent geo.Extent, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askPatience)
 	defer cancel()

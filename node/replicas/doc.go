@@ -1,23 +1,23 @@
-// Package replicas keeps the copies that a node has of logs equal to what their origins wrote.
+// Package replicas keeps a node's copies of logs identical to what their origins wrote.
 //
-//	keeper := replicas.New(replicas.Deps{…})
-//	copy := keeper.Copy(log)
+//	manager := replicas.New(replicas.Deps{…})
+//	copy := manager.Copy(log)
 //	go copy.Scrub(ctx)  // for each log, while this node leads it
-//	go copy.Follow(ctx) // for each that comes over a link
+//	go copy.Follow(ctx) // for each log that a link replicates
 //
-// A replica grows at its end only, by its link (package mirror). So whatever else is wrong with it
-// has one cure: it is made anew from another holder, and what only this region has goes to the
-// ledger before. These find that it is needed:
+// A replica only grows at its end, through its link (package mirror). Any other defect therefore has one repair: the
+// replica is rebuilt from another holder, after the entries that only this region has were saved in the ledger. The
+// need for a repair is detected by:
 //
-//   - after a power cut, a look for offsets that are lacking in the middle (mend);
-//   - a Scrubber, which reads sealed blocks again and fetches a patch for a damaged one;
-//   - the comparing of seals, which halts the link;
-//   - a person, who orders a repair, or accepts that offsets are lost.
+//   - a search for missing offsets in the middle of the replica after a power cut (autoRepair);
+//   - a Scrubber, which re-reads sealed blocks and fetches a patch for a corrupt one;
+//   - the verification of seals, which halts the link;
+//   - an operator, who requests a repair or accepts that offsets are lost.
 //
-// Nothing is made anew while its link or its Scrubber works on it (Copy.Pause), from a holder that
-// lacks what is here, or from one that is being made anew itself. Where no machine can tell who is
-// right, the link stays halted and says why.
+// A copy is never rebuilt while its link or Scrubber is running (see Copy.Pause), from a holder that is missing local
+// entries, or from one that is being rebuilt itself. If the correct copy cannot be determined automatically, the link
+// stays halted and reports why.
 //
-// All may be used by any number of goroutines. Whatever is broken off by a crash is begun again: the
-// marks of the data folder say that a copy is in doubt until it was found whole.
+// The package is safe for concurrent use. A repair that a crash interrupts starts again, because the shutdown marker
+// keeps a copy unclean until it was found to be complete.
 package replicas

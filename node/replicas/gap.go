@@ -14,8 +14,8 @@ import (
 	"geomq/node/steps"
 )
 
-// AcceptGap implements admin.ReplicaOperator. Nothing is given up that somebody who can be
-// asked has, or that has yet to be written.
+// AcceptGap implements admin.ReplicaOperator. It refuses offsets that a reachable region has, or that have not been
+// written yet.
 func (o Orders) AcceptGap(ctx context.Context, order admin.AcceptGapOrder, report admin.Report) (admin.Outcome, error) {
 	c, held, err := o.find(ctx, order.Log)
 	if err != nil {
@@ -37,32 +37,32 @@ func (o Orders) AcceptGap(ctx context.Context, order admin.AcceptGapOrder, repor
 		gaps = gaps.Add(r)
 	}
 	s := steps.New(report, order.DryRun)
-	verb := "goes on"
+	verb := "continues"
 	if s.Dry {
-		verb = "would go on"
+		verb = "would continue"
 	}
-	outcome := admin.Outcome{Entries: ranges.Len(), Text: fmt.Sprintf("%s %s in %s without offsets %s, within 5 s: what stood there is lost for this replica. %s",
+	outcome := admin.Outcome{Entries: ranges.Len(), Text: fmt.Sprintf("%s %s in %s without offsets %s, within 5 s: their messages are lost for this replica. %s",
 		order.Log, verb, c.Region, ranges.List(), whoLacks(lack, silent))}
-	err = s.Do(ctx, "give the offsets up", ranges.Len(), ranges.List(), func(ctx context.Context, _ func(uint64)) error {
+	err = s.Do(ctx, "accept the offsets as lost", ranges.Len(), ranges.List(), func(ctx context.Context, _ func(uint64)) error {
 		if err := held.SetGaps(ctx, gaps); err != nil {
 			return err
 		}
-		c.Event(control.GapAccepted, fmt.Sprintf("offsets %s of %s are given up in %s%s", ranges.List(), order.Log, c.Region, steps.Because(order.Reason)))
+		c.Event(control.GapAccepted, fmt.Sprintf("offsets %s of %s are accepted as lost in %s%s", ranges.List(), order.Log, c.Region, steps.Because(order.Reason)))
 		return nil
 	})
 	return outcome, err
 }
 
-// gap is a copy that lacks offsets which an order is to give up.
+// gap is a copy with missing offsets that an operation accepts as lost.
 type gap struct{ *Copy }
 
-// givenUp are the offsets that an order means: those it names, else what the link
-// says is missing. A link that is not halted by missing offsets misses none.
+// target returns the offsets to accept: those that the operation names, or else those that the link reports as missing.
+// It fails unless the link is halted by missing offsets.
 func (c gap) givenUp(ctx context.Context, held logs.Stored, named geo.Ranges) (geo.Ranges, error) {
 	status, region := c.Link.Status(), c.Region
 	lacks := status.Lacks()
 	if len(lacks) == 0 {
-		return nil, fmt.Errorf("%w: the link of %s into %s is %s, and not halted by missing offsets: there is nothing to give up", admin.ErrRefused, c.ID, region, status.State)
+		return nil, fmt.Errorf("%w: the link of %s into %s is %s, and not halted by missing offsets: there is no gap to accept", admin.ErrRefused, c.ID, region, status.State)
 	}
 	if len(named) == 0 {
 		named = lacks
@@ -72,15 +72,14 @@ func (c gap) givenUp(ctx context.Context, held logs.Stored, named geo.Ranges) (g
 		return nil, err
 	}
 	if named[0].First <= extent.Last {
-		return nil, fmt.Errorf("%w: %s has come to offset %d in %s already; a gap begins behind that", admin.ErrRefused, c.ID, extent.Last, region)
+		return nil, fmt.Errorf("%w: %s has already reached offset %d in %s; a gap must start after that", admin.ErrRefused, c.ID, extent.Last, region)
 	}
 	return named, nil
 }
 
-// lacking asks all other regions whether they have any of ranges, and refuses the
-// order if one does. It returns those that lack all of it, and those that did not
-// tell. A region has what it holds as an entry, unless the link found that it can't
-// be served: a damaged entry is one that nobody has.
+// missing queries all other regions for ranges, and refuses the operation if any has entries there. It returns the
+// regions that are missing all of them and those that did not reply. An entry that the link found to be corrupt counts
+// as missing.
 func (c gap) lacking(ctx context.Context, ranges geo.Ranges) (lack, silent []geo.Region, err error) {
 	unserved := geo.Ranges(nil)
 	if status := c.Link.Status(); status.Cause == mirror.CauseGap {
@@ -98,7 +97,7 @@ func (c gap) lacking(ctx context.Context, ranges geo.Ranges) (lack, silent []geo
 		case err != nil:
 			silent = append(silent, region)
 		case len(has) > 0:
-			return nil, nil, fmt.Errorf("%w: region %s has entries of %s at offsets %s; let the link fetch them, or give up others",
+			return nil, nil, fmt.Errorf("%w: region %s has entries of %s at offsets %s; let the link fetch them, or accept other offsets",
 				admin.ErrRefused, region, c.ID, has[:min(len(has), 5)].List())
 		default:
 			lack, end = append(lack, region), max(end, extent.Last)
@@ -107,10 +106,10 @@ func (c gap) lacking(ctx context.Context, ranges geo.Ranges) (lack, silent []geo
 	slices.Sort(lack)
 	slices.Sort(silent)
 	if last := ranges[len(ranges)-1].Last; len(lack) == 0 {
-		return nil, nil, fmt.Errorf("%w: no other region tells whether it has offsets %s of %s: %s",
+		return nil, nil, fmt.Errorf("%w: no other region reports whether it has offsets %s of %s: %s",
 			admin.ErrRefused, ranges.List(), c.ID, whoLacks(lack, silent))
 	} else if last > end {
-		return nil, nil, fmt.Errorf("%w: %s ends at offset %d in %s; offset %d is not lacking, it has yet to be written",
+		return nil, nil, fmt.Errorf("%w: %s ends at offset %d in %s; offset %d is not missing, it has not been written yet",
 			admin.ErrRefused, c.ID, end, geo.Names(lack), last)
 	}
 	return lack, silent, nil
@@ -119,7 +118,7 @@ func (c gap) lacking(ctx context.Context, ranges geo.Ranges) (lack, silent []geo
 func whoLacks(lack, silent []geo.Region) string {
 	var parts []string
 	if len(lack) > 0 {
-		parts = append(parts, geo.Names(lack)+" can't give them")
+		parts = append(parts, geo.Names(lack)+" cannot serve them")
 	}
 	if len(silent) > 0 {
 		parts = append(parts, geo.Names(silent)+" did not answer and may have them")

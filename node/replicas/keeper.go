@@ -19,68 +19,66 @@ import (
 	"geomq/node/space"
 )
 
-// Deps are what a Keeper needs of its node.
+// Deps are the dependencies of a Manager.
 type Deps struct {
 	Config  *configs.Config
-	Now     func() *configs.Config // Config, as it has changed since the start
+	Now     func() *configs.Config // the current configuration, with changes since the start
 	Started time.Time
 	Broker  *broker.Broker
 	Disk    *space.Space
-	Pace    *scrub.Pace // nil: no blocks are read again
+	Pace    *scrub.Pace // nil disables scrubbing
 	Dialer  Dialer
 	Node    Node
 	Tuning  *tuning.Keeper
 	Log     *slog.Logger
 
-	// Members are the nodes that are known, of all regions.
+	// Members returns the known nodes of all regions.
 	Members func() []gossip.Node
-	// Told is what stands under a key of the region's control log; known is false until that was
-	// read.
+	// LastRecord returns the record with a key in the region's control log. known is false until the log has been read.
 	Told func(key string) (r control.Record, known bool)
-	// Record writes into the region's control log.
+	// Record writes to the region's control log.
 	Record func(control.Record) (written <-chan struct{})
-	// Digests are those of a log that is held here.
+	// Digests computes the digests of a local log.
 	Digests func(ctx context.Context, q admin.DigestQuery, yield func(verify.Stretch) error) error
-	// PassOver has a slave's copy go on where its master's log begins, where retention has removed
-	// what it needs next.
+	// SkipTrimmed advances a slave's copy to the first offset of its master's log, if retention has removed the entries
+	// that it needs next.
 	PassOver func(context.Context, *logs.Log) error
 }
 
-// Dialer opens links to other regions, and asks them.
+// Dialer opens links to other regions and queries them.
 type Dialer interface {
 	mirror.Dialer
 	mirror.Asker
 }
 
-// Node is what a Keeper asks of its node.
+// Node is the part of a node that a Manager uses.
 type Node interface {
-	// Copies are of all logs that the node works on.
+	// Copies returns the copies of all logs that the node handles.
 	Copies() []*Copy
-	// CopyOf finds one of them, or nil.
+	// CopyOf returns the copy of a log, or nil.
 	CopyOf(geo.CommitLog) *Copy
-	// Replica finds the one that a person names, and refuses where it is no replica, or another
-	// node works on it.
+	// Replica returns the copy that an operator names. It fails if that is not a replica, or another node handles it.
 	Replica(stream string) (*Copy, error)
-	// Holder is the admin API of a node in another region, or of this one's master.
+	// Holder returns an admin client for a node in another region, or for this node's master.
 	Holder(ctx context.Context, region geo.Region) (*admin.Client, error)
 }
 
-// Keeper looks after the copies of logs that a node has.
+// Manager replicates, scrubs and repairs a node's copies of logs.
 type Keeper struct {
 	Deps
 	plain plain
 }
 
-// New is the Keeper of a node that works on no log yet.
+// New returns a Manager.
 func New(deps Deps) *Keeper { return &Keeper{Deps: deps} }
 
-// Copy is a log's, which the node is about to work on.
+// Copy returns the handle for the local copy of a log.
 func (k *Keeper) Copy(log *logs.Log) *Copy { return &Copy{Log: log, keeper: k} }
 
-// Tuner knows what is ordered about the copy's link.
+// Tuner returns the operator's settings for the copy's link.
 func (c *Copy) Tuner() tuning.Tuner { return c.keeper.Tuning.Tuner(c.Log) }
 
-// Orders are what persons order about replicas. It implements admin.ReplicaOperator.
+// Operations implements admin.ReplicaOperator.
 type Orders struct{ *Keeper }
 
 // PauseLinks implements admin.ReplicaOperator.

@@ -12,12 +12,12 @@ import (
 	"geomq/node/steps"
 )
 
-// pull runs the log's link from when mend lets it, while the disk has room for
-// replicas, no order has it rest, and nobody works on the copy. Control logs are small and go on without room:
-// they may say what to do about it.
+// pull runs the log's link once repair allows it, and as long as the disk has free space for replicas, the link is not
+// paused, and no operation works on the copy. Control logs replicate even without free space: they are small, and may
+// carry the operation that frees it.
 func (c *Copy) pull(ctx context.Context, mend *mend) {
 	for ctx.Err() == nil {
-		asked := c.asked() // looked at before the pause is, so that none is missed
+		asked := c.asked() // read before the pause, so that no request is missed
 		if c.standStill(ctx, ofLink) || !mend.await(ctx, asked) || !c.awaitRoom(ctx, asked) || !c.Tuner().Await(ctx, asked) {
 			continue
 		}
@@ -42,8 +42,8 @@ func (c *Copy) pull(ctx context.Context, mend *mend) {
 	}
 }
 
-// awaitRoom waits until the disk has room for the replica; it is false where an
-// order or ctx's end came first.
+// awaitSpace blocks until the disk has space for the replica. It returns false if an operation requests the copy or ctx
+// is cancelled first.
 func (c *Copy) awaitRoom(ctx context.Context, asked <-chan struct{}) bool {
 	for {
 		may, changed := c.keeper.Disk.Pulls()
@@ -60,7 +60,7 @@ func (c *Copy) awaitRoom(ctx context.Context, asked <-chan struct{}) bool {
 	}
 }
 
-// stand has a link that doesn't run yet, as without room, know where its replica ends.
+// initPosition tells a link that is not running yet, for example because the disk is full, where its replica ends.
 func (c *Copy) stand(ctx context.Context) {
 	if c.Link.Stood() {
 		return
@@ -70,21 +70,21 @@ func (c *Copy) stand(ctx context.Context) {
 		c.Link.Stand(0)
 	}
 	if err != nil {
-		return // the next pulse looks again
+		return // retried at the next tick
 	}
 	if extent, err := held.Extent(ctx); err == nil {
 		c.Link.Stand(extent.Last)
 	}
 }
 
-// news is what was last told of a link.
+// reportedState is the link state that was last recorded in the control log.
 type news struct {
 	halted bool
 	well   bool // no record says that it is halted
 	from   geo.Region
 }
 
-// tell records that the link is halted, or pulls from another holder than before.
+// report records an event if the link has halted or switched holders.
 func (c *Copy) tell(told news, s mirror.LinkStatus) news {
 	at := fmt.Sprintf("the link of %s into %s", c.ID, c.Region)
 	switch halted := s.State == mirror.StateHalted; {
@@ -104,15 +104,15 @@ func (c *Copy) tell(told news, s mirror.LinkStatus) news {
 	return told
 }
 
-// tellGoesOn records that a link is well again, in place of the record that it was
-// halted: in this run, or in an earlier one. It is false while that is not known.
+// reportResumed replaces a record from this or an earlier run that the link is halted. It returns false while it is
+// unknown whether there is one.
 func (c *Copy) tellGoesOn(halted bool) (told bool) {
 	key := c.Key(control.LinkHalted)
 	last, known := c.keeper.Told(key)
 	if halted || known && last.Kind == control.LinkHalted {
 		c.Record(control.Record{
 			Kind: control.LinkStreaming, Key: key, Log: c.ID.Stream(),
-			Text: fmt.Sprintf("the link of %s into %s goes on", c.ID, c.Region),
+			Text: fmt.Sprintf("the link of %s into %s has resumed", c.ID, c.Region),
 		})
 	}
 	return halted || known

@@ -16,35 +16,33 @@ import (
 )
 
 const (
-	// mendPause is the first pause between two tries to make a replica anew that
-	// lacks offsets; they grow to mendPauseMost, and to mendPauseIdle once the link
-	// runs without it.
+	// The backoff between attempts to rebuild a replica that is missing offsets grows from minRepairBackoff to
+	// maxRepairBackoff, or to idleRepairBackoff once the link runs without the repair.
 	mendPause     = 500 * time.Millisecond
 	mendPauseMost = 5 * time.Second
 	mendPauseIdle = 30 * time.Second
-	// mendHold is for how long the link is kept from adding to such a replica.
+	// maxLinkHold is how long the link is prevented from appending to such a replica.
 	mendHold = time.Minute
 )
 
 var (
-	// errWhole says that what seemed lacking has a reason after all.
-	errWhole = errors.New("nothing is lacking without a reason")
-	// errLeave says that making a replica anew would not help, or that a person has to
-	// decide: its link goes on as it can.
+	// errComplete indicates that the seemingly missing offsets have a recorded reason.
+	errWhole = errors.New("no offsets are missing without a recorded reason")
+	// errNoRepair indicates that a rebuild would not help, or needs an operator's decision. The link continues as far
+	// as it can.
 	errLeave = errors.New("the replica is left as it is")
-	// errUntold says that the origin did not tell where its log begins.
-	errUntold = errors.New("the origin does not tell where its log begins")
+	// errOriginUnknown indicates that the origin did not report its first offset.
+	errUntold = errors.New("the origin does not report where its log begins")
 )
 
-// mend makes a replica anew that a power cut has left with a hole in its middle. It
-// looks once after each start at which the marks of the node put the replica's files
-// in doubt. One goroutine runs it.
+// autoRepair rebuilds a replica in which a power cut has left a hole. It checks once after each start at which the
+// shutdown marker shows the replica as unclean. One goroutine runs it.
 type mend struct {
 	copy  *Copy
 	doubt string        // why there may be a hole
 	may   chan struct{} // closed when the link may run
 	began time.Time
-	said  string // what the node's log was told last
+	said  string // the state that was last logged
 }
 
 func newMend(c *Copy) *mend {
@@ -56,14 +54,14 @@ func newMend(c *Copy) *mend {
 	return m
 }
 
-// letLink lets the log's link run from now on.
+// releaseLink allows the log's link to run.
 func (m *mend) letLink() {
 	if !m.lets() {
 		close(m.may)
 	}
 }
 
-// lets tells whether the link may run.
+// linkReleased reports whether the link may run.
 func (m *mend) lets() bool {
 	select {
 	case <-m.may:
@@ -73,8 +71,7 @@ func (m *mend) lets() bool {
 	}
 }
 
-// await waits until the link may run; it is false where an order or ctx's end
-// came first.
+// await blocks until the link may run. It returns false if an operation requests the copy or ctx is cancelled first.
 func (m *mend) await(ctx context.Context, asked <-chan struct{}) bool {
 	select {
 	case <-m.may:
@@ -85,7 +82,7 @@ func (m *mend) await(ctx context.Context, asked <-chan struct{}) bool {
 	return false
 }
 
-// run returns when nothing is lacking any more, or ctx has ended.
+// run returns when no offsets are missing or ctx is cancelled.
 func (m *mend) run(ctx context.Context) {
 	defer m.copy.showMend("", false)
 	if m.lets() {
@@ -95,15 +92,15 @@ func (m *mend) run(ctx context.Context) {
 		if time.Since(m.began) > mendHold {
 			m.letLink()
 		}
-		// Two regions whose replicas lack something must not keep each other from it
-		// for ever, by asking at the same moment.
+		// The jitter keeps two regions with incomplete replicas from blocking each other forever by querying at the
+		// same moment.
 		if !sleep.For(ctx, pause/2+rand.N(pause)) {
 			return
 		}
 	}
 	m.letLink()
 	if err := m.copy.Folder.SettleReplica(ctx, m.copy.ID); err != nil {
-		m.copy.Logger.Warn("could not write down that the replica is whole; the next start looks again", "error", err)
+		m.copy.Logger.Warn("could not record that the replica is complete; the next start checks again", "error", err)
 	}
 }
 
@@ -114,15 +111,15 @@ func (m *mend) longest() time.Duration {
 	return mendPauseMost
 }
 
-// done tries once and tells whether that is all there is to do.
+// done makes one attempt and reports whether the repair is finished.
 func (m *mend) done(ctx context.Context) bool {
 	held, lacking, err := m.look(ctx)
 	switch {
 	case errors.Is(err, errUntold):
-		m.letLink() // which adds nothing that would not be copied again
+		m.letLink() // whatever the link appends would be copied again
 		return false
 	case err != nil:
-		m.tell("can't be looked at", fmt.Sprintf("what it lacks can't be found out: %v", err))
+		m.tell("can't be looked at", fmt.Sprintf("cannot determine which offsets are missing: %v", err))
 		return false
 	case len(lacking) == 0:
 		return true
@@ -135,14 +132,13 @@ func (m *mend) done(ctx context.Context) bool {
 		m.letLink()
 		m.say("left", lacking, err)
 	default:
-		m.say("waits", lacking, fmt.Errorf("it is made anew as soon as another region can be used: %w", err))
+		m.say("waits", lacking, fmt.Errorf("it will be rebuilt as soon as another region is usable: %w", err))
 	}
 	return false
 }
 
-// look finds what the replica lacks. One that is not there lacks nothing, and of a
-// stream that is none the link says so. The error is errUntold where nothing is
-// lacking but maybe in front.
+// findMissing returns the replica's missing offsets. It returns none if there is no replica, or if the stream is not a
+// replica, which the link reports. The error is errOriginUnknown if offsets can only be missing at the front.
 func (m *mend) look(ctx context.Context) (logs.Stored, geo.Ranges, error) {
 	held, err := m.copy.Lookup(ctx)
 	if errors.Is(err, mirror.ErrNoLog) || errors.Is(err, mirror.ErrStream) {
@@ -158,10 +154,9 @@ func (m *mend) look(ctx context.Context) (logs.Stored, geo.Ranges, error) {
 	return held, lacking, err
 }
 
-// front are the offsets that the replica lacks in front of its first one: where the
-// file of its oldest block came to the disk empty, it looks as if they had been
-// trimmed. Only the origin knows, for it trims first. A slave's copy is trimmed by
-// itself, and was maybe the master's: nothing follows from its beginning.
+// front returns the offsets that are missing before the replica's first one. If the oldest block file reached the disk
+// empty, they look trimmed. Only the origin can tell, because it trims first. A slave trims its own copy, and may have
+// been the master, so its first offset implies nothing.
 func (m *mend) front(ctx context.Context, held logs.Stored) (geo.Ranges, error) {
 	own, err := held.Extent(ctx)
 	if err != nil || own.First <= 1 || m.copy.IsOwn() {
@@ -180,30 +175,29 @@ func (m *mend) front(ctx context.Context, held logs.Stored) (geo.Ranges, error) 
 	return explained.Without(geo.Range{First: first, Last: own.First - 1}), err
 }
 
-// say shows what is the matter with the replica.
+// reportMissing reports the replica's missing offsets.
 func (m *mend) say(state string, lacking geo.Ranges, err error) {
-	m.tell(state, fmt.Sprintf("%s; %v", m.what("lacks", lacking), err))
+	m.tell(state, fmt.Sprintf("%s; %v", m.what("is missing", lacking), err))
 }
 
-func (m *mend) what(lacks string, lacking geo.Ranges) string {
-	return fmt.Sprintf("the replica %s offsets %s, and nothing says why (%s)", lacks, lacking.Brief(), m.doubt)
+func (m *mend) what(verb string, lacking geo.Ranges) string {
+	return fmt.Sprintf("the replica %s offsets %s for no recorded reason (%s)", verb, lacking.Brief(), m.doubt)
 }
 
-// tell shows a text in the status, and in the node's log where state is news: the
-// text may change with each try.
+// report shows text in the status, and logs it if state has changed. The text may change with every attempt.
 func (m *mend) tell(state, text string) {
 	m.copy.showMend(text, !m.lets())
 	if state != m.said {
 		m.said = state
-		m.copy.Logger.Warn("a replica may have to be made anew", "what", text)
+		m.copy.Logger.Warn("a replica may have to be rebuilt", "what", text)
 	}
 }
 
-// steps of a repair that nobody ordered: they show in the status.
+// steps reports the steps of an automatic repair in the status.
 func (m *mend) steps(lacking geo.Ranges, from geo.Region) steps.Steps {
 	return steps.Steps{Report: func(s admin.Step) {
 		if s.State == admin.StepPlanned || s.State == admin.StepRunning {
-			m.say("mending", lacking, fmt.Errorf("it is made anew from %s by itself: %s", from, s.Name))
+			m.say("mending", lacking, fmt.Errorf("it is being rebuilt automatically from %s: %s", from, s.Name))
 		}
 	}}
 }

@@ -14,9 +14,9 @@ import (
 	"geomq/node/logs"
 )
 
-// fromAnybody makes the replica anew from the first holder that can be used: the
-// origin, or while that is silent a region that has all that is here. An error says
-// why none could be; it is errLeave where there is no use in trying again soon.
+// fromAnyHolder rebuilds the replica from the first usable holder: the origin or, while that is unreachable, a region
+// that has all local entries. The error lists why none was usable, and wraps errNoRepair if an early retry is
+// pointless.
 func (m *mend) fromAnybody(ctx context.Context, held logs.Stored, lacking geo.Ranges) error {
 	own, err := held.Extent(ctx)
 	if err != nil {
@@ -25,7 +25,7 @@ func (m *mend) fromAnybody(ctx context.Context, held logs.Stored, lacking geo.Ra
 	told, silent := m.copy.AskAll(ctx, m.copy.holders())
 	var whys []string
 	for _, region := range slices.Sorted(maps.Keys(silent)) {
-		whys = append(whys, fmt.Sprintf("%s does not tell (%v)", region, silent[region]))
+		whys = append(whys, fmt.Sprintf("%s does not respond (%v)", region, silent[region]))
 	}
 	candidates, rest := m.candidates(own, told)
 	whys = append(whys, rest...)
@@ -35,7 +35,7 @@ func (m *mend) fromAnybody(ctx context.Context, held logs.Stored, lacking geo.Ra
 		if err == nil || errors.Is(err, errWhole) || ctx.Err() != nil {
 			return err
 		}
-		// What an origin that serves its log says is the log's: its link can go on.
+		// An origin that serves its log is authoritative, so the link can continue.
 		is := errors.Is(err, errLeave)
 		leave = leave && is || is && region == m.copy.ID.Origin
 		whys = append(whys, fmt.Sprintf("%s: %v", region, err))
@@ -47,13 +47,12 @@ func (m *mend) fromAnybody(ctx context.Context, held logs.Stored, lacking geo.Ra
 	return err
 }
 
-// candidates are the regions that the replica could be made from, and why not the
-// others. An origin that is opening its log may want what is here, so it is waited
-// for.
+// candidates returns the regions from which the replica could be rebuilt, and the reasons against the others. It
+// returns none while the origin is recovering the log, because the origin may need the local entries.
 func (m *mend) candidates(own geo.Extent, told map[geo.Region]mirror.Standing) (can []geo.Region, whys []string) {
 	origin, answers := told[m.copy.ID.Origin]
 	if answers && !origin.Ready {
-		return nil, []string{fmt.Sprintf("%s is opening the log", m.copy.ID.Origin)}
+		return nil, []string{fmt.Sprintf("%s is recovering the log", m.copy.ID.Origin)}
 	}
 	for _, region := range slices.Sorted(maps.Keys(told)) {
 		switch s := told[region]; {
@@ -62,7 +61,7 @@ func (m *mend) candidates(own geo.Extent, told map[geo.Region]mirror.Standing) (
 		case !s.Exists || !s.Ready:
 			whys = append(whys, fmt.Sprintf("%s does not serve it now", region))
 		case s.Extent.Last < own.Last || !s.Extent.Epochs.Extends(own.Epochs):
-			whys = append(whys, fmt.Sprintf("%s has not all that is here (offsets %s)", region, s.Extent.Range()))
+			whys = append(whys, fmt.Sprintf("%s does not have all local entries (offsets %s)", region, s.Extent.Range()))
 		default:
 			can = append(can, region)
 		}
@@ -70,8 +69,8 @@ func (m *mend) candidates(own geo.Extent, told map[geo.Region]mirror.Standing) (
 	return can, whys
 }
 
-// from makes the replica anew from one region, unless what it lacks is not there
-// either, or this region would lose something.
+// from rebuilds the replica from one region, unless that region is missing the same offsets or local entries would be
+// lost.
 func (m *mend) from(ctx context.Context, held logs.Stored, lacking geo.Ranges, region geo.Region, standing mirror.Standing) error {
 	c := m.copy
 	known, err := m.knownTo(ctx, held, region, standing)
@@ -87,26 +86,26 @@ func (m *mend) from(ctx context.Context, held logs.Stored, lacking geo.Ranges, r
 		return err
 	}
 	if len(has) == 0 {
-		return fmt.Errorf("%w, for it lacks them, too", errLeave)
+		return fmt.Errorf("%w, because that region is missing them too", errLeave)
 	}
-	r := &repair{copy: c, held: held, from: region, because: m.what("lacked", left)}
+	r := &repair{copy: c, held: held, from: region, because: m.what("was missing", left)}
 	if region != c.ID.Origin {
-		r.why = fmt.Sprintf("the origin %s can't be asked", c.ID.Origin)
+		r.why = fmt.Sprintf("the origin %s cannot be queried", c.ID.Origin)
 	}
 	r.fits = func(ctx context.Context) error { return m.fits(ctx, r, left, standing) }
 	err = c.Pause(ctx, func(ctx context.Context) error { return r.run(ctx, m.steps(left, region)) })
 	if err == nil {
-		c.Logger.Warn("a replica was made anew", "from", region, "what", r.text(false))
+		c.Logger.Warn("a replica was rebuilt", "from", region, "what", r.text(false))
 	}
 	return err
 }
 
-// knownTo are the offsets of which another holder says why they hold no entry: a
-// crash may have come before that was recorded here.
+// explainedBy returns the offsets for which another holder has a recorded reason. A crash may have prevented recording
+// it locally.
 func (m *mend) knownTo(ctx context.Context, held logs.Stored, region geo.Region, standing mirror.Standing) (geo.Ranges, error) {
 	known := standing.Extent.Epochs.Skipped()
 	if first := standing.Extent.First; first > 1 {
-		known = known.Add(geo.Range{First: 1, Last: first - 1}) // they have trimmed it
+		known = known.Add(geo.Range{First: 1, Last: first - 1}) // trimmed there
 	}
 	after, err := held.Store.Records.Deletions.Last(ctx, m.copy.ID)
 	var deletions []geo.Deletion
@@ -121,10 +120,9 @@ func (m *mend) knownTo(ctx context.Context, held logs.Stored, region geo.Region,
 	return geo.Union(known, geo.Deleted(deletions)), err
 }
 
-// fits is asked when the link is at rest and both sides have been compared. What only
-// this region has may go to the ledger where the log's epochs say that it is no part
-// of it any more, as a link has it. Anything else is a contradiction, or something
-// that the other holder lacks: no machine can tell which.
+// checkSafe is called after the link was paused and both copies were compared. Entries that only this region has may
+// move to the ledger if the log's epochs exclude them, as a link would do. Any other such entry means either divergence
+// or data loss at the other holder, and only an operator can tell which.
 func (m *mend) fits(ctx context.Context, r *repair, lacking geo.Ranges, standing mirror.Standing) error {
 	explained, err := r.held.Explained(ctx, r.extent.Epochs)
 	if err != nil {
@@ -134,10 +132,10 @@ func (m *mend) fits(ctx context.Context, r *repair, lacking geo.Ranges, standing
 		return errWhole // a deletion was being recorded
 	}
 	if !standing.Extent.Epochs.Extends(r.extent.Epochs) {
-		return fmt.Errorf("%w, for its epochs contradict those of %s", errLeave, r.from)
+		return fmt.Errorf("%w, because its epochs contradict those of %s", errLeave, r.from)
 	}
 	if only := geo.Minus(r.lost, standing.Extent.Epochs.Skipped()); len(only) > 0 {
-		return fmt.Errorf("%w: %w, for %s has not what is here at offsets %s", errLeave, admin.ErrRefused, r.from, only.Brief())
+		return fmt.Errorf("%w: %w, because %s does not have the local entries at offsets %s", errLeave, admin.ErrRefused, r.from, only.Brief())
 	}
 	return nil
 }

@@ -9,22 +9,22 @@ import (
 	"geomq/admin"
 )
 
-// pause is one of a log's link and scrubber, for somebody who works on the copy.
+// pause stops a log's link and scrubber for an operation on the copy.
 type pause struct {
-	link  chan struct{} // closed by the link's runner when the link stands still
-	scrub chan struct{} // the same of the scrubber
-	over  chan struct{} // closed by who has asked for the pause
+	link  chan struct{} // closed by the link's goroutine once the link has stopped
+	scrub chan struct{} // likewise for the scrubber
+	over  chan struct{} // closed by the requester when the pause ends
 	since time.Time
 }
 
-// Pause runs work while nobody else of this node touches the copy.
+// Pause runs work with exclusive access to the copy on this node.
 func (c *Copy) Pause(ctx context.Context, work func(context.Context) error) error {
 	p := &pause{link: make(chan struct{}), scrub: make(chan struct{}), over: make(chan struct{}), since: time.Now()}
 	if !c.rereads() {
 		close(p.scrub)
 	}
 	if !c.begin(p) {
-		return fmt.Errorf("%w: another order has the link of %s rest just now", admin.ErrRefused, c.ID)
+		return fmt.Errorf("%w: another operation has paused the link of %s", admin.ErrRefused, c.ID)
 	}
 	defer c.end(p)
 	for _, still := range []chan struct{}{p.link, p.scrub} {
@@ -55,7 +55,7 @@ func (c *Copy) end(p *pause) {
 	close(p.over)
 }
 
-// asking needs the lock.
+// requestChan requires c.mu.
 func (c *Copy) asking() chan struct{} {
 	if c.ask == nil {
 		c.ask = make(chan struct{})
@@ -63,15 +63,15 @@ func (c *Copy) asking() chan struct{} {
 	return c.ask
 }
 
-// asked is closed while somebody wants a pause.
+// pauseRequested returns a channel that is closed while a pause is requested.
 func (c *Copy) asked() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.asking()
 }
 
-// standStill waits until the pause is over that somebody wants; it is false where nobody does. of
-// names the caller's own channel.
+// waitOutPause acknowledges a requested pause and waits until it ends. It returns false if there is none. of selects
+// the caller's acknowledgement channel.
 func (c *Copy) standStill(ctx context.Context, of func(*pause) chan struct{}) bool {
 	c.mu.Lock()
 	p := c.pause
@@ -80,7 +80,7 @@ func (c *Copy) standStill(ctx context.Context, of func(*pause) chan struct{}) bo
 		return false
 	}
 	select {
-	case <-of(p): // by a runner before this one
+	case <-of(p): // closed by an earlier goroutine
 	default:
 		close(of(p))
 	}
@@ -91,7 +91,7 @@ func (c *Copy) standStill(ctx context.Context, of func(*pause) chan struct{}) bo
 	return true
 }
 
-// untilAsked runs work until somebody wants a pause.
+// untilPaused runs work until a pause is requested.
 func (c *Copy) untilAsked(ctx context.Context, asked <-chan struct{}, work func(context.Context)) {
 	working, stop := context.WithCancel(ctx)
 	var watching sync.WaitGroup
@@ -110,8 +110,8 @@ func (c *Copy) untilAsked(ctx context.Context, asked <-chan struct{}, work func(
 func ofLink(p *pause) chan struct{}  { return p.link }
 func ofScrub(p *pause) chan struct{} { return p.scrub }
 
-// Waits says why the link does not run, in a sentence and, where there is one, in a word, and since
-// when; nothing where it may.
+// Waits returns why the link is not running, as a sentence and possibly a cause, and since when. why is empty if the
+// link may run.
 func (c *Copy) Waits() (why, cause string, since time.Time) {
 	c.mu.Lock()
 	pause, mending := c.pause, c.mending
@@ -120,7 +120,7 @@ func (c *Copy) Waits() (why, cause string, since time.Time) {
 		return mending.text, "", mending.since
 	}
 	if pause != nil {
-		return "an order has it rest, and lets it go on when it is done", "", pause.since
+		return "paused until a running operation completes", "", pause.since
 	}
 	if why, since := c.Tuner().Paused(); why != "" {
 		return why, admin.LinkPaused, since
@@ -131,7 +131,7 @@ func (c *Copy) Waits() (why, cause string, since time.Time) {
 	return "", "", time.Time{}
 }
 
-// Paused tells whether somebody works on the copy.
+// Paused reports whether an operation is working on the copy.
 func (c *Copy) Paused() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -12,22 +12,21 @@ import (
 	"geomq/mirror"
 )
 
-// plainPatience is for how long no older program must have read here before entries of logs
-// that have some are stored in the plain form: after a start they have yet to come back.
+// plainDelay is how long no older client must have been connected before a non-empty log switches to the plain form.
+// After a start, such clients need time to reconnect.
 const plainPatience = time.Minute
 
-// plain knows whether replicas may be written in the plain form (entry.Entry.Stored).
+// plain tracks whether replicas may be written in the plain form (entry.Entry.Stored).
 type plain struct {
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the fields below
 	looked time.Time
-	older  string    // a program that can't read it, connected when it was looked last
-	since  time.Time // when there was one last
+	older  string    // a connected client that cannot read the plain form, as of the last check
+	since  time.Time // when such a client was last seen
 }
 
-// Plain tells whether all who read what this node writes know the plain form: the nodes
-// that share a broker's streams, those to which people may have to go back while they
-// upgrade, and programs that are connected. A log that has entries waits until all regions
-// are heard.
+// Plain reports whether all readers of this node's replicas support the plain form: the nodes that share a broker's
+// streams, the versions to which an upgrade may be rolled back, and the connected clients. A non-empty log also waits
+// until all regions are reachable.
 func (k *Keeper) Plain(empty bool) bool {
 	nodes := k.Members()
 	if slices.ContainsFunc(nodes, func(m gossip.Node) bool { return m.Protocol < mirror.PlainVersion }) {
@@ -46,9 +45,8 @@ func (k *Keeper) Plain(empty bool) bool {
 	return time.Since(since) > plainPatience && !slices.ContainsFunc(k.Config.Regions, func(r geo.Region) bool { return heard(r) == 0 })
 }
 
-// olderReader tells whether a program that can't read the plain form is connected to this
-// broker, and when one was last; when the node was started if none was since. Unless it is
-// urgent the answer may be a second old.
+// olderReader reports whether a client that cannot read the plain form is connected to this broker, and when one was
+// last seen, or else when the node started. Unless urgent is set, the result may be a second old.
 func (k *Keeper) olderReader(urgent bool) (now bool, last time.Time) {
 	p := &k.plain
 	p.mu.Lock()
@@ -57,7 +55,7 @@ func (k *Keeper) olderReader(urgent bool) (now bool, last time.Time) {
 		before := p.older
 		p.looked, p.older = time.Now(), olderAmong(k.Broker.Clients())
 		if p.older != "" && before == "" {
-			k.Log.Warn("replicas keep the older headers while a program reads here that was built with an older client package: build it anew", "connection", p.older)
+			k.Log.Warn("replicas keep the old header format while a client built with an older client package is connected: rebuild that client", "connection", p.older)
 		}
 	}
 	if p.older != "" {
@@ -69,8 +67,7 @@ func (k *Keeper) olderReader(urgent bool) (now bool, last time.Time) {
 	return p.older != "", p.since
 }
 
-// olderAmong finds the connection of a geomq program that reads, and doesn't say that it
-// knows the plain form.
+// olderAmong returns the name of a geomq consumer connection that does not announce support for the plain form, or "".
 func olderAmong(names []string) string {
 	at := slices.IndexFunc(names, func(name string) bool {
 		reads := slices.ContainsFunc([]string{"geomq sub", "geomq group ", "geomq import"}, func(kind string) bool { return strings.HasPrefix(name, kind) })

@@ -19,7 +19,7 @@ import (
 	"geomq/node/steps"
 )
 
-// find finds the replica that a person names, and its stream.
+// find returns the replica that an operator names, and its stream.
 func (o Orders) find(ctx context.Context, stream string) (*Copy, logs.Stored, error) {
 	c, err := o.Node.Replica(stream)
 	if err != nil {
@@ -32,9 +32,8 @@ func (o Orders) find(ctx context.Context, stream string) (*Copy, logs.Stored, er
 	return c, held, err
 }
 
-// Repair implements admin.ReplicaOperator. A replica's stream can't be changed in the
-// middle or cut at its end: it is made anew from another holder, and what only
-// this region has goes to the ledger before.
+// Repair implements admin.ReplicaOperator. A replica's stream cannot be modified in the middle or truncated, so it is
+// rebuilt from another holder, after the entries that only this region has were saved in the ledger.
 func (o Orders) Repair(ctx context.Context, order admin.RepairOrder, report admin.Report) (admin.Outcome, error) {
 	c, held, err := o.find(ctx, order.Log)
 	if err != nil {
@@ -62,24 +61,24 @@ func (o Orders) Repair(ctx context.Context, order admin.RepairOrder, report admi
 
 // The steps of a repair.
 const (
-	keepStep = "keep what only this region has"
-	anewStep = "make the replica anew"
+	keepStep = "save the entries that only this region has"
+	anewStep = "rebuild the replica"
 )
 
-// repair makes one replica anew.
+// repair rebuilds one replica.
 type repair struct {
 	copy   *Copy
 	held   logs.Stored
 	from   geo.Region
-	why    string // it is not the origin
+	why    string // why the source is not the origin
 	extent geo.Extent
-	only   geo.Ranges // offsets whose entries the other holder does not have so
-	lost   geo.Ranges // those of only that can be read, for the ledger
-	unread geo.Ranges // those of only that can't
+	only   geo.Ranges // offsets whose entries the other holder does not have, or has differently
+	lost   geo.Ranges // the readable part of only, for the ledger
+	unread geo.Ranges // the unreadable part of only
 	same   uint64     // entries that both have
 
-	because string                      // why nobody had to order it
-	fits    func(context.Context) error // nil, or what is asked after comparing
+	because string                      // the reason for an automatic repair
+	fits    func(context.Context) error // optional check after the comparison
 }
 
 func (r *repair) text(dry bool) string {
@@ -87,13 +86,13 @@ func (r *repair) text(dry bool) string {
 	if dry {
 		is, are = "would be", "would be"
 	}
-	text := fmt.Sprintf("the replica of %s in %s %s made anew from %s: %d entries are the same there, %d that only this region has %s kept in its ledger (geomq ledger ls)",
+	text := fmt.Sprintf("the replica of %s in %s %s rebuilt from %s: %d entries are the same there, %d that only this region has %s kept in its ledger (geomq ledger ls)",
 		r.copy.ID, r.copy.owner(), is, r.from, r.same, r.lost.Len(), are)
 	if r.because != "" {
 		text = r.because + ": " + text
 	}
 	if n := r.unread.Len(); n > 0 {
-		text += fmt.Sprintf(", and %d can't be read here: what other holders have at offsets %s comes from them, anything else there is lost", n, r.unread[:min(len(r.unread), 5)].List())
+		text += fmt.Sprintf(", and %d can't be read here: offsets %s are fetched from other holders if they have them, and are lost otherwise", n, r.unread[:min(len(r.unread), 5)].List())
 		if len(r.unread) > 5 {
 			text += " and more"
 		}
@@ -101,7 +100,7 @@ func (r *repair) text(dry bool) string {
 	return text
 }
 
-// note names the offsets.
+// note lists the affected offsets.
 func (r *repair) note() string {
 	text := r.lost.List()
 	if len(r.unread) > 0 {
@@ -110,13 +109,13 @@ func (r *repair) note() string {
 	return text
 }
 
-// choose finds the holder to compare with and to trust: the one that the order names,
-// else the origin, else one that serves all that this region has.
+// choose selects the holder to compare with and rebuild from: the one that the operation names, else the origin, else
+// one that serves all local entries.
 func (r *repair) choose(ctx context.Context, from geo.Region) (err error) {
 	c, self := r.copy, r.copy.Region
 	if from != "" {
 		if r.from = from; from == self || !slices.Contains(c.Config.Regions, from) {
-			return fmt.Errorf("%w: %s is no other region that holds %s", admin.ErrBadRequest, from, c.ID)
+			return fmt.Errorf("%w: %s is not another region that holds %s", admin.ErrBadRequest, from, c.ID)
 		}
 		return nil
 	}
@@ -126,7 +125,7 @@ func (r *repair) choose(ctx context.Context, from geo.Region) (err error) {
 	told, silent := c.AskAll(ctx, slices.DeleteFunc(slices.Clone(c.Config.Regions), func(o geo.Region) bool { return o == self }))
 	if s, ok := told[c.ID.Origin]; ok && s.Exists {
 		r.from = c.ID.Origin
-		return nil // whether it serves the log is asked again before anything is done
+		return nil // whether it serves the log is checked again before any change
 	}
 	why := "it does not serve the log"
 	if err := silent[c.ID.Origin]; err != nil {
@@ -138,7 +137,7 @@ func (r *repair) choose(ctx context.Context, from geo.Region) (err error) {
 		case !s.Exists || !s.Ready:
 		case s.Extent.Last >= r.extent.Last && s.Extent.Epochs.Extends(r.extent.Epochs):
 			if r.from == "" || s.Extent.Last > told[r.from].Extent.Last {
-				r.from, r.why = region, fmt.Sprintf("the origin %s can't be asked (%s)", c.ID.Origin, why)
+				r.from, r.why = region, fmt.Sprintf("the origin %s cannot be queried (%s)", c.ID.Origin, why)
 			}
 		default:
 			others = append(others, fmt.Sprintf("%s (offsets %s)", region, s.Extent.Range()))
@@ -148,41 +147,41 @@ func (r *repair) choose(ctx context.Context, from geo.Region) (err error) {
 		return nil
 	}
 	if len(others) == 0 {
-		return fmt.Errorf("%w: the origin %s can't be asked (%s), and no other region serves %s", admin.ErrRefused, c.ID.Origin, why, c.ID)
+		return fmt.Errorf("%w: the origin %s cannot be queried (%s), and no other region serves %s", admin.ErrRefused, c.ID.Origin, why, c.ID)
 	}
-	return fmt.Errorf("%w: the origin %s can't be asked (%s), and no other region has all of %s that is here (offsets %s): name one with --from, of %s",
+	return fmt.Errorf("%w: the origin %s cannot be queried (%s), and no other region has all local entries of %s (offsets %s): use --from to name one of %s",
 		admin.ErrRefused, c.ID.Origin, why, c.ID, r.extent.Range(), strings.Join(others, ", "))
 }
 
-// compare finds what only this region has, by the digests of both sides.
+// compare finds the entries that only this region has by comparing digests.
 func (r *repair) compare(ctx context.Context) error {
 	var err error
 	if r.extent, err = r.held.Extent(ctx); err != nil {
 		return err
 	}
 	if r.same = r.extent.Entries; r.copy.ID.Compacted() {
-		// What differs are entries that later ones have replaced, or that will come.
+		// Differences are entries that compaction has replaced or that have not arrived yet.
 		return nil
 	}
-	other, err := r.copy.keeper.Node.Holder(ctx, r.from)
+	client, err := r.copy.keeper.Node.Holder(ctx, r.from)
 	if err != nil {
 		return err
 	}
-	defer other.Close()
-	holder := other.Holder(r.from)
+	defer client.Close()
+	holder := client.Holder(r.from)
 	theirs, err := holder.Extent(ctx, r.copy.ID)
 	if err != nil {
 		return err
 	}
 	shared := r.extent.Range().Intersect(theirs.Range())
 	comparable := theirs.Epochs.Comparable(shared)
-	r.only = comparable.Without(shared) // they have no entries in the rest
+	r.only = comparable.Without(shared) // the other holder has no entries in the rest
 	for _, part := range comparable {
 		if err := r.compareShared(ctx, holder, part); err != nil {
 			return err
 		}
 	}
-	// What is behind their end is ours alone; what they have trimmed was theirs.
+	// Entries beyond the other holder's end exist only here. Those that it has trimmed do not count.
 	r.only = r.only.Add(geo.Range{First: max(theirs.Last+1, r.extent.First), Last: r.extent.Last})
 	there, err := r.held.Present(ctx, r.extent.Range())
 	if err != nil {
@@ -193,7 +192,7 @@ func (r *repair) compare(ctx context.Context) error {
 	return r.survey(ctx)
 }
 
-// survey finds out which of the entries that only this region has can be read.
+// survey determines which of the entries that only this region has are readable.
 func (r *repair) survey(ctx context.Context) error {
 	r.lost, r.unread = nil, nil
 	for _, only := range r.only {
@@ -215,8 +214,7 @@ func (r *repair) found(read []geo.Offset, unread geo.Ranges) {
 	r.lost, r.unread = append(r.lost, geo.RangesOf(read)...), append(r.unread, unread...)
 }
 
-// compareShared compares whole blocks first, and offset by offset those that
-// differ.
+// compareShared compares whole blocks first, and then the differing ones offset by offset.
 func (r *repair) compareShared(ctx context.Context, holder verify.Holder, shared geo.Range) error {
 	differing, err := r.differing(ctx, holder, shared, geo.BlockSize)
 	if err != nil {
@@ -233,8 +231,7 @@ func (r *repair) compareShared(ctx context.Context, holder verify.Holder, shared
 	return nil
 }
 
-// differing are the stretches of so many offsets whose digests are not the same
-// on both sides.
+// differing returns the ranges of step offsets whose digests differ between the two copies.
 func (r *repair) differing(ctx context.Context, holder verify.Holder, within geo.Range, step uint64) (geo.Ranges, error) {
 	var theirs []verify.Stretch
 	err := holder.Digests(ctx, r.copy.ID, within, step, func(s verify.Stretch) error {
@@ -256,9 +253,8 @@ func (r *repair) differing(ctx context.Context, holder verify.Holder, within geo
 	return found, err
 }
 
-// other makes sure that the other holder serves the log and goes on doing so. A
-// replica that is made anew says that it does not, from before it asks until it is
-// done: of two that would be made from each other neither is.
+// checkSource verifies that the other holder serves the log. A replica reports itself as not ready from before this
+// query until its rebuild is complete, so two replicas are never rebuilt from each other.
 func (r *repair) other(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, repairAsk)
 	defer cancel()
@@ -267,16 +263,16 @@ func (r *repair) other(ctx context.Context) error {
 	case err != nil:
 		return fmt.Errorf("%w: ask %s whether it serves %s: %w", admin.ErrRefused, r.from, r.copy.ID, err)
 	case !standing.Exists || !standing.Ready:
-		return fmt.Errorf("%w: region %s does not serve %s now: it is being opened or made anew itself", admin.ErrRefused, r.from, r.copy.ID)
+		return fmt.Errorf("%w: region %s does not serve %s now: it is itself recovering or rebuilding it", admin.ErrRefused, r.from, r.copy.ID)
 	}
 	return nil
 }
 
-// repairAsk bounds the question whether the other holder serves the log.
+// sourceCheckTimeout limits the query in checkSource.
 const repairAsk = 5 * time.Second
 
-// keep puts entries into the ledger. What the broker can't read is what the repair
-// is for: it can't be kept by anybody.
+// keep copies entries to the ledger. Entries that the broker cannot read are the reason for the repair and cannot be
+// saved.
 func (r *repair) keep(ctx context.Context, reason string) error {
 	r.lost, r.unread = nil, nil
 	for _, only := range r.only {
@@ -287,17 +283,17 @@ func (r *repair) keep(ctx context.Context, reason string) error {
 		r.found(read, unread)
 	}
 	if len(r.unread) > 0 {
-		r.copy.Logger.Warn("the ledger lacks entries that can't be read here", "offsets", r.unread.List())
+		r.copy.Logger.Warn("unreadable entries could not be saved in the ledger", "offsets", r.unread.List())
 	}
 	return nil
 }
 
-// run does it, while the link is at rest.
+// run executes the repair. The link must be paused.
 func (r *repair) run(ctx context.Context, s steps.Steps) error {
 	if err := r.other(ctx); err != nil {
 		return err
 	}
-	if err := r.compare(ctx); err != nil { // the link may have brought more since
+	if err := r.compare(ctx); err != nil { // the link may have appended more since
 		return err
 	}
 	if r.fits != nil {
@@ -306,7 +302,7 @@ func (r *repair) run(ctx context.Context, s steps.Steps) error {
 		}
 	}
 	err := s.Do(ctx, keepStep, r.lost.Len(), r.note(), func(ctx context.Context, done func(uint64)) error {
-		reason := fmt.Sprintf("it was in region %s alone when its replica was repaired from %s", r.copy.owner(), r.from)
+		reason := fmt.Sprintf("only region %s had it when its replica was repaired from %s", r.copy.owner(), r.from)
 		if err := r.keep(ctx, reason); err != nil {
 			return err
 		}
@@ -317,8 +313,8 @@ func (r *repair) run(ctx context.Context, s steps.Steps) error {
 		return err
 	}
 	return s.Do(ctx, anewStep, 0, "its link fetches everything again", func(ctx context.Context, _ func(uint64)) error {
-		// Patches and deletions may be those of a log that is no more, and the
-		// stream's absence says that they are gone: they go first.
+		// Patches and deletions may belong to a log that no longer exists. They are removed first, because the absence
+		// of the stream implies that they are gone.
 		if err := r.held.Store.Records.Forget(ctx, r.copy.ID); err != nil {
 			return err
 		}

@@ -17,19 +17,18 @@ import (
 	"geomq/node/logs"
 )
 
-// damagePause is how often a scrubber is asked for news.
+// scrubPollInterval is how often a scrubber's status is checked.
 const damagePause = 5 * time.Second
 
-// storedLog is a log that is looked up anew each time: it may be made after its
-// scrubber, and be made anew by a repair. While it is not here it is empty.
+// storedLog looks up its log on every call, because the log may be created after its scrubber, or rebuilt by a repair.
+// While it does not exist, it appears empty.
 type storedLog struct {
 	store *logs.Store
 	id    geo.CommitLog
-	end   *atomic.Uint64 // as Extent has seen it last
+	end   *atomic.Uint64 // last offset seen by Extent
 }
 
-// Extent of a log of this region may be that of two seconds ago: there is less to
-// scrub then than there could be.
+// Extent may be up to two seconds old for a log of this region, which only delays scrubbing.
 func (l storedLog) Extent(ctx context.Context) (geo.Extent, error) {
 	extent, err := l.extent(ctx)
 	if err == nil {
@@ -74,7 +73,7 @@ func (l storedLog) Deletions(ctx context.Context, after uint64) ([]geo.Deletion,
 	return l.store.Records.Deletions.After(ctx, l.id, after)
 }
 
-// Unsealed does not ask about logs that are too short to have a whole block.
+// Unsealed does not query logs that are shorter than a block.
 func (l storedLog) Unsealed(ctx context.Context) (geo.Block, error) {
 	if l.end.Load() < geo.BlockSize {
 		return 0, nil
@@ -97,11 +96,11 @@ func (l storedLog) PutSeal(ctx context.Context, seal geo.Seal) error {
 	return held.PutSeal(ctx, seal)
 }
 
-// rereads tells whether the log's blocks are read again.
+// scrubs reports whether the log is scrubbed.
 func (c *Copy) rereads() bool { return c.keeper.Pace != nil && !c.ID.Compacted() }
 
-// Scrub reads the log's sealed blocks again until ctx ends. When the replica was
-// made anew, nothing counts that was known of its blocks.
+// Scrub scrubs the log's sealed blocks until ctx is cancelled. It starts a new Scrubber after each pause, because a
+// rebuild invalidates the earlier results.
 func (c *Copy) Scrub(ctx context.Context) {
 	for c.rereads() && ctx.Err() == nil {
 		asked := c.asked()
@@ -139,14 +138,14 @@ func (c *Copy) scrubOne(ctx context.Context) {
 	telling.Wait()
 }
 
-// others are the regions to fetch a block from, the origin first.
+// others returns the regions to fetch a block from, the origin first.
 func (c *Copy) others() []geo.Region {
 	others := []geo.Region{c.ID.Origin}
 	others = append(others, slices.DeleteFunc(slices.Clone(c.Config.Regions), func(r geo.Region) bool { return r == c.ID.Origin })...)
 	return slices.DeleteFunc(others, func(r geo.Region) bool { return r == c.Region })
 }
 
-// tellDamage records blocks that were found not to be what they should.
+// reportCorruption records an event for each corrupt block.
 func (c *Copy) tellDamage(ctx context.Context, scrubber *scrub.Scrubber) {
 	told := map[geo.Block]string{}
 	for sleep.For(ctx, damagePause) {
@@ -160,14 +159,14 @@ func (c *Copy) tellDamage(ctx context.Context, scrubber *scrub.Scrubber) {
 	}
 }
 
-// lastScrubber is the newest, nil before there is one.
+// lastScrubber returns the newest Scrubber, or nil.
 func (c *Copy) lastScrubber() *scrub.Scrubber {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.scrubber
 }
 
-// ShowScrub adds what the scrubber has found.
+// ShowScrub adds the scrubber's findings to log.
 func (c *Copy) ShowScrub(log *admin.Log) {
 	scrubber := c.lastScrubber()
 	if scrubber == nil {

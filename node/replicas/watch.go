@@ -13,24 +13,23 @@ import (
 )
 
 const (
-	// tellPause is how often links are looked at for what is worth a record.
+	// reportInterval is how often links are checked for events to record.
 	tellPause = time.Second
-	// lagPulse is the longest time between two questions where logs end at their origins.
+	// lagInterval is the maximum interval between queries for the origins' last offsets.
 	lagPulse = time.Second
-	// openPulse is the same while links wait for an origin to open its logs, and for startSpan
-	// behind the node's start: until it was asked nobody knows whether it has.
+	// fastLagInterval applies while links wait for an origin to recover its logs, and for startPeriod after the node
+	// starts, when that is still unknown.
 	openPulse = 200 * time.Millisecond
 	startSpan = 5 * time.Second
-	// lagPatience is how long an answer may take.
+	// lagTimeout limits one such query.
 	lagPatience = 2 * time.Second
-	// lagLook is how long what was seen of an own log's end may be told in a cluster, where a
-	// look is a question to the broker that leads the log. Its reports won't do: nobody knows how long
-	// one was under way, and a lag must never be too small.
+	// maxExtentAge is how old a cached extent of an origin log may be when it is reported in a cluster, where
+	// refreshing it is a request to the log's leader. The leader's reports cannot be used, because their transit time
+	// is unknown and a lag must never be underestimated.
 	lagLook = 200 * time.Millisecond
 )
 
-// Tell records which links are halted and which pull from another holder
-// than before, until ctx ends.
+// ReportEvents records when links halt or switch holders, until ctx is cancelled.
 func (k *Keeper) Tell(ctx context.Context) {
 	for sleep.For(ctx, tellPause) {
 		for _, c := range k.Node.Copies() {
@@ -38,7 +37,7 @@ func (k *Keeper) Tell(ctx context.Context) {
 				continue
 			}
 			if !c.Leads.Load() {
-				c.told.well = false // whoever leads tells meanwhile
+				c.told.well = false // the leader reports meanwhile
 				continue
 			}
 			c.told = c.tell(c.told, c.Link.Status())
@@ -46,15 +45,15 @@ func (k *Keeper) Tell(ctx context.Context) {
 	}
 }
 
-// pulled are the links into this node's replicas from one region's logs.
+// pulled groups this node's links for the logs of one origin.
 type pulled struct {
 	copies []*Copy
 	links  []*mirror.Link
-	relays []geo.Region // others that may know of those logs
+	relays []geo.Region // other regions that may hold those logs
 }
 
-// WatchLag has links hear where their logs end at the origins, until ctx ends: also those that
-// don't run, since they are halted or without room.
+// WatchLag keeps the links informed of their origins' last offsets until ctx is cancelled. That includes links that are
+// halted or out of disk space.
 func (k *Keeper) WatchLag(ctx context.Context) {
 	type question struct{ open, unanswered atomic.Bool }
 	questions := map[geo.Region]*question{}
@@ -89,7 +88,7 @@ func (k *Keeper) WatchLag(ctx context.Context) {
 	}
 }
 
-// pulls are the links of this node by the region whose logs they bring.
+// pulls returns this node's links by origin.
 func (k *Keeper) pulls() map[geo.Region]*pulled {
 	all := map[geo.Region]*pulled{}
 	for _, c := range k.Node.Copies() {
@@ -111,7 +110,7 @@ func (k *Keeper) pulls() map[geo.Region]*pulled {
 	return all
 }
 
-// askEnds asks an origin, and beside it relays, and fails where the origin gives no answer.
+// askEnds queries an origin, and its relays in parallel. It fails if the origin does not reply.
 func (k *Keeper) askEnds(ctx context.Context, origin geo.Region, p *pulled) error {
 	ctx, cancel := context.WithTimeout(ctx, lagPatience)
 	defer cancel()
@@ -121,12 +120,12 @@ func (k *Keeper) askEnds(ctx context.Context, origin geo.Region, p *pulled) erro
 	var relays sync.WaitGroup
 	defer relays.Wait()
 	for _, region := range p.relays {
-		relays.Go(func() { _ = mirror.AskEnds(ctx, k.Dialer, region, p.links) }) // the next pulse asks again
+		relays.Go(func() { _ = mirror.AskEnds(ctx, k.Dialer, region, p.links) }) // retried at the next tick
 	}
 	return mirror.AskEnds(ctx, k.Dialer, origin, p.links)
 }
 
-// Ended is where the origin of a log ended at a moment, as far as this node knows.
+// Ended returns the latest known sample of the origin's last offset of a log, and its time.
 func (k *Keeper) Ended(ctx context.Context, id geo.CommitLog) (last geo.Offset, at time.Time, ok bool) {
 	c := k.Node.CopyOf(id)
 	if c == nil {

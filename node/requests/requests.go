@@ -1,4 +1,4 @@
-// Package requests has a region's nodes answer what clients ask geomq itself.
+// Package requests serves the NATS requests that clients address to geomq itself.
 package requests
 
 import (
@@ -9,17 +9,17 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// queue is how many requests may wait until they are looked at.
+// queue is the number of requests that are buffered.
 const queue = 1024
 
-// Serve has requests to subject and one more token answered until ctx ends, and returns when all are. Every node of a
-// region does; each request goes to one. Beyond so many at once they are refused. Who names no reply subject would
-// hear nothing, and is passed over.
+// Serve handles requests to subject plus one token until ctx is cancelled, and waits for those in flight. Every node of
+// a region calls it, and each request goes to one node. Requests beyond limit are refused, and those without a reply
+// subject are ignored.
 func Serve(ctx context.Context, conn *nats.Conn, subject string, most int, answer, refuse func(*nats.Msg)) error {
 	requests := make(chan *nats.Msg, queue)
 	sub, err := conn.ChanQueueSubscribe(subject+"*", "geomq", requests)
 	if err != nil {
-		return fmt.Errorf("listen for requests of clients: %w", err)
+		return fmt.Errorf("subscribe to client requests: %w", err)
 	}
 	var answering sync.WaitGroup
 	defer answering.Wait()
@@ -27,7 +27,7 @@ func Serve(ctx context.Context, conn *nats.Conn, subject string, most int, answe
 	for {
 		select {
 		case <-ctx.Done():
-			_ = sub.Unsubscribe() // fails only on a connection that is gone
+			_ = sub.Unsubscribe() // fails only on a closed connection
 			return nil
 		case m := <-requests:
 			if m.Reply == "" {

@@ -1,16 +1,15 @@
-// Package retired looks after logs that lie on a region's disks and that its configuration doesn't
-// give it, or not any more, and closes logs for good by order.
+// Package retired manages logs that are on a region's disks but not in its configuration, and implements the operations
+// that retire logs.
 //
 //	rule := retired.Rule{Region: region, Named: logNamed}
-//	topics, err := rule.Topics(folder, taken) // kept from producers when the broker starts
-//	keeper := retired.New(retired.Deps{Rule: rule, Shut: topics, …})
-//	go keeper.Run(ctx)
+//	topics, err := rule.Topics(dir, taken) // blocked when the broker starts
+//	m := retired.New(retired.Deps{Rule: rule, Shut: topics, …})
+//	go m.Run(ctx)
 //
-// A retired log takes nothing from producers and gives nothing to other regions. It can be read, and
-// follows what its origin removes, until an order removes it. When the configuration names it again,
-// it is opened like any other, and goes on where it was: what is noted of its end stays, so that no
-// offset is used again.
+// A retired log accepts no messages and is not replicated. It remains readable, and follows its origin's deletions,
+// until an operator removes it. If it is configured again, it is opened like any other log and continues where it
+// ended. Its checkpoint is kept, so that no offset is reused.
 //
-// A node may have an older configuration than others of its region. So it closes nothing that one of
-// them names.
+// A node's configuration may be older than that of its region's other nodes, so it never closes a log that one of them
+// has configured.
 package retired

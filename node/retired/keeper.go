@@ -22,16 +22,14 @@ import (
 )
 
 const (
-	// pause is how often retired logs are looked after, and idlePause how often it
-	// is looked for some where there are none.
+	// checkInterval applies while there are retired logs, and idleInterval otherwise.
 	pause     = time.Second
 	idlePause = 10 * time.Second
-	// startPatience is how long a node that has just started waits for the region's others, to ask
-	// them for their configurations.
+	// startTimeout is how long a starting node waits for the region's other nodes, to query their configurations.
 	startPatience = 15 * time.Second
 )
 
-// Deps are what a Keeper needs of its node.
+// Deps are the dependencies of a Manager.
 type Deps struct {
 	Rule
 	Config  *configs.Config
@@ -42,54 +40,52 @@ type Deps struct {
 	Log     *slog.Logger
 	// Features are consulted by operations.
 	Features *lifecycle.Registry
-	// Shut are topics that are kept from producers until the streams that take them are fenced.
+	// Shut lists topics that are blocked until their streams are fenced.
 	Shut []geo.Topic
 
-	// Members are the nodes of a region that are known, and Client asks one; Peer finds one of this
-	// region by its name.
+	// Members returns the known nodes of a region. Client connects to one, and Peer to a node of this region by name.
 	Members func(geo.Region) []gossip.Node
 	Client  func(gossip.Node) (*admin.Client, error)
 	Peer    func(name string) (*admin.Client, error)
-	// Record writes into the region's control log.
+	// Record appends to the region's control log.
 	Record func(control.Record) (written <-chan struct{})
-	// Queues are all that a log ever had which the region writes or wrote.
+	// Queues returns all current and former queues that the region has written for a log.
 	Queues func(context.Context, geo.LogName) ([]geo.CommitLog, error)
-	// Copies describes what the region's brokers hold of a log.
+	// Copies describes the brokers' copies of a log.
 	Copies func(broker.Held) []admin.Copy
-	// Rest has the consumers of groups that take turns rest on a log: other regions go on with
-	// their work.
+	// PauseGroups pauses the groups with scope once on a log, so that other regions take over.
 	Rest func(context.Context, *logs.Log)
 }
 
-// Node is what a Keeper asks of its node about logs.
+// Node provides the log operations that a Manager needs.
 type Node interface {
-	// Retired is the handle of a retired log, the same each time.
+	// Retired returns the handle of a retired log, which is the same on every call.
 	Retired(geo.CommitLog) *logs.Log
-	// Worked finds a log that the node works on, or nil.
+	// Worked returns a log that is running on this node, or nil.
 	Worked(geo.CommitLog) *logs.Log
-	// Written are the queues that the region's producers write to.
+	// Written returns the queues that the region's producers write.
 	Written(geo.LogName) []*logs.Log
-	// Remove removes a stream with all that is kept beside it.
+	// Remove deletes a stream and its associated records.
 	Remove(context.Context, geo.CommitLog) error
-	// DropView removes a log's merged view, which is made anew when the log is named again.
+	// DropView deletes a log's merged view, which is rebuilt if the log is configured again.
 	DropView(context.Context, geo.LogName)
 }
 
-// Keeper looks after the retired logs of a node.
+// Manager maintains the retired logs of a node.
 type Keeper struct {
 	Deps
 
-	// Of Run.
-	rested map[geo.CommitLog]bool   // consumers do
-	said   map[geo.CommitLog]string // what went wrong last
+	// Owned by Run.
+	rested map[geo.CommitLog]bool   // its consumers are paused
+	said   map[geo.CommitLog]string // last error
 }
 
-// New is the Keeper of a node whose broker runs.
+// New returns a Manager. The broker must be running.
 func New(deps Deps) *Keeper {
 	return &Keeper{Deps: deps, rested: map[geo.CommitLog]bool{}, said: map[geo.CommitLog]string{}}
 }
 
-// Run looks after retired logs until ctx ends.
+// Run maintains retired logs until ctx is cancelled.
 func (k *Keeper) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		next := idlePause
@@ -107,7 +103,7 @@ func (k *Keeper) Run(ctx context.Context) {
 			log := k.Node.Retired(held[i].ID)
 			k.rest(ctx, log)
 			if err := k.keep(ctx, log, &held[i]); k.isNews(log.ID, err) && ctx.Err() == nil {
-				log.Logger.Warn("could not look after a log that the configuration does not name, trying again", "error", err)
+				log.Logger.Warn("could not maintain an unconfigured log, retrying", "error", err)
 			}
 		}
 		if err == nil && !open {
@@ -117,7 +113,7 @@ func (k *Keeper) Run(ctx context.Context) {
 	}
 }
 
-// isNews tells whether a problem is another one than before.
+// isNewError records err and reports whether it differs from the previous one.
 func (k *Keeper) isNews(id geo.CommitLog, err error) bool {
 	text := ""
 	if err != nil {
@@ -128,15 +124,15 @@ func (k *Keeper) isNews(id geo.CommitLog, err error) bool {
 	return text != "" && text != before
 }
 
-// admit has the gate forget topics that no stream takes any more: they would keep
-// producers from other logs whose topics overlap. A slave's gate is shut anyway.
+// admit unblocks topics that no stream accepts any more, because they would block other logs with overlapping topics. A
+// slave blocks producers anyway.
 func (k *Keeper) admit() {
 	if len(k.Shut) > 0 && k.Broker.Admit(k.Shut) == nil {
 		k.Shut = nil
 	}
 }
 
-// rest has the log's consumers rest, once.
+// pauseOnce pauses the log's consumers once.
 func (k *Keeper) rest(ctx context.Context, log *logs.Log) {
 	if k.rested[log.ID] {
 		return
@@ -148,7 +144,7 @@ func (k *Keeper) rest(ctx context.Context, log *logs.Log) {
 	k.Rest(ctx, log)
 }
 
-// keep closes an own log to producers, and has a copy follow its origin.
+// reconcile closes an own log to producers, and applies the origin's deletions to a replica.
 func (k *Keeper) keep(ctx context.Context, log *logs.Log, held *broker.Held) error {
 	switch {
 	case log.ID.Origin == logs.ViewRegion:
@@ -159,8 +155,7 @@ func (k *Keeper) keep(ctx context.Context, log *logs.Log, held *broker.Held) err
 		}
 		return k.prune(ctx, log)
 	}
-	// Whoever leads the log when it is named again knows that it was there, whatever becomes
-	// of the stream: no offset is used again.
+	// The checkpoint prevents offset reuse if the log is configured again, even if its stream is lost.
 	if err := log.Folder.Notes.Promise(log.ID.Stream(), held.Extent.Last); err != nil || len(held.Topics) == 0 && held.Retired == "" {
 		return err
 	}
@@ -171,17 +166,17 @@ func (k *Keeper) keep(ctx context.Context, log *logs.Log, held *broker.Held) err
 	if err == nil {
 		_, err = stream.Fence(ctx)
 	}
-	if err == nil { // an order's word counts for as long as the log is named
+	if err == nil { // an operator's retirement applies only while the log is configured
 		err = stream.SetRetired(ctx, "")
 	}
 	if err == nil {
-		log.Logger.Warn("closed a log to producers that the configuration does not name: it can be read", "entries", held.Extent.Entries)
+		log.Logger.Warn("closed an unconfigured log to producers: it remains readable", "entries", held.Extent.Entries)
 	}
 	return err
 }
 
-// namedBeside tells whether other nodes of the cluster have the log in their configurations:
-// it is open then, and the mistake may be this node's. Who is away can open it again.
+// configuredOnPeers reports whether another node of the cluster has the log configured. It then stays open, because
+// this node's configuration may be the wrong one. An unreachable node can reopen it later.
 func (k *Keeper) namedBeside(ctx context.Context, id geo.CommitLog) (bool, error) {
 	if k.Config.Broker.Brokers <= 1 {
 		return false, nil
@@ -193,7 +188,7 @@ func (k *Keeper) namedBeside(ctx context.Context, id geo.CommitLog) (bool, error
 	return k.namedAt(ctx, peers, id)
 }
 
-// namedAt tells whether one of these nodes, but for this one, has the log in its configuration.
+// namedAt reports whether any of these nodes, except this one, has the log configured.
 func (k *Keeper) namedAt(ctx context.Context, peers []gossip.Node, id geo.CommitLog) (bool, error) {
 	for _, peer := range peers {
 		if peer.Name == k.Config.Node {
@@ -215,8 +210,8 @@ func (k *Keeper) namedAt(ctx context.Context, peers []gossip.Node, id geo.Commit
 	return false, nil
 }
 
-// prune removes from a retired copy what its origin has removed. While that is silent, or has
-// no such log any more, the copy stays as it is.
+// prune applies the origin's deletions to a retired replica. It does nothing if the origin is unreachable or no longer
+// has the log.
 func (k *Keeper) prune(ctx context.Context, log *logs.Log) error {
 	if !slices.Contains(k.Config.Regions, log.ID.Origin) {
 		return nil
@@ -261,15 +256,14 @@ func (k *Keeper) prune(ctx context.Context, log *logs.Log) error {
 	return err
 }
 
-// DropView removes the merged view of a retired log from which entries were removed:
-// nobody takes them out of the view.
+// DropView deletes the merged view of a retired log that has lost entries, because the view is no longer maintained.
 func (k *Keeper) DropView(ctx context.Context, id geo.CommitLog) {
 	if view := (geo.CommitLog{Log: id.Log, Queue: geo.SoleQueue, Origin: logs.ViewRegion}); k.Retired(view) && k.Retired(id) {
 		k.Node.DropView(ctx, id.Log)
 	}
 }
 
-// Show describes the retired logs among those that are held.
+// Show returns the status of the retired logs in held.
 func (k *Keeper) Show(held []broker.Held) (shown []admin.Log) {
 	for i := range held {
 		h := &held[i]

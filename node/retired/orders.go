@@ -16,11 +16,11 @@ import (
 	"geomq/node/steps"
 )
 
-// Orders are what persons order about the end of logs. It implements admin.Retirer.
+// Operations implements admin.Retirer.
 type Orders struct{ *Keeper }
 
-// RetireLog implements admin.Retirer. That the log is retired stands with its streams, where
-// each node that opens one finds it, until the configuration names the log no more.
+// RetireLog implements admin.Retirer. The retirement is stored with the log's streams, where any node that opens them
+// finds it, until the log is removed from the configuration.
 func (o Orders) RetireLog(ctx context.Context, order admin.RetireOrder, report admin.Report) (admin.Outcome, error) {
 	s := steps.New(report, order.DryRun)
 	if err := o.meant(order.Node); err != nil {
@@ -30,7 +30,7 @@ func (o Orders) RetireLog(ctx context.Context, order admin.RetireOrder, report a
 	if len(own) == 0 {
 		return o.retireUnnamed(ctx, order, s)
 	}
-	why, name := steps.Reasoned("retired by order of "+time.Now().UTC().Format(time.DateOnly), order.Reason), "close "+string(order.Log)+" to producers"
+	why, name := steps.Reasoned("retired by an operator on "+time.Now().UTC().Format(time.DateOnly), order.Reason), "close "+string(order.Log)+" to producers"
 	if order.Undo {
 		why, name = "", "open "+string(order.Log)+" to producers"
 	}
@@ -47,7 +47,7 @@ func (o Orders) RetireLog(ctx context.Context, order admin.RetireOrder, report a
 		err = o.passOn(ctx, s, func(node string) admin.Order { order.Node = node; return order })
 	}
 	if err != nil || order.Undo || order.Node != "" {
-		return admin.Outcome{Text: fmt.Sprintf("%s takes entries in %s again", order.Log, order.Region)}, err
+		return admin.Outcome{Text: fmt.Sprintf("%s accepts messages in %s again", order.Log, order.Region)}, err
 	}
 	for _, log := range own {
 		if err := o.spreadEnd(ctx, log, s); err != nil {
@@ -56,24 +56,24 @@ func (o Orders) RetireLog(ctx context.Context, order admin.RetireOrder, report a
 	}
 	o.Features.Describe(ctx, s, lifecycle.Operation{Kind: lifecycle.LogRetire, Region: order.Region, Log: order.Log})
 	if order.DryRun {
-		return admin.Outcome{Text: fmt.Sprintf("%s would be retired in %s, and could be read on", order.Log, order.Region)}, nil
+		return admin.Outcome{Text: fmt.Sprintf("%s would be retired in %s, and remain readable", order.Log, order.Region)}, nil
 	}
 	queues, err := o.Queues(ctx, order.Log)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
-	text := fmt.Sprintf("%s is retired in %s: its producers are refused, and its entries can be read. Take it out of the configuration files when you next change them. To delete its entries in %s only, then: geomq log remove %s --region %s; in every region: geomq log purge %s --keep 0", order.Log, order.Region, order.Region, order.Log, order.Region, queues[0])
+	text := fmt.Sprintf("%s is retired in %s: it rejects producers and remains readable. Remove it from the configuration files when you next change them. To delete its entries in %s only, then run: geomq log remove %s --region %s; in every region: geomq log purge %s --keep 0", order.Log, order.Region, order.Region, order.Log, order.Region, queues[0])
 	if len(queues) > 1 {
 		text += ", and the same with " + geo.Streams(queues[1:])
 	}
 	if own[0].Config.Later > 0 {
-		text += fmt.Sprintf(". Messages that wait for it are still taken, and come only after --undo: see geomq later ls %s first", order.Log)
+		text += fmt.Sprintf(". Delayed messages for it are still accepted, and are delivered only after --undo: see geomq later ls %s first", order.Log)
 	}
 	return admin.Outcome{Text: text}, nil
 }
 
-// retireUnnamed retires a log that the configuration names no more. It takes nothing from
-// producers by now: what is left to do is to see whether others have its entries.
+// retireUnconfigured retires a log that is no longer configured. It already rejects producers, so what remains is to
+// check that other regions have its entries.
 func (o Orders) retireUnnamed(ctx context.Context, order admin.RetireOrder, s steps.Steps) (admin.Outcome, error) {
 	held, err := o.Broker.CommitLogs(ctx)
 	if err != nil {
@@ -97,45 +97,45 @@ func (o Orders) retireUnnamed(ctx context.Context, order admin.RetireOrder, s st
 	}
 	switch {
 	case !found:
-		return out, fmt.Errorf("%w: region %s has written no log %s", admin.ErrNotFound, order.Region, order.Log)
+		return out, fmt.Errorf("%w: region %s has never written a log %s", admin.ErrNotFound, order.Region, order.Log)
 	case order.Undo:
-		return out, fmt.Errorf("%w: the configuration of %s names no log %s: write it there, and start its nodes again", admin.ErrRefused, order.Region, order.Log)
+		return out, fmt.Errorf("%w: the configuration of %s has no log %s: add it, and restart the region's nodes", admin.ErrRefused, order.Region, order.Log)
 	}
-	out.Text = fmt.Sprintf("%s is retired in %s, whose configuration names it no more: its producers are refused, and its entries can be read", order.Log, order.Region)
+	out.Text = fmt.Sprintf("%s is retired in %s, where it is no longer configured: it rejects producers and remains readable", order.Log, order.Region)
 	if alone > 0 {
-		out.Text += fmt.Sprintf(". %d of them are in no other region that answers: to have others get them, write the log into all configurations again, and retire it before you take it out", alone)
+		out.Text += fmt.Sprintf(". %d of its entries are in no other reachable region: to replicate them, add the log to all configurations again, and retire it before you remove it", alone)
 	}
 	return out, nil
 }
 
-// Retire closes a queue for good, or opens it again where there is no reason.
+// Retire permanently closes a queue, or reopens it if why is empty.
 func Retire(ctx context.Context, log *logs.Log, why string) error {
 	held, err := log.Lookup(ctx)
 	if err == nil {
 		err = held.SetRetired(ctx, why)
 	}
 	if err != nil || !log.IsOrigin() || !log.Opened() {
-		return err // whoever opens it finds out
+		return err // the node that opens it reads the flag
 	}
 	if why != "" {
 		_, err = held.Fence(ctx)
-		if log.Leads.Load() { // of others nobody looks after what they show
+		if log.Leads.Load() { // only the leader maintains this state
 			log.Change(func(s *logs.State) { s.Fenced = why })
 		}
 	}
-	log.Gate.Look() // to look at it at once
+	log.Gate.Look() // take effect immediately
 	return err
 }
 
-// spreadEnd waits until the other regions that answer have all entries of a retired queue.
+// awaitReplicas waits until the other reachable regions have all entries of a retired queue.
 func (o Orders) spreadEnd(ctx context.Context, log *logs.Log, s steps.Steps) error {
-	name := "have other regions get " + log.ID.Stream()
+	name := "finish replicating " + log.ID.Stream()
 	others, without := o.getters(ctx, log)
 	if len(others) == 0 {
 		if len(without) == 0 {
 			return nil
 		}
-		return s.Do(ctx, name, 0, fmt.Sprintf("its entries stay in %s alone: the configurations of %s name no log %s", o.Region, geo.Names(without), log.ID.Log),
+		return s.Do(ctx, name, 0, fmt.Sprintf("its entries stay only in %s: the configurations of %s have no log %s", o.Region, geo.Names(without), log.ID.Log),
 			func(context.Context, func(uint64)) error { return nil })
 	}
 	look := func() (end, least geo.Offset, note string, err error) {
@@ -153,10 +153,10 @@ func (o Orders) spreadEnd(ctx context.Context, log *logs.Log, s steps.Steps) err
 			least = min(least, there.Extent.Last)
 		}
 		for region := range silent {
-			note = fmt.Sprintf("no answer from %s, which gets them when it is back", region)
+			note = fmt.Sprintf("no response from %s, which receives them when it is back", region)
 		}
 		if len(told) == 0 {
-			return own.Last, 0, "no other region answers: wait for one", nil
+			return own.Last, 0, "no other region is reachable: wait for one", nil
 		}
 		return own.Last, least, note, nil
 	}
@@ -176,8 +176,8 @@ func (o Orders) spreadEnd(ctx context.Context, log *logs.Log, s steps.Steps) err
 	})
 }
 
-// getters are the other regions that get the queue, and those that don't since their own
-// configurations don't give it to them. Who can't be asked is taken to get it.
+// replicaRegions splits the other regions into those that replicate the queue and those that do not have it configured.
+// Unreachable regions count as replicating.
 func (o Orders) getters(ctx context.Context, log *logs.Log) (others, without []geo.Region) {
 	ctx, cancel := context.WithTimeout(ctx, logs.AskPatience)
 	defer cancel()
@@ -192,8 +192,7 @@ func (o Orders) getters(ctx context.Context, log *logs.Log) (others, without []g
 	return others, without
 }
 
-// meant refuses an order for another node of the region. Without a name the master carries it
-// out, and passes it on.
+// checkTarget rejects an operation for another node. Without a node name the master executes it and forwards it.
 func (o Orders) meant(node string) error {
 	if node == "" {
 		return o.Lead.Elsewhere()
@@ -204,20 +203,19 @@ func (o Orders) meant(node string) error {
 	return nil
 }
 
-// passOn has the other nodes of a region whose nodes elect their master do the same with
-// their own copies.
+// forward repeats an operation on the other nodes of a region that elects its master.
 func (o Orders) passOn(ctx context.Context, s steps.Steps, order func(node string) admin.Order) error {
 	for _, name := range lead.Siblings(o.Config) {
 		node := string(name)
-		err := s.Do(ctx, "have "+node+" do the same", 0, "", func(ctx context.Context, _ func(uint64)) error {
+		err := s.Do(ctx, "repeat on "+node, 0, "", func(ctx context.Context, _ func(uint64)) error {
 			client, err := o.Peer(node)
 			if err != nil {
-				return fmt.Errorf("%w: node %s is not heard of: start it, and give the order again", admin.ErrNotReady, node)
+				return fmt.Errorf("%w: node %s is unreachable: start it, and repeat the command", admin.ErrNotReady, node)
 			}
 			defer client.Close()
 			_, err = client.Do(ctx, order(node), nil)
 			if errors.Is(err, admin.ErrNotFound) {
-				return nil // there is nothing
+				return nil // it has no copy
 			}
 			return err
 		})

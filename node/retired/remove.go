@@ -30,7 +30,7 @@ func (o Orders) RemoveLog(ctx context.Context, order admin.RemoveLogOrder, repor
 		alone += o.only(ctx, &held[i])
 	}
 	if alone > 0 && !order.LastCopy {
-		return admin.Outcome{}, fmt.Errorf("%w: %d entries of %s are in no other region that answers, and would be lost; read them first (geomq sub), or remove them all the same: --last-copy", admin.ErrRefused, alone, order.Log)
+		return admin.Outcome{}, fmt.Errorf("%w: %d entries of %s are in no other reachable region, and would be lost; read them first (geomq sub), or remove them anyway: --last-copy", admin.ErrRefused, alone, order.Log)
 	}
 	if err := o.describeRemoval(ctx, s, order); err != nil {
 		return admin.Outcome{}, err
@@ -46,12 +46,12 @@ func (o Orders) RemoveLog(ctx context.Context, order admin.RemoveLogOrder, repor
 			return admin.Outcome{}, err
 		}
 	}
-	if out.Text = fmt.Sprintf("%s keeps nothing of %s any more", order.Region, strings.Join(names, ", ")); order.DryRun {
-		out.Text = fmt.Sprintf("%s would keep nothing of %s any more", order.Region, strings.Join(names, ", "))
+	if out.Text = fmt.Sprintf("%s no longer stores %s", order.Region, strings.Join(names, ", ")); order.DryRun {
+		out.Text = fmt.Sprintf("%s would no longer store %s", order.Region, strings.Join(names, ", "))
 	} else {
 		o.Record(control.Record{
 			Kind: control.LogDeleted, Key: fmt.Sprintf("%s/%s/%s/removed", control.LogDeleted, order.Log, o.Region),
-			Text: fmt.Sprintf("%s, which is not to have %s, has removed %s of it%s", o.Region, order.Log, geo.Entries(out.Entries), steps.Because(order.Reason)),
+			Text: fmt.Sprintf("%s, where %s is not configured, has removed %s of it%s", o.Region, order.Log, geo.Entries(out.Entries), steps.Because(order.Reason)),
 		})
 	}
 	if order.Node == "" {
@@ -75,7 +75,7 @@ func (o Orders) describeRemoval(ctx context.Context, s steps.Steps, order admin.
 	return nil
 }
 
-// removable are the streams of a log, or the one named, that this region is not to have.
+// removable returns the streams of a log, or the named stream, that this region is not configured to hold.
 func (o Orders) removable(ctx context.Context, log string) (all []broker.Held, err error) {
 	held, err := o.Broker.CommitLogs(ctx)
 	if err != nil {
@@ -105,12 +105,12 @@ func (o Orders) removable(ctx context.Context, log string) (all []broker.Held, e
 	case len(all) > 0:
 		return all, nil
 	case kept != "":
-		return nil, fmt.Errorf("%w: the configuration of %s gives it %s: take it out there and start the nodes again; to delete entries in every region: geomq log purge", admin.ErrRefused, o.Region, kept)
+		return nil, fmt.Errorf("%w: the configuration of %s includes %s: remove it there and restart the nodes; to delete entries in every region: geomq log purge", admin.ErrRefused, o.Region, kept)
 	}
-	return nil, fmt.Errorf("%w: region %s holds nothing of %s", admin.ErrNotFound, o.Region, log)
+	return nil, fmt.Errorf("%w: region %s has no data of %s", admin.ErrNotFound, o.Region, log)
 }
 
-// only is how many entries of a held log no other region has, as far as they answer.
+// soleEntries returns the number of a log's entries that no other reachable region has.
 func (o Orders) only(ctx context.Context, held *broker.Held) uint64 {
 	if held.ID.Origin == logs.ViewRegion {
 		return 0

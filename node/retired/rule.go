@@ -10,16 +10,16 @@ import (
 	"geomq/node/logs"
 )
 
-// Rule says which logs are retired in a region.
+// Rule decides which logs are retired in a region.
 type Rule struct {
 	Region geo.Region
-	// Named finds a log of the region's configuration.
+	// Named returns the configuration of a log.
 	Named func(geo.LogName) (log configs.Log, known bool)
 }
 
-// Retired tells whether the configuration gives the region no such log, or view.
+// Retired reports whether the region's configuration excludes the log or view.
 func (r Rule) Retired(id geo.CommitLog) bool {
-	if id.Compacted() { // package buckets looks after those of buckets
+	if id.Compacted() { // package buckets manages those
 		return false
 	}
 	log, named := r.Named(id.Log)
@@ -29,17 +29,17 @@ func (r Rule) Retired(id geo.CommitLog) bool {
 	return id.Origin != logs.ViewRegion && !slices.Contains(log.Regions, id.Origin)
 }
 
-// why says what of the configuration keeps the region from having the log.
+// why explains how the configuration excludes the log.
 func (r Rule) why(id geo.CommitLog) string {
 	log, named := r.Named(id.Log)
 	if !named {
-		return fmt.Sprintf("its configuration names no log %s", id.Log)
+		return fmt.Sprintf("its configuration has no log %s", id.Log)
 	}
 	return fmt.Sprintf("its configuration gives %s the regions %s", id.Log, geo.Names(log.Regions))
 }
 
-// Topics are those that producers could write into retired logs when the broker starts whose
-// data lies in a folder. Those that another log has taken by now are its own affair.
+// Topics returns the topics of the retired logs in a data directory, which must be blocked when the broker starts.
+// Topics in taken now belong to other logs, and are omitted.
 func (r Rule) Topics(folder string, taken []geo.Topic) (shut []geo.Topic, err error) {
 	there, err := broker.Topics(folder)
 	for id, topics := range there {

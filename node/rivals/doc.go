@@ -1,12 +1,13 @@
-// Package rivals keeps two processes of one node from taking entries for the same logs, such as a
-// replacement and the old machine that has come back. One of them keeps its logs closed until the
-// other has ended; which one decides gossip.Rival.
+// Package rivals prevents two processes of one node, such as a replacement and the old machine that has come back, from
+// accepting writes for the same logs. One of them keeps its logs closed until the other has exited; gossip.Rival
+// decides which.
 //
-//	keeper := rivals.New(rivals.Deps{…})
-//	for keeper.AwaitAlone(ctx) {
-//		… // have the logs open until keeper.AwaitOutdone says why not
+//	guard := rivals.New(rivals.Deps{…})
+//	for guard.AwaitAlone(ctx) {
+//		… // keep the logs open until guard.AwaitSuperseded returns an error
 //	}
 //
-// Who has given way opens its logs in a new epoch, and what only it has goes to its ledger. Two that
-// can't hear of each other both go on. One goroutine awaits; Watch and Show may be called from any.
+// A process that has yielded reopens its logs in a new epoch, and entries that only it has move to its ledger. Two
+// processes that cannot reach each other both continue. The Await methods must be called from one goroutine; Watch and
+// Show are safe for concurrent use.
 package rivals

@@ -16,35 +16,35 @@ import (
 	"geomq/node/logs"
 )
 
-// Deps are what a Keeper needs of its node.
+// Deps are the dependencies of a Guard.
 type Deps struct {
 	Config *configs.Config
 	Gate   *gate.Gate // of the region
 	Log    *slog.Logger
-	// Members says who else runs.
+	// Members returns the gossip membership.
 	Members func() *gossip.Members
-	// Logs are all that the node has.
+	// Logs returns all logs of the node.
 	Logs func() []*logs.Log
-	// Shut keeps producers out of the broker at once.
+	// BlockProducers immediately blocks producers at the broker.
 	Shut func() error
-	// Record writes into the region's control log.
+	// Record writes to the region's control log.
 	Record func(control.Record) (written <-chan struct{})
 }
 
-// Keeper has a node's logs closed while another process of the node is to have them.
+// Guard keeps a node's logs closed while a duplicate process of the node has precedence.
 type Keeper struct {
 	Deps
-	yields string // the boot of the process that this one gives way to; of who awaits
+	yields string // boot ID of the process that this one yields to; used only by the Await methods
 }
 
-// New is the Keeper of a node whose logs are closed yet.
+// New returns a Guard for a node whose logs are still closed.
 func New(deps Deps) *Keeper { return &Keeper{Deps: deps} }
 
-// doubt is why the logs of a node that gave way can't go on as they are: the other
-// process has written them since, and the other regions go by that.
+// uncleanReason is why the logs of a node that yielded need recovery: the other process has written them since, and the
+// other regions follow that one.
 const doubt = "another process of this node had it open meanwhile"
 
-// prevailing is the first to which this process has to give way.
+// prevailing returns the first process to which this one must yield, or nil.
 func prevailing(rivals []gossip.Rival) *gossip.Rival {
 	if at := slices.IndexFunc(rivals, func(r gossip.Rival) bool { return r.Prevails }); at >= 0 {
 		return &rivals[at]
@@ -52,9 +52,8 @@ func prevailing(rivals []gossip.Rival) *gossip.Rival {
 	return nil
 }
 
-// AwaitAlone returns when no other process of this node is to have the logs open; it is
-// false where ctx ended before. Who has just started waits a moment until gossip has found
-// somebody who knows.
+// AwaitAlone blocks until no other process of this node has precedence. It returns false if ctx is cancelled first.
+// After a start, it briefly waits for gossip to reach a node that would know of a duplicate.
 func (k *Keeper) AwaitAlone(ctx context.Context) bool {
 	timer := time.NewTimer(logs.AskWait)
 	defer timer.Stop()
@@ -68,7 +67,7 @@ func (k *Keeper) AwaitAlone(ctx context.Context) bool {
 		}
 		if other != nil {
 			k.giveWay(other)
-			k.doubtOwn() // a log may have been on its way to be opened
+			k.doubtOwn() // a log may have been in recovery
 			k.Members().Closed()
 		}
 		select {
@@ -81,8 +80,8 @@ func (k *Keeper) AwaitAlone(ctx context.Context) bool {
 	}
 }
 
-// AwaitOutdone returns why this node's logs have to be closed as soon as that is so, with
-// producers refused, and nil after a pause.
+// AwaitSuperseded blocks producers and returns the reason as soon as another process has precedence. It returns nil
+// after pause.
 func (k *Keeper) AwaitOutdone(ctx context.Context, pause time.Duration) error {
 	timer := time.NewTimer(pause)
 	defer timer.Stop()
@@ -102,48 +101,48 @@ func (k *Keeper) AwaitOutdone(ctx context.Context, pause time.Duration) error {
 	}
 }
 
-// giveWay keeps producers out, and has the logs opened in a new epoch when they are opened
-// again: what only this process has goes to its ledger then.
+// yield blocks producers and marks the logs as unclean, so that they reopen in a new epoch and entries that only this
+// process has move to the ledger.
 func (k *Keeper) giveWay(other *gossip.Rival) {
 	if k.yields == other.Boot {
 		return
 	}
 	k.yields = other.Boot
-	k.Gate.Close(gate.Rival, fmt.Sprintf("another process of node %s runs at %s, and this one keeps its logs closed until that has ended: stop one of the two", other.Name, other.Admin))
+	k.Gate.Close(gate.Rival, fmt.Sprintf("another process of node %s is running at %s, and this one keeps its logs closed until that one exits: stop one of the two", other.Name, other.Admin))
 	if err := k.Shut(); err != nil {
-		k.Log.Error("could not shut the topics of a node that runs twice; its logs are being closed", "error", err)
+		k.Log.Error("could not block the topics of a duplicate node; closing its logs", "error", err)
 	}
 	k.doubtOwn()
 	k.Members().Closed()
-	k.Log.Error("another process of this node runs: this one keeps its logs closed until that has ended; stop one of the two",
+	k.Log.Error("another process of this node is running: this one keeps its logs closed until that one exits; stop one of the two",
 		"admin", other.Admin, "nats", other.NATS, "boot", other.Boot)
 }
 
-// doubtOwn writes down that others may have written the region's logs meanwhile.
+// markUnclean records that another process may have written the region's logs.
 func (k *Keeper) doubtOwn() {
 	for _, log := range k.Logs() {
 		if safe, _ := log.Folder.Mark.TailSafe(log.ID.Stream()); !safe || !log.IsOwn() {
 			continue
 		}
 		if err := log.Folder.Mark.Doubt(log.ID.Stream(), doubt); err != nil {
-			log.Logger.Error("could not write down that another process has the log open", "error", err)
+			log.Logger.Error("could not record that another process has the log open", "error", err)
 		}
 	}
 }
 
-// Watch tells of processes that keep their logs closed for this one's sake.
+// Watch reports duplicate processes that have yielded to this one.
 func (k *Keeper) Watch(ctx context.Context) {
 	told := ""
 	for {
 		rivals, _, changed := k.Members().Rivals()
 		text := ""
 		if len(rivals) > 0 && prevailing(rivals) == nil {
-			text = fmt.Sprintf("another process of node %s runs at %s; it keeps its logs closed: stop one of the two", k.Config.Node, rivals[0].Admin)
+			text = fmt.Sprintf("another process of node %s is running at %s; it keeps its logs closed: stop one of the two", k.Config.Node, rivals[0].Admin)
 			if text != told {
-				k.Log.Warn("another process of this node runs: it has to keep its logs closed; stop one of the two", "admin", rivals[0].Admin, "nats", rivals[0].NATS, "boot", rivals[0].Boot)
+				k.Log.Warn("another process of this node is running: it must keep its logs closed; stop one of the two", "admin", rivals[0].Admin, "nats", rivals[0].NATS, "boot", rivals[0].Boot)
 			}
 		} else if told != "" && len(rivals) == 0 {
-			text = fmt.Sprintf("node %s runs once again", k.Config.Node)
+			text = fmt.Sprintf("node %s no longer has a duplicate process", k.Config.Node)
 		}
 		if text != "" && text != told {
 			k.Record(control.Record{Kind: control.NodeTwin, Key: string(control.NodeTwin) + "/" + k.Config.Node, Text: text})

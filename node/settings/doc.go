@@ -1,10 +1,10 @@
-// Package settings has a node go by its configuration file as it is read again while the node runs, as far as
-// that is possible, and says what waits for the next start.
+// Package settings applies a reloaded configuration file to a running node, and reports the changes that need a
+// restart.
 //
 //	f := settings.New(deps, file)
-//	f.Reload(configs.Load(path)) // a file that can't be used changes nothing
-//	now, changed := f.Now()      // what jobs go by, and when that is another one
+//	f.Reload(configs.Load(path)) // an invalid file changes nothing
+//	now, changed := f.Now()      // the effective configuration
 //
-// Taken, in live.go, says which fields can change. Some jobs ask Now each time, others are told by the node,
-// which reports by Applied what has to be tried again.
+// The function reloadable in live.go defines which fields can change. Some jobs call Now each time. The node notifies
+// the others, and reports failures with Applied.
 package settings

@@ -6,8 +6,7 @@ import (
 	"geomq/configs"
 )
 
-// taken is what a node that runs by one file can go by of another. All else stays as it is until the
-// next start.
+// reloadable returns running with the fields of file that can change without a restart.
 func taken(running, file *configs.Config) *configs.Config {
 	next := *running
 	next.Disk, next.Status, next.Alerts, next.Gateway = file.Disk, file.Status, file.Alerts, file.Gateway
@@ -15,13 +14,13 @@ func taken(running, file *configs.Config) *configs.Config {
 	if running.Scrub.Rate > 0 && file.Scrub.Rate > 0 {
 		next.Scrub = file.Scrub
 	}
-	if running.Gossip.Key != "" && file.Gossip.Key != "" { // a node that has none takes gossip in clear
+	if running.Gossip.Key != "" && file.Gossip.Key != "" { // a node without a key uses plaintext gossip
 		next.Gossip.Key, next.Gossip.OtherKeys = file.Gossip.Key, file.Gossip.OtherKeys
 	}
 	next.Link = file.Link
-	next.Link.Heartbeat = running.Link.Heartbeat // of sessions that are open
+	next.Link.Heartbeat = running.Link.Heartbeat // open sessions depend on it
 	next.Logs = slices.Clone(running.Logs)
-	if usable := next.Validate(); len(usable) > 0 { // e.g. a detour to a region that waits for the next start
+	if usable := next.Validate(); len(usable) > 0 { // e.g. a route via a region that is added only by a restart
 		next.Link.Via, next.Gateway.Prefer = running.Link.Via, running.Gateway.Prefer
 	}
 	next.Logs = withAliasesOf(&next, file)
@@ -33,10 +32,10 @@ func taken(running, file *configs.Config) *configs.Config {
 		}
 		more := next
 		more.Logs = append(slices.Clip(next.Logs), log)
-		if flushes(log) && !slices.ContainsFunc(running.Logs, flushes) { // the broker would not wait for the disk
+		if flushes(log) && !slices.ContainsFunc(running.Logs, flushes) { // the running broker does not flush synchronously
 			continue
 		}
-		if len(more.Validate()) == 0 { // else it needs something that waits for the next start
+		if len(more.Validate()) == 0 { // otherwise it depends on a change that needs a restart
 			next.Logs = more.Logs
 		}
 	}

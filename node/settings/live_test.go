@@ -14,14 +14,14 @@ import (
 	"geomq/geo"
 )
 
-// TestTheReferenceTellsWhatAReloadTakes: each option stands in one row of its table, and does what that says.
+// Each option is in exactly one row of the reload table, and behaves accordingly.
 func TestTheReferenceTellsWhatAReloadTakes(t *testing.T) {
 	text, err := os.ReadFile("../../docs/reference.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	rows := map[string][]string{}
-	for _, counts := range []string{"the reload on", "the next start on"} {
+	for _, counts := range []string{"reload", "restart"} {
 		row := regexp.MustCompile(`(?m)^\| ` + counts + ` \|.*$`).FindString(string(text))
 		for _, name := range regexp.MustCompile("`[^`]+`").FindAllString(row, -1) {
 			rows[counts] = append(rows[counts], strings.Trim(name, "`"))
@@ -31,12 +31,12 @@ func TestTheReferenceTellsWhatAReloadTakes(t *testing.T) {
 		return slices.ContainsFunc(rows[row], func(name string) bool { return path == name || strings.HasPrefix(path, name+".") })
 	}
 	for _, field := range configs.Reference() {
-		atOnce, later := covers("the reload on", field.Path), covers("the next start on", field.Path)
+		atOnce, later := covers("reload", field.Path), covers("restart", field.Path)
 		if atOnce == later {
-			t.Errorf("docs/reference.md has to say in one row whether %s counts from a reload or from a restart on", field.Path)
+			t.Errorf("docs/reference.md must say in exactly one row whether %s takes effect on reload or on restart", field.Path)
 			continue
 		}
-		if field.Path == "gossip.key_file" { // whose text is the key by then
+		if field.Path == "gossip.key_file" { // replaced by the key when the file is loaded
 			continue
 		}
 		running, file := example(), example()
@@ -46,7 +46,7 @@ func TestTheReferenceTellsWhatAReloadTakes(t *testing.T) {
 			t.Fatalf("%s has not changed", field.Path)
 		}
 		if taken := len(taken(running, file).Changes(file)) == 0; taken != atOnce {
-			t.Errorf("%s counts at once: %v; docs/reference.md says %v", field.Path, taken, atOnce)
+			t.Errorf("%s takes effect on reload: %v; docs/reference.md says %v", field.Path, taken, atOnce)
 		}
 	}
 }
@@ -60,7 +60,7 @@ func example() *configs.Config {
 	return &c
 }
 
-// other gives a field another value. Some have to be good ones: what names regions is judged.
+// mutate changes a field. Values that name regions must be valid.
 func other(t *testing.T, in reflect.Value, path string) {
 	t.Helper()
 	name, rest, _ := strings.Cut(path, ".")
@@ -117,15 +117,15 @@ func snake(name string) string {
 	return b.String()
 }
 
-// TestANewLogThatNeedsMore than a running node has waits for the next start, and keeps no other from being taken.
+// A new log that depends on other changes waits for a restart, without blocking other new logs.
 func TestANewLogThatNeedsMore(t *testing.T) {
 	for name, c := range map[string]struct {
 		log    configs.Log
 		change func(*configs.Config)
 	}{
-		"a broker that waits for the disk": {configs.Log{Flush: configs.FlushSync, Topics: []geo.Topic{"more.>"}}, func(*configs.Config) {}},
-		"a region that is new, too":        {configs.Log{Topics: []geo.Topic{"more.>"}, Regions: []geo.Region{"tokyo"}}, func(c *configs.Config) { c.Regions = append(c.Regions, "tokyo") }},
-		"topics that another log gives up": {configs.Log{Topics: []geo.Topic{"orders.>"}}, func(c *configs.Config) { c.Logs[0].Topics = []geo.Topic{"old.>"} }},
+		"needs synchronous flushes":  {configs.Log{Flush: configs.FlushSync, Topics: []geo.Topic{"more.>"}}, func(*configs.Config) {}},
+		"needs a new region":         {configs.Log{Topics: []geo.Topic{"more.>"}, Regions: []geo.Region{"tokyo"}}, func(c *configs.Config) { c.Regions = append(c.Regions, "tokyo") }},
+		"needs another log's topics": {configs.Log{Topics: []geo.Topic{"orders.>"}}, func(c *configs.Config) { c.Logs[0].Topics = []geo.Topic{"old.>"} }},
 	} {
 		running, file := example(), example()
 		c.change(file)

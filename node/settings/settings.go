@@ -15,40 +15,40 @@ import (
 	"geomq/node/space"
 )
 
-// Deps are what a File needs of its node.
+// Deps are the dependencies of a File.
 type Deps struct {
 	Disk *space.Space
-	Pace *scrub.Pace // nil: nothing is scrubbed
+	Pace *scrub.Pace // nil if scrubbing is off
 	Log  *slog.Logger
-	// Regions gives a file the regions that there are by order.
+	// Regions applies the membership changes to a configuration.
 	Regions func(*configs.Config) *configs.Config
-	// Record writes into the region's control log.
+	// Record appends to the region's control log.
 	Record func(control.Record) (written <-chan struct{})
 }
 
-// File is what became of a node's configuration file since the node was started.
+// File tracks a node's configuration file across reloads.
 type File struct {
 	Deps
 
-	mu       sync.Mutex      // guards what follows
-	file     *configs.Config // by which the node runs
-	now      *configs.Config // the same, with the regions that there are by order
-	since    time.Time       // since when
-	changed  chan struct{}   // closed when now is another one
-	refused  string          // why the newest one is not taken
-	pending  []string        // fields of it that wait for the next start
+	mu       sync.Mutex      // guards the fields below
+	file     *configs.Config // the running configuration
+	now      *configs.Config // file with membership changes
+	since    time.Time       // time of the last change
+	changed  chan struct{}   // closed when now changes
+	refused  string          // why the last reload was rejected
+	pending  []string        // changed fields that need a restart
 	next     *configs.Config // the newest usable file; nil before the first reload
 	warnings []string        // what a restart with next would abandon
-	undone   string          // what of now the node could not do yet
-	agreed   []admin.Setting // of now; nil until somebody asks
+	undone   string          // why a part of now is not applied yet
+	agreed   []admin.Setting // of now; computed on demand
 }
 
-// New is the file by which a node begins.
+// New returns a File with the node's initial configuration.
 func New(deps Deps, file *configs.Config) *File {
 	return &File{Deps: deps, file: file, now: deps.Regions(file), since: time.Now(), changed: make(chan struct{})}
 }
 
-// GoOn takes over what became of the file while the node ran that this one comes after.
+// Inherit takes over the reload state from before an in-process restart.
 func (f *File) GoOn(before *File) {
 	before.mu.Lock()
 	defer before.mu.Unlock()
@@ -57,30 +57,29 @@ func (f *File) GoOn(before *File) {
 	f.refused, f.pending, f.next = before.refused, before.pending, before.next
 }
 
-// Running is the file by which the node runs.
+// Running returns the running configuration.
 func (f *File) Running() *configs.Config {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.file
 }
 
-// Now is Running with the regions that there are by order; the channel is closed when it is another one.
+// Now returns Running with membership changes, and a channel that is closed when it changes.
 func (f *File) Now() (now *configs.Config, changed <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.now, f.changed
 }
 
-// Reload has the node go by its file as it is now: cfg, or err where it can't be used. What
-// can't change while the node runs counts from its next start on; the log, an event and the status name
-// it. An error changes nothing.
+// Reload applies cfg, or reports err and changes nothing. Fields that need a restart are named in the log, an event and
+// the status.
 func (f *File) Reload(cfg *configs.Config, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err != nil {
 		f.refused = err.Error()
-		f.Log.Error("the configuration was read again and can't be used; the node goes on with the one of before", "error", err)
-		f.tell("can't use its configuration as it is now, and goes on with the one of before: " + oneLine(f.refused))
+		f.Log.Error("the reloaded configuration is invalid; the node keeps the previous one", "error", err)
+		f.tell("rejected its reloaded configuration, and keeps the previous one: " + oneLine(f.refused))
 		return
 	}
 	next := taken(f.file, cfg)
@@ -94,15 +93,15 @@ func (f *File) Reload(cfg *configs.Config, err error) {
 	f.now, f.since, f.agreed = f.Regions(next), time.Now(), nil
 	close(f.changed)
 	f.changed = make(chan struct{})
-	text := "has read its configuration again"
+	text := "reloaded its configuration"
 	if changes != "" {
-		text += ", and goes by it in " + changes
+		text += ", and applied " + changes
 	}
 	if pending := strings.Join(f.pending, ", "); pending != "" {
-		f.Log.Warn("the configuration was read again; restart the node for what it can't take over while it runs", "taken", changes, "restart_for", pending)
-		text += "; it has to be restarted for " + pending
+		f.Log.Warn("reloaded the configuration; some changes need a restart", "taken", changes, "restart_for", pending)
+		text += "; it must be restarted for " + pending
 	} else {
-		f.Log.Info("the configuration was read again", "taken", changes)
+		f.Log.Info("reloaded the configuration", "taken", changes)
 	}
 	f.tell(text)
 }
@@ -129,7 +128,7 @@ func (f *File) SetRestartWarnings(warnings []string) {
 	f.warnings = warnings
 }
 
-// Applied takes note of what the node could not do yet of what Now says; nil: it goes by all of it.
+// Applied records the result of applying Now. A nil err means that all of it is in effect.
 func (f *File) Applied(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -138,11 +137,11 @@ func (f *File) Applied(err error) {
 		f.undone = oneLine(err.Error())
 	}
 	if f.undone != "" && f.undone != before {
-		f.Log.Error("the node can't go by all of its configuration yet, trying again", "error", err)
+		f.Log.Error("could not apply all of the configuration, retrying", "error", err)
 	}
 }
 
-// Show is what the node runs by, as far as others have to agree with it.
+// Show returns the running settings on which nodes must agree.
 func (f *File) Show() admin.Configuration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -152,7 +151,7 @@ func (f *File) Show() admin.Configuration {
 	return admin.Configuration{Region: f.now.Region, Node: f.now.Node, AgeSeconds: time.Since(f.since).Seconds(), Settings: slices.Clone(f.agreed)}
 }
 
-// Agreed are the settings on which nodes have to agree.
+// Agreed returns the settings on which nodes must agree.
 func Agreed(cfg *configs.Config) (all []admin.Setting) {
 	for _, s := range cfg.Agreed() {
 		all = append(all, admin.Setting{Field: s.Path, Value: s.Value, Regional: s.Regional, Free: s.Free})
@@ -160,22 +159,22 @@ func Agreed(cfg *configs.Config) (all []admin.Setting) {
 	return all
 }
 
-// Problems tells of a file that the node does not go by, or not wholly.
+// Problems reports a configuration that is not fully in effect.
 func (f *File) Problems(node string) (all []string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
 	case f.refused != "":
-		all = append(all, fmt.Sprintf("%s was told to read its configuration again, and goes on with the one of before: %s; mend the file and tell it again, since the node would not start with it",
+		all = append(all, fmt.Sprintf("%s rejected its reloaded configuration, and keeps the previous one: %s; fix the file and reload again, because the node would not start with it",
 			node, oneLine(f.refused)))
 	case len(f.pending) > 0:
-		all = append(all, fmt.Sprintf("%s has to be restarted for what its file says now of %s", node, strings.Join(f.pending, ", ")))
+		all = append(all, fmt.Sprintf("%s must be restarted to apply the changes to %s", node, strings.Join(f.pending, ", ")))
 		for _, warning := range f.warnings {
 			all = append(all, fmt.Sprintf("restarting %s with its new configuration would abandon %s", node, warning))
 		}
 	}
 	if f.undone != "" {
-		all = append(all, fmt.Sprintf("%s can't go by all of its configuration yet, and goes on trying: %s", node, f.undone))
+		all = append(all, fmt.Sprintf("%s could not apply all of its configuration, and keeps trying: %s", node, f.undone))
 	}
 	return all
 }

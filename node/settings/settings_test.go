@@ -14,8 +14,7 @@ import (
 	"geomq/node/space"
 )
 
-// TestAFileIsReadAgain: what can change while the node runs does, the rest is named, and a
-// file that can't be used changes nothing.
+// Reloadable fields take effect, the others are reported, and an invalid file changes nothing.
 func TestAFileIsReadAgain(t *testing.T) {
 	file := configs.Defaults()
 	file.Region, file.Data = "us-east", t.TempDir()
@@ -41,9 +40,9 @@ func TestAFileIsReadAgain(t *testing.T) {
 			t.Errorf("%+v, want %q", got, text)
 		}
 	}
-	says("us-east-1 has to be restarted for what its file says now of broker.max_store")
-	f.Reload(nil, errors.New("geomq.yaml is no valid configuration:\nline 7: a tab\nline 8: another"))
-	says("goes on with the one of before: geomq.yaml is no valid configuration: line 7: a tab; line 8: another; mend the file")
+	says("us-east-1 must be restarted to apply the changes to broker.max_store")
+	f.Reload(nil, errors.New("geomq.yaml is not a valid configuration:\nline 7: a tab\nline 8: another"))
+	says("keeps the previous one: geomq.yaml is not a valid configuration: line 7: a tab; line 8: another; fix the file")
 	if running := f.Running(); running.Disk != next.Disk {
 		t.Errorf("%+v", running)
 	}
@@ -52,10 +51,10 @@ func TestAFileIsReadAgain(t *testing.T) {
 	if got := f.Problems("us-east-1"); got != nil {
 		t.Errorf("%+v", got)
 	}
-	if len(told) != 3 || !strings.Contains(told[0], "node us-east-1 has read its configuration again, and goes by it in disk.stop_replicas") || !strings.Contains(told[0], "restarted for broker.max_store") {
+	if len(told) != 3 || !strings.Contains(told[0], "node us-east-1 reloaded its configuration, and applied disk.stop_replicas") || !strings.Contains(told[0], "restarted for broker.max_store") {
 		t.Errorf("%q", told)
 	}
-	for _, text := range []string{`taken="disk.stop_replicas, disk.fence_origins, scrub.rate" restart_for=broker.max_store`, "goes on with the one of before"} {
+	for _, text := range []string{`taken="disk.stop_replicas, disk.fence_origins, scrub.rate" restart_for=broker.max_store`, "keeps the previous one"} {
 		if !strings.Contains(log.String(), text) {
 			t.Errorf("%q isn't in\n%s", text, &log)
 		}

@@ -16,25 +16,25 @@ import (
 	"geomq/geo/users"
 )
 
-// lookPause is how often it is looked whether the users file has changed. A change is taken at the second look
-// that finds it the same, since editors and copies write a file piece by piece; both are within a second.
+// pollInterval is the interval between checks of the users file. A change is applied once two checks agree, because
+// editors write files in pieces.
 const lookPause = 250 * time.Millisecond
 
-// Users is the users file, read again whenever it changes.
+// Users holds the users file, which is reloaded whenever it changes.
 type Users struct {
 	path string
 	set  func(*users.Directory) error
 	log  *slog.Logger
 
-	taken, seen os.FileInfo // of Watch; nil: it could not be looked at
+	taken, seen os.FileInfo // owned by Watch; nil if stat failed
 
-	mu        sync.Mutex // guards what follows
+	mu        sync.Mutex // guards the fields below
 	directory *users.Directory
 	since     time.Time // when directory was read
-	problem   string    // why the file, or a part of it, doesn't count as it is now
+	problem   string    // why the file is not fully in effect
 }
 
-// OpenUsers reads the file; nil where path is empty.
+// OpenUsers reads the file. It returns nil if path is empty.
 func OpenUsers(path string, log *slog.Logger) (*Users, error) {
 	if path == "" {
 		return nil, nil
@@ -50,7 +50,7 @@ func OpenUsers(path string, log *slog.Logger) (*Users, error) {
 	return &Users{path: path, log: log, taken: info, seen: info, directory: directory, since: time.Now()}, nil
 }
 
-// Now is who may do what; nil where there is no users file.
+// Now returns the current users, or nil without a users file.
 func (u *Users) Now() *users.Directory {
 	if u == nil {
 		return nil
@@ -60,8 +60,7 @@ func (u *Users) Now() *users.Directory {
 	return u.directory
 }
 
-// Watch gives set what the file says each time that it changes, until ctx ends. A file that can't be read, or
-// is wrong, changes nothing.
+// Watch calls set whenever the file changes, until ctx is cancelled. An unreadable or invalid file changes nothing.
 func (u *Users) Watch(ctx context.Context, set func(*users.Directory) error) {
 	if u == nil {
 		return
@@ -94,16 +93,16 @@ func same(a, b os.FileInfo) bool {
 func (u *Users) read() {
 	next, err := configs.LoadUsers(u.path)
 	if err != nil {
-		u.log.Error("the users file has changed and can't be used; who was listed before goes on to count", "error", err)
-		u.note(nil, fmt.Sprintf("goes on with the users of before: %v; mend the file, since the node would not start with it", err))
+		u.log.Error("the changed users file is invalid; the previous users remain in effect", "error", err)
+		u.note(nil, fmt.Sprintf("keeps the previous users: %v; fix the file, because the node would not start with it", err))
 		return
 	}
 	problem := ""
 	if err := u.set(next); err != nil {
-		u.log.Error("the users file was read again, and some of it does not work at this broker", "error", err)
-		problem = fmt.Sprintf("could not give teams all that the users file says: %v; restart the node if that stays", err)
+		u.log.Error("reloaded the users file, but could not apply all of it to this broker", "error", err)
+		problem = fmt.Sprintf("could not apply all team permissions of the users file: %v; restart the node if this persists", err)
 	}
-	u.log.Info("the users file was read again", "users", len(next.Users()), "teams", len(next.Teams()), "refuses_unlisted", next.RefusesUnlisted())
+	u.log.Info("reloaded the users file", "users", len(next.Users()), "teams", len(next.Teams()), "refuses_unlisted", next.RefusesUnlisted())
 	u.note(next, problem)
 }
 
@@ -115,7 +114,7 @@ func (u *Users) note(next *users.Directory, problem string) {
 	}
 }
 
-// Problems tells of a file that the node does not go by, or not wholly.
+// Problems reports a users file that is not fully in effect.
 func (u *Users) Problems(node string) []string {
 	if u == nil {
 		return nil

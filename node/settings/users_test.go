@@ -14,8 +14,7 @@ import (
 	"geomq/geo/users"
 )
 
-// TestTheUsersFileIsReadAgain: a change counts within a second, one that is wrong changes nothing and is told until
-// the file is mended.
+// A change takes effect within a second. An invalid file changes nothing, and is reported until it is fixed.
 func TestTheUsersFileIsReadAgain(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "users.yaml")
 	write := func(text string) {
@@ -48,7 +47,7 @@ func TestTheUsersFileIsReadAgain(t *testing.T) {
 		write("users: [{name: robert, certificate: CN=robert}]")
 		after("a change", "robert", "", 1)
 		write("users: [{name: eve}]")
-		after("a user without a proof", "robert", "us-east-1 goes on with the users of before: "+path+" is no valid list of users: users[0] (line 1): \"eve\" has nothing", 1)
+		after("a user without credentials", "robert", "us-east-1 keeps the previous users: "+path+" is not a valid users file: users[0] (line 1): \"eve\" has no credentials", 1)
 		write("")
 		after("a file that a full disk has emptied", "robert", "it is empty", 1)
 		if err := os.Remove(path); err != nil {
@@ -57,7 +56,7 @@ func TestTheUsersFileIsReadAgain(t *testing.T) {
 		after("no file", "robert", "no such file", 1)
 		fails = errors.New("no room")
 		write("users: [{name: carl, certificate: CN=carl}]")
-		after("a team without room", "carl", "no room", 2)
+		after("a team that cannot be set up", "carl", "no room", 2)
 	})
 	if _, err := OpenUsers(filepath.Join(t.TempDir(), "none"), nil); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("without its file: %v", err)

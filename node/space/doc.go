@@ -1,10 +1,9 @@
-// Package space knows how much space a node has, on its disk and in its broker's store,
-// what that allows, and how to say so to people.
+// Package space monitors a node's free space, on its disk and in its broker's store, and reports what that allows.
 //
-// The thresholds are those of package disk: below one replicas are not written, below the
-// other producers are refused; both go on by themselves. A Space that has not looked yet
-// allows everything, so the first look comes before anybody is let in.
+// The thresholds are those of package disk. Below the first, replication stops. Below the second, producers are
+// rejected. Both resume automatically. A Space allows everything until its first Check, which must therefore precede
+// any client.
 //
-// One goroutine at a time may Look; everything else may be called from any. A Space does no
-// I/O but through Config.Measure and Config.Stored, which tests replace.
+// Calls to Check must not overlap. All other methods are safe for concurrent use. A Space does I/O only through
+// Config.Measure and Config.Stored.
 package space

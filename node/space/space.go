@@ -13,38 +13,37 @@ import (
 	"geomq/geo"
 )
 
-// Config describes a Space.
+// Config configures a Space.
 type Config struct {
 	Region geo.Region
 	Node   string
-	Folder string // of the node's data
+	Folder string // the node's data directory
 	Limits configs.Disk
-	// Measure is how much space a folder has.
+	// Measure returns the disk usage of a directory.
 	Measure func(folder string) (disk.Usage, error)
-	// MaxStore is what the broker may keep, 0 for as much as fits; Stored tells how much it
-	// does.
+	// MaxStore limits the broker's store, or is 0 for no limit. Stored returns its current size.
 	MaxStore configs.Bytes
 	Stored   func() (uint64, error)
 	Log      *slog.Logger
-	// Changed hears of each new state, in words.
+	// Changed is called with a description of each new state.
 	Changed func(text string)
 }
 
-// Space is what the node's disk and its broker's store allow.
+// Space tracks the free space of the node's disk and its broker's store.
 type Space struct {
 	cfg     Config
 	watcher *disk.Watcher
 
-	stored uint64 // the last result of Config.Stored; only Look uses it
+	stored uint64 // the last result of Config.Stored; only Check uses it
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	limits  configs.Disk
 	disk    admin.Disk
-	what    scarce        // of which there is as much as disk says
+	what    scarce        // the resource that disk describes
 	changed chan struct{} // closed and replaced at every change of state
 }
 
-// New returns a Space that has not looked yet, and allows everything.
+// New returns a Space that allows everything until its first Check.
 func New(cfg Config) *Space {
 	s := &Space{cfg: cfg, limits: cfg.Limits, changed: make(chan struct{})}
 	s.watcher = disk.New(disk.Config{
@@ -58,7 +57,7 @@ func thresholds(l configs.Disk) disk.Thresholds {
 	return disk.Thresholds{Replicas: float64(l.StopReplicas) / 100, Origins: float64(l.FenceOrigins) / 100}
 }
 
-// Limit sets other thresholds; the next look goes by them.
+// Limit sets the thresholds for the next Check.
 func (s *Space) Limit(to configs.Disk) {
 	s.mu.Lock()
 	s.limits = to
@@ -66,8 +65,7 @@ func (s *Space) Limit(to configs.Disk) {
 	s.watcher.Limit(thresholds(to))
 }
 
-// measure asks for the room on the disk, and in the broker's own store where that has a
-// limit.
+// measure returns the usage of the disk, and of the broker's store if that has a limit.
 func (s *Space) measure() (disk.Usage, error) {
 	usage, err := s.cfg.Measure(s.cfg.Folder)
 	if err != nil || s.cfg.MaxStore <= 0 {
@@ -84,7 +82,7 @@ var states = map[disk.State]admin.DiskState{
 	disk.OK: admin.DiskOK, disk.ReplicasStop: admin.DiskLow, disk.OriginsFence: admin.DiskFull,
 }
 
-// Look measures once and makes it known.
+// Check measures once and publishes the result.
 func (s *Space) Look() {
 	state, _ := s.watcher.Look()
 	free, total, what := s.scarcest()
@@ -92,11 +90,11 @@ func (s *Space) Look() {
 		Region: s.cfg.Region, Node: s.cfg.Node, State: states[state], Free: free, Total: total,
 	}
 	if before := s.set(now, what); before != now.State && (before != "" || now.State != admin.DiskOK) {
-		s.cfg.Changed(fmt.Sprintf("%s is %s: %.1f %% are free", what.name, now.State, 100*s.watcher.Usage().FreePart()))
+		s.cfg.Changed(fmt.Sprintf("%s is %s: %.1f %% free", what.name, now.State, 100*s.watcher.Usage().FreePart()))
 	}
 }
 
-// set takes note of the disk and returns the state before.
+// set stores the result and returns the previous state.
 func (s *Space) set(now admin.Disk, what scarce) (before admin.DiskState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -111,23 +109,21 @@ func (s *Space) set(now admin.Disk, what scarce) (before admin.DiskState) {
 	return before
 }
 
-// Now is what the last look has found; its State is empty before the first.
+// Now returns the last result. Its State is empty before the first Check.
 func (s *Space) Now() admin.Disk {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.disk
 }
 
-// Pulls tells whether replicas may be written. The channel is closed when that may have
-// changed.
+// CanReplicate reports whether replicas may be written. The channel is closed when that may have changed.
 func (s *Space) Pulls() (bool, <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.disk.State == "" || s.disk.State == admin.DiskOK, s.changed
 }
 
-// AwaitScarcity returns when replicas must not be written any more, or ctx has
-// ended.
+// AwaitLow blocks until replication must stop or ctx is cancelled.
 func (s *Space) AwaitScarcity(ctx context.Context) {
 	for {
 		may, changed := s.Pulls()

@@ -13,7 +13,7 @@ import (
 	"geomq/configs"
 )
 
-// test is a node's disk and store.
+// test simulates a node's disk and store.
 type test struct {
 	*Space
 	free, stored uint64 // percent of the disk, bytes
@@ -36,27 +36,27 @@ func newTest(maxStore configs.Bytes) *test {
 	return t
 }
 
-// look measures, and checks the state and what is said about it.
+// check measures, and verifies the state and its messages.
 func (r *test) look(t *testing.T, state admin.DiskState, refusal, scarcity string) {
 	t.Helper()
 	r.Look()
 	pulls, _ := r.Pulls()
 	if now := r.Now(); now.State != state || pulls != (scarcity == "") {
-		t.Errorf("%+v, replicas go on: %v", now, pulls)
+		t.Errorf("%+v, can replicate: %v", now, pulls)
 	}
 	for got, want := range map[string]string{r.Refusal(): refusal, r.Scarcity(): scarcity} {
 		if (got == "") != (want == "") || !strings.Contains(got, want) {
-			t.Errorf("it says %q, want %q", got, want)
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }
 
-// TestADiskFillsUp: replicas stop, then producers, and each change is told once.
+// Replication stops first, then producers are rejected, and each change is reported once.
 func TestADiskFillsUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newTest(0)
 		if pulls, _ := r.Pulls(); !pulls || r.Refusal() != "" {
-			t.Error("who has not looked yet forbids something")
+			t.Error("something is blocked before the first check")
 		}
 		r.look(t, admin.DiskOK, "", "")
 		stopped := make(chan struct{})
@@ -67,22 +67,22 @@ func TestADiskFillsUp(t *testing.T) {
 		<-stopped
 		since := r.Now().Since
 		time.Sleep(time.Second)
-		r.look(t, admin.DiskLow, "", "make room")
+		r.look(t, admin.DiskLow, "", "free some space")
 		if !r.Now().Since.Equal(since) {
-			t.Error("the state is taken for a new one")
+			t.Error("Since changed without a change of state")
 		}
 		r.free = 3
-		r.look(t, admin.DiskFull, "the disk of node n1 is full: producers are refused below 5 % free", "make room")
+		r.look(t, admin.DiskFull, "the disk of node n1 is full: producers are refused below 5 % free", "free some space")
 		r.free = 50
 		r.look(t, admin.DiskOK, "", "")
-		want := []string{"the disk of node n1 is low: 8.0 % are free", "the disk of node n1 is full: 3.0 % are free", "the disk of node n1 is ok: 50.0 % are free"}
+		want := []string{"the disk of node n1 is low: 8.0 % free", "the disk of node n1 is full: 3.0 % free", "the disk of node n1 is ok: 50.0 % free"}
 		if !slices.Equal(r.told, want) {
-			t.Errorf("%q was told", r.told)
+			t.Errorf("reported %q", r.told)
 		}
 	})
 }
 
-// TestAStoreFillsUp: the setting is named, and a broker that does not answer changes nothing.
+// The message names the option, and an unresponsive broker changes nothing.
 func TestAStoreFillsUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newTest(1000)

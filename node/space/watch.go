@@ -8,14 +8,12 @@ import (
 	"geomq/node/gate"
 )
 
-// Pause is how often the room on the disk is measured. What fits into the
-// last percents of a disk takes longer to come.
+// CheckInterval is the interval between measurements. Filling the last few percent of a disk takes longer.
 const Pause = time.Second
 
-// Watch follows the space until ctx ends: below one threshold links stop, below the other
-// producers are refused at a gate, and both go on by themselves when there is room again.
-// They need not be refused while other brokers are about to take the node's work, as heirs
-// tells. If they have not after roomHandover, they won't.
+// Watch monitors free space until ctx is cancelled. It stops links below one threshold and closes the gate below the
+// other, and reverses both when space is available again. While canHandOver reports that other brokers can take over,
+// the gate stays open for up to handoverTimeout.
 func (s *Space) Watch(ctx context.Context, producers *gate.Gate, heirs func(context.Context) bool) {
 	for ctx.Err() == nil {
 		s.Look()
@@ -26,12 +24,11 @@ func (s *Space) Watch(ctx context.Context, producers *gate.Gate, heirs func(cont
 	}
 }
 
-// Tell measures at once, and tells a gate, before logs are opened.
+// UpdateGate measures immediately and updates the gate. It is called before logs are opened.
 func (s *Space) Tell(producers *gate.Gate) {
 	s.Look()
 	producers.Close(gate.Disk, s.Refusal())
 }
 
-// roomHandover is how long a broker with a full disk hands over its leads before it
-// refuses producers.
+// handoverTimeout is how long a broker with a full disk may transfer leadership before it rejects producers.
 const roomHandover = 10 * time.Second

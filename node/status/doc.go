@@ -1,8 +1,7 @@
-// Package status says how a node is: the logs that it holds, the links that it runs, and the
-// regions with the nodes that gossip sees.
+// Package status collects a node's status: its logs, its links, and the regions and nodes known to gossip.
 //
-// A status must not wait for what stands still, so a log is looked at beside, and shown as it was
-// seen last where its broker takes its time. What only other jobs know they add themselves.
+// A status request must not block on a stalled broker. Log details are therefore refreshed in the background, and
+// cached values are shown if that is slow. Other jobs add their own information.
 //
-// Everything may be called from any goroutine.
+// All methods are safe for concurrent use.
 package status

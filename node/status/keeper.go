@@ -16,15 +16,14 @@ import (
 	"geomq/node/logs"
 )
 
-// patience bounds how long the own broker may take to list its logs, failingPatience
-// how long one may that refuses writes: it may not run at all, and whoever asks for this
-// node's status gives up after two seconds.
+// listTimeout limits listing the local broker's logs. failingListTimeout applies to a broker that rejects writes: it
+// may not be running, and callers time out after two seconds.
 const (
 	patience        = 2 * time.Second
 	failingPatience = 500 * time.Millisecond
 )
 
-// Deps are what a Keeper needs of its node.
+// Deps are the dependencies of a Collector.
 type Deps struct {
 	Logs    logs.Configured
 	Boot    string
@@ -33,36 +32,36 @@ type Deps struct {
 	Lead    lead.Part
 	Gate    *gate.Gate
 
-	// Held are all logs that the node works on.
+	// Held returns all running logs of the node.
 	Held func() []*Log
-	// Members are the nodes that gossip sees; nil before that has begun.
+	// Members returns the gossip members, or nil before gossip has started.
 	Members func() *gossip.Members
-	// Gone tells whether a region was taken out of the deployment, Standings what else is decided
-	// about regions, and Stopped when the last node of one was stopped in good order.
+	// Gone reports whether a region was removed. Standings returns the decided region states. Stopped returns when a
+	// region's last node shut down cleanly.
 	Gone      func(geo.Region) bool
 	Standings func() states.Table
 	Stopped   func(geo.Region) time.Time
-	// Standstill says why a log takes no entry by what its brokers say, or nothing, Standstills
-	// which open logs take none, and Copies what brokers hold.
+	// Standstill returns why a log's brokers accept no writes, or "". Standstills returns that for all open logs.
+	// Copies describes the brokers' copies of a log.
 	Standstill  func(broker.Held) string
 	Standstills func() []error
 	Copies      func(broker.Held) []admin.Copy
-	// Drained is since when the broker has been drained; zero: it works.
+	// Drained returns when the broker's drain began, or zero.
 	Drained func() time.Time
-	// Others has the other jobs add what they know.
+	// Others lets other jobs add to the status.
 	Others func(status *admin.Status, held []broker.Held)
 }
 
-// Keeper knows how its node is.
+// Collector builds the status of its node.
 type Keeper struct {
 	Deps
 	looks looks
 }
 
-// New is the Keeper of a node that has not looked at its logs yet.
+// New returns a Collector.
 func New(deps Deps) *Keeper { return &Keeper{Deps: deps} }
 
-// Close ends what is under way. Nobody asks for a status any more.
+// Close stops background work. No status may be requested afterwards.
 func (k *Keeper) Close() { k.looks.close() }
 
 // Local implements admin.Backend.
@@ -76,7 +75,7 @@ func (k *Keeper) Local() admin.Status {
 
 // LocalOf implements admin.LogShower.
 func (k *Keeper) LocalOf(stream string) admin.Status {
-	id, _ := geo.ParseCommitLog(stream) // what is no log's name finds none
+	id, _ := geo.ParseCommitLog(stream) // an invalid name matches no log
 	one := slices.DeleteFunc(slices.Clone(k.Held()), func(l *Log) bool { return l.ID != id })
 	ctx, cancel := context.WithTimeout(k.looks.context(), lookPatience)
 	defer cancel()
@@ -89,7 +88,8 @@ func (k *Keeper) LocalOf(stream string) admin.Status {
 	return status
 }
 
-// local is a Status with some logs, and all that the broker lists. looked returns when they were looked at.
+// local returns a status with the given logs, and the broker's full listing. refreshed blocks until the logs' details
+// are ready.
 func (k *Keeper) local(shown []*Log, looked func()) (admin.Status, []broker.Held) {
 	status := admin.Status{At: time.Now(), Region: k.Logs.Region, Node: k.Logs.Node, Regions: k.withAbsent(k.Regions())}
 	limit := patience
@@ -101,7 +101,7 @@ func (k *Keeper) local(shown []*Log, looked func()) (admin.Status, []broker.Held
 	held, err := k.Broker.CommitLogs(ctx)
 	looked()
 	if err != nil {
-		status.Problems = append(status.Problems, fmt.Sprintf("region %s: the broker of node %s does not list its logs: %v", k.Logs.Region, k.Logs.Node, err))
+		status.Problems = append(status.Problems, fmt.Sprintf("region %s: the broker of node %s could not list its logs: %v", k.Logs.Region, k.Logs.Node, err))
 	}
 	status.Logs = k.logs(shown, held, err != nil)
 	return status, held

@@ -5,11 +5,11 @@ import (
 	"geomq/mirror"
 )
 
-// Links describes the links that this node runs. What a slave copies from its master shows
-// with the log itself: it makes no region safe.
+// Links describes this node's links. A slave's replication from its master is shown with the log instead, because it
+// does not protect against the loss of the region.
 func (k *Keeper) Links() []admin.Link { return Links(k.Held(), k.Logs.Node) }
 
-// Links describes those of all logs that a node runs, also while it is being opened.
+// Links describes the links of the given logs, even while the node is starting.
 func Links(all []*Log, node string) []admin.Link {
 	var links []admin.Link
 	for _, d := range all {
@@ -20,7 +20,7 @@ func Links(all []*Log, node string) []admin.Link {
 	return links
 }
 
-// showLink describes the log's link; one that is kept from running tells why.
+// showLink describes the log's link, including why it is not running.
 func (l *Log) showLink(node string) admin.Link {
 	status := l.Link.Status()
 	link := describeLink(status, node)
@@ -51,7 +51,7 @@ func describeLink(s mirror.LinkStatus, node string) admin.Link {
 	for _, h := range s.Holders {
 		holder := describeHolder(h)
 		if h.Region == s.From && s.State == mirror.StateStreaming {
-			holder.Problem = "" // it was asked before it served
+			holder.Problem = "" // the problem predates the current session
 		}
 		link.Holders = append(link.Holders, holder)
 	}
@@ -82,7 +82,7 @@ func describeHolder(h mirror.HolderStatus) admin.LinkHolder {
 	holder := admin.LinkHolder{Region: h.Region, Last: h.Last, Asked: h.At, Problem: h.Avoided, Avoided: h.AvoidedUntil}
 	switch {
 	case holder.Problem == "" && !h.At.IsZero() && !h.Told:
-		holder.Problem = "it did not answer"
+		holder.Problem = "it did not respond"
 	case holder.Problem == "" && h.Told && !h.Ready:
 		holder.Problem = "it does not serve the log yet"
 	}

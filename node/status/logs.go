@@ -13,50 +13,49 @@ import (
 	"geomq/node/logs"
 )
 
-// Log is a log as its node's status shows it, with what jobs know of it.
+// Log is a log with the sources of its status.
 type Log struct {
 	*logs.Log
 	Queue Queue
 	Copy  Copy
 	Tuner Tuner
-	// Problem says why the log could not be opened or does not go on, Undone what was left undone
-	// of it for people, and Note what the configuration had better say of it; or nothing.
+	// Problem returns why the log is not open or is stalled, Undone any pending work that needs an operator, and Note a
+	// suggested configuration change. Each returns "" if there is none.
 	Problem, Undone, Note func() string
-	// Waiting is what waits in the log for later, nil where none does.
+	// Waiting returns the log's delayed messages, or nil.
 	Waiting func() *admin.Waiting
-	// Late tells whether the log came while the node was running, which doesn't wait for it.
+	// Late reports whether the log was added at runtime, in which case readiness does not depend on it.
 	Late func() bool
 
 	mu   sync.Mutex // guards seen
 	seen seen
 }
 
-// Queue is a log as one of its region's queues.
+// Queue provides a log's queue state.
 type Queue interface {
-	// Label tells the queue from others of its log.
+	// Label identifies the queue within its log.
 	Label() string
-	// Spread is how the log is spread now, and Former tells whether it has no such queue any more.
+	// Spread returns the log's current layout. Former reports whether the queue was removed from it.
 	Spread() geo.Spread
 	Former() bool
-	// BrokerAway tells whether the one broker that keeps the queue can't be reached.
+	// BrokerAway reports whether the queue's only broker is unreachable.
 	BrokerAway() bool
 }
 
-// Copy is a log as this node keeps it.
+// Copy provides the state of the local copy of a log.
 type Copy interface {
-	// Waits says why the link does not run, for people and for programs, and since when; nothing
-	// where it may.
+	// Waits returns why the link is not running, as text and as a cause, and since when. why is "" if it may run.
 	Waits() (why, cause string, since time.Time)
-	// ShowScrub adds how far blocks have been read again.
+	// ShowScrub adds the scrub progress.
 	ShowScrub(*admin.Log)
 }
 
-// Tuner adds what the log's link goes by, and what holds it back.
+// Tuner adds a link's settings and bottlenecks.
 type Tuner interface {
 	Show(link *admin.Link, flow mirror.Flow)
 }
 
-// logs describes some, by what the broker says of those that it lists.
+// logs describes the shown logs, using the broker's listing.
 func (k *Keeper) logs(shown []*Log, listed []broker.Held, unknown bool) (all []admin.Log) {
 	held := make(map[geo.CommitLog]broker.Held, len(listed))
 	for _, h := range listed {
@@ -83,7 +82,7 @@ func (k *Keeper) logs(shown []*Log, listed []broker.Held, unknown bool) (all []a
 	return all
 }
 
-// describe says of a log what is known without asking the broker.
+// describe returns the part of a log's status that needs no broker request.
 func (k *Keeper) describe(l *Log) admin.Log {
 	role, state := admin.RoleReplica, admin.LogWaiting
 	if l.IsOwn() {
@@ -109,7 +108,7 @@ func (k *Keeper) describe(l *Log) admin.Log {
 	return log
 }
 
-// measure adds what the broker says, or what it said last.
+// measure adds the broker's current or last known state.
 func (k *Keeper) measure(l *Log, log admin.Log, held broker.Held) admin.Log {
 	extent := held.Extent
 	log.First, log.Last, log.Entries, log.Bytes = extent.First, extent.Last, extent.Entries, extent.Bytes
@@ -124,10 +123,10 @@ func (k *Keeper) measure(l *Log, log admin.Log, held broker.Held) admin.Log {
 			log.State, log.Problem = admin.LogTaking, ""
 		}
 	}
-	if log.State == admin.LogOpen && log.Fenced != "" { // who leads it now has let producers in again
+	if log.State == admin.LogOpen && log.Fenced != "" { // the current leader has unfenced it
 		log.Problem, log.Fenced = strings.TrimPrefix(log.Problem, log.Fenced), ""
 	}
-	if !l.IsOwn() && l.Leads.Load() { // of a slave's copy the master's clients notice nothing
+	if !l.IsOwn() && l.Leads.Load() { // a halted slave copy does not affect the master's clients
 		if s := l.Link.Status(); s.State == mirror.StateHalted {
 			log.State, log.Problem = admin.LogHalted, s.Reason
 		}
@@ -138,7 +137,7 @@ func (k *Keeper) measure(l *Log, log admin.Log, held broker.Held) admin.Log {
 	return log
 }
 
-// state is that of a log whose stream is there, and may be fenced.
+// state returns the state of a log whose stream exists.
 func (l *Log) state(fenced bool) admin.LogState {
 	switch {
 	case !l.IsOrigin():

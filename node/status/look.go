@@ -10,17 +10,17 @@ import (
 )
 
 const (
-	// lookPause is for how long what was seen of a log may be shown again: it takes
-	// several questions to the broker for each log, and many may want to see it.
+	// detailsTTL is how long a log's details are cached. They take several broker requests, and many callers may want
+	// them.
 	lookPause = time.Second
-	// lookPatience is how long a status waits for what is being looked at, lookAtMost
-	// how long one log may take, and lookAtOnce at how many logs at once.
+	// refreshWait is how long a status waits for a refresh. refreshTimeout limits the refresh of one log, and
+	// maxRefreshes the concurrent ones.
 	lookPatience = 300 * time.Millisecond
 	lookAtMost   = 2 * time.Second
 	lookAtOnce   = 16
 )
 
-// seen is what a log's status shows beside its stream's extent.
+// details is the part of a log's status that is not in its stream's extent.
 type seen struct {
 	at        time.Time
 	sealed    geo.Offset
@@ -28,24 +28,23 @@ type seen struct {
 	gaps      geo.Ranges
 }
 
-// looks looks at logs and counts the ledger for those who want to know a status.
-// The zero looks is ready.
+// refresher updates log details and ledger counts in the background. The zero value is ready for use.
 type looks struct {
 	logs, ledger once
 	group        sync.WaitGroup
 
-	mu   sync.Mutex // guards what follows
+	mu   sync.Mutex // guards the fields below
 	ctx  context.Context
 	stop context.CancelFunc
 }
 
-// once runs something in the background, one at a time.
+// singleFlight runs at most one background call at a time.
 type once struct {
 	mu   sync.Mutex
-	done chan struct{} // closed when it is through; nil: it does not run
+	done chan struct{} // closed when the call ends; nil if none is running
 }
 
-// begin runs work unless it runs already; the result is closed when it is through.
+// begin starts work unless it is running. The channel is closed when it ends.
 func (o *once) begin(group *sync.WaitGroup, work func()) <-chan struct{} {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -64,7 +63,7 @@ func (o *once) begin(group *sync.WaitGroup, work func()) <-chan struct{} {
 	return done
 }
 
-// context is alive until close.
+// context returns a context that close cancels.
 func (l *looks) context() context.Context {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -74,15 +73,15 @@ func (l *looks) context() context.Context {
 	return l.ctx
 }
 
-// close ends what is under way. Nobody asks for a status any more.
+// close cancels the background work and waits for it.
 func (l *looks) close() {
 	l.context()
 	l.stop()
 	l.group.Wait()
 }
 
-// lookAround has looked at what was not lately. The result returns when that is done or
-// has taken long enough; then it goes on by itself.
+// start refreshes stale details. wait blocks until that is done or refreshWait has passed, after which it continues in
+// the background.
 func (l *looks) lookAround(all []*Log, records *logs.Records) (wait func()) {
 	ctx := l.context()
 	timer := time.NewTimer(lookPatience)
@@ -118,14 +117,14 @@ func lookAtAll(ctx context.Context, all []*Log) {
 	}
 }
 
-// looked is what was seen of the log last.
+// cached returns the log's last details.
 func (l *Log) looked() seen {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.seen
 }
 
-// look sees how the log stands. Whatever the broker does not say now is as it was.
+// refresh updates the log's details. Values that the broker does not return stay unchanged.
 func (l *Log) look(ctx context.Context) {
 	now := l.looked()
 	if time.Since(now.at) < lookPause {

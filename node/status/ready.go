@@ -10,7 +10,7 @@ import (
 	"geomq/node/gate"
 )
 
-// closed says which of the node's own logs are not open.
+// closed yields an error for each own log that is not open.
 func (k *Keeper) closed() iter.Seq[error] {
 	return func(yield func(error) bool) {
 		if why := k.Gate.For(gate.Rival); why != "" {
@@ -19,7 +19,7 @@ func (k *Keeper) closed() iter.Seq[error] {
 		}
 		elected := k.Logs.Broker.Elects() && k.Lead.Elsewhere() == nil
 		for _, l := range k.Held() {
-			if elected && l.IsOwn() && !l.IsOrigin() && !yield(fmt.Errorf("%s is not open: %s is master, and still has it as a slave", l.ID, k.Logs.Node)) {
+			if elected && l.IsOwn() && !l.IsOrigin() && !yield(fmt.Errorf("%s is not open: %s is master, but still holds it as a slave's copy", l.ID, k.Logs.Node)) {
 				return
 			}
 			if l.IsOrigin() && !l.Opened() && !l.Queue.BrokerAway() && !l.Late() && !yield(fmt.Errorf("%s is not open: %s", l.ID, l.Problem())) {
@@ -34,10 +34,10 @@ func (k *Keeper) closed() iter.Seq[error] {
 	}
 }
 
-// Unready says which of the node's own logs are not open, or nothing.
+// Unready returns an error if any of the node's own logs is not open.
 func (k *Keeper) Unready() error { return errors.Join(slices.Collect(k.closed())...) }
 
-// Open tells whether all of the node's own logs are. It may be asked often.
+// Open reports whether all own logs are open. It is cheap.
 func (k *Keeper) Open() bool {
 	for range k.closed() {
 		return false
@@ -51,7 +51,7 @@ func (k *Keeper) Ready() error {
 		return errors.New("gossip has not been started yet")
 	}
 	if !k.Drained().IsZero() {
-		return errors.New("it is drained: stop its node, or let it work again with geomq broker drain --undo")
+		return errors.New("it is drained: stop its node, or return it to service with geomq broker drain --undo")
 	}
 	if err := k.Unready(); err != nil {
 		return err

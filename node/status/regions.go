@@ -6,7 +6,7 @@ import (
 	"geomq/admin"
 )
 
-// Regions lists the configured regions and those that gossip sees.
+// Regions lists the configured regions and those known to gossip.
 func (k *Keeper) Regions() []admin.Region {
 	var regions []admin.Region
 	for _, name := range k.Logs.Regions {
@@ -40,7 +40,7 @@ func (k *Keeper) Peers() []admin.Node {
 	var peers []admin.Node
 	for _, m := range members.Nodes() {
 		if m.Region != k.Logs.Region && k.Gone(m.Region) {
-			continue // it is not asked any more
+			continue // removed regions are not queried
 		}
 		peers = append(peers, admin.Node{
 			Region: m.Region, Name: m.Name, Boot: m.Boot, Version: m.Version, Started: m.Started,
@@ -50,8 +50,7 @@ func (k *Keeper) Peers() []admin.Node {
 	return peers
 }
 
-// withAbsent adds to this node's region the brokers that it has to have and that gossip has given
-// up.
+// withAbsent adds the expected brokers of this region that gossip has declared dead.
 func (k *Keeper) withAbsent(regions []admin.Region) []admin.Region {
 	members := k.Members()
 	at := slices.IndexFunc(regions, func(r admin.Region) bool { return r.Name == k.Logs.Region })

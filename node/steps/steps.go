@@ -1,4 +1,4 @@
-// Package steps reports how far an order is, each step from planned to done.
+// Package steps reports the progress of an admin operation as a sequence of steps.
 package steps
 
 import (
@@ -12,40 +12,39 @@ import (
 	"geomq/geo/sleep"
 )
 
-// Steps reports the steps of an order, each from planned to done.
+// Steps reports each step of an operation, from planned to done.
 type Steps struct {
 	Report admin.Report
 	Dry    bool
 }
 
-// electionPatience is how long an order waits for a region that has just lost a broker: the
-// others choose in a second or two who leads its records, longer on a busy machine.
+// electionTimeout is how long an operation retries after a region has lost a broker. Electing a new leader takes a
+// second or two, or longer on a busy machine.
 const electionPatience = 30 * time.Second
 
-// Pause parts two looks at what an order waits for.
+// PollInterval is the interval at which operations check what they wait for.
 const Pause = 200 * time.Millisecond
 
-// Plan tells what is going to be done to how much.
+// Plan announces a step and its total amount of work.
 func (s Steps) Plan(name string, total uint64, note string) {
 	s.Report(admin.Step{Name: name, State: admin.StepPlanned, Total: total, Note: note})
 }
 
-// Patiently does what needs the region's records, which may be done twice, and again while
-// nobody leads them.
+// Retry runs idempotent work, and repeats it while the region's records have no leader.
 func (s Steps) Patiently(ctx context.Context, name string, work func(context.Context) error) error {
 	for began := time.Now(); ; {
 		err := work(ctx)
 		if err == nil || !broker.Temporary(err) || time.Since(began) > electionPatience {
 			return err
 		}
-		s.Report(admin.Step{Name: name, State: admin.StepRunning, Note: "the region's brokers are choosing who leads its records: trying again"})
+		s.Report(admin.Step{Name: name, State: admin.StepRunning, Note: "the region's brokers are electing a leader: retrying"})
 		if !sleep.For(ctx, time.Second/2) {
 			return err
 		}
 	}
 }
 
-// Do carries a step out, unless the order is only planned.
+// Do executes a step. In a dry run it only announces it.
 func (s Steps) Do(ctx context.Context, name string, total uint64, note string, work func(ctx context.Context, done func(uint64)) error) error {
 	s.Plan(name, total, note)
 	if s.Dry {
@@ -63,10 +62,10 @@ func (s Steps) Do(ctx context.Context, name string, total uint64, note string, w
 	return nil
 }
 
-// New reports the steps of an order; dry says that it is only planned.
+// New returns the Steps of an operation, which is a dry run if dry is set.
 func New(report admin.Report, dry bool) Steps { return Steps{report, dry} }
 
-// Until waits for something that it looks at again and again. The error is the context's.
+// Until polls until done returns true. It fails only if ctx is cancelled.
 func Until(ctx context.Context, done func() bool) error {
 	for !done() {
 		if !sleep.For(ctx, Pause) {
@@ -76,7 +75,7 @@ func Until(ctx context.Context, done func() bool) error {
 	return nil
 }
 
-// Reasoned adds a person's reason to what an order does.
+// Reasoned appends an operator's reason in parentheses.
 func Reasoned(what, reason string) string {
 	if reason == "" {
 		return what
@@ -84,20 +83,19 @@ func Reasoned(what, reason string) string {
 	return what + " (" + reason + ")"
 }
 
-// NotAll says that some entries could not be published again. Where others could, the
-// order counts as one that failed on the way.
+// NotAll returns an error if some entries could not be republished. After a partial success the error is not a refusal.
 func NotAll(refused []error, of int) error {
 	if len(refused) == 0 {
 		return nil
 	}
-	err := fmt.Errorf("%d of %d entries can't be published again, the first of them: %w", len(refused), of, refused[0])
+	err := fmt.Errorf("%d of %d entries cannot be republished, the first of them: %w", len(refused), of, refused[0])
 	if len(refused) < of {
 		return errors.New(err.Error())
 	}
 	return err
 }
 
-// Because adds the reason that a person gave to a sentence.
+// Because formats an operator's reason as the end of a sentence.
 func Because(reason string) string {
 	if reason == "" {
 		return ""

@@ -11,7 +11,7 @@ import (
 	"geomq/admin"
 )
 
-// optionsOf are those by which a connection shows a server who it is.
+// optionsOf returns the connection options for the source server's credentials.
 func optionsOf(access *admin.Access) (options []nats.Option, err error) {
 	if access == nil {
 		return nil, nil
@@ -32,20 +32,20 @@ func optionsOf(access *admin.Access) (options []nats.Option, err error) {
 	if access.CA != "" {
 		secure.RootCAs = x509.NewCertPool()
 		if !secure.RootCAs.AppendCertsFromPEM([]byte(access.CA)) {
-			return nil, fmt.Errorf("%w: the authority's certificate is no PEM", admin.ErrBadRequest)
+			return nil, fmt.Errorf("%w: the CA certificate is not in PEM format", admin.ErrBadRequest)
 		}
 	}
 	if access.Certificate != "" {
 		pair, err := tls.X509KeyPair([]byte(access.Certificate), []byte(access.Key))
-		if err != nil { // its text may name what is in the key
-			return nil, fmt.Errorf("%w: the certificate and its key don't fit, or are no PEM", admin.ErrBadRequest)
+		if err != nil { // the error text may reveal the key
+			return nil, fmt.Errorf("%w: the certificate and its key do not match, or are not in PEM format", admin.ErrBadRequest)
 		}
 		secure.Certificates = []tls.Certificate{pair}
 	}
 	return append(options, nats.Secure(secure)), nil
 }
 
-// denied tells whether a server wants to know who asks.
+// denied reports whether err is an authentication failure.
 func denied(err error) bool {
 	for _, refusal := range []error{nats.ErrAuthorization, nats.ErrAuthExpired, nats.ErrAuthRevoked, nats.ErrSecureConnRequired} {
 		if errors.Is(err, refusal) {

@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// call asks a JetStream for what its client knows no way to say.
+// call sends a raw JetStream API request, for features that the client library lacks.
 func call(ctx context.Context, nc *nats.Conn, endpoint string, request, answer any) error {
 	var body []byte
 	if request != nil {
@@ -40,7 +40,7 @@ func call(ctx context.Context, nc *nats.Conn, endpoint string, request, answer a
 	return nil
 }
 
-// refused tells whether a JetStream has answered with that code.
+// refused reports whether err is a JetStream error with that code.
 func refused(err error, code jetstream.ErrorCode) bool {
 	var refusal *jetstream.APIError
 	return errors.As(err, &refusal) && refusal.ErrorCode == code

@@ -13,12 +13,12 @@ import (
 	"geomq/geo"
 )
 
-// moved is a consumer of the stream that goes on with the log.
+// movedConsumer is a consumer of the source stream that continues on the log.
 type moved struct {
 	name  string
 	at    geo.Offset
 	group bool
-	// left says why it stays where it was, or nothing.
+	// left is why it was not moved, or "".
 	left string
 }
 
@@ -28,12 +28,12 @@ func (m moved) String() string {
 		kind = "group "
 	}
 	if m.left != "" {
-		return kind + m.name + " is left as it is: " + m.left
+		return kind + m.name + " is left unchanged: " + m.left
 	}
-	return fmt.Sprintf("%s%s goes on at offset %d", kind, m.name, m.at)
+	return fmt.Sprintf("%s%s resumes at offset %d", kind, m.name, m.at)
 }
 
-// positions says where consumers go on, behind another sentence.
+// positions describes where consumers resume, as a suffix for a sentence.
 func positions(all []moved) string {
 	var texts []string
 	for _, m := range all {
@@ -45,8 +45,7 @@ func positions(all []moved) string {
 	return "; " + strings.Join(texts, "; ")
 }
 
-// nextOf is the first message that a consumer has not finished. What it has finished behind that comes
-// again.
+// nextOf returns a consumer's first unacknowledged offset. Acknowledged messages after it are delivered again.
 func nextOf(c *jetstream.ConsumerInfo, last geo.Offset) geo.Offset {
 	done := c.AckFloor.Stream
 	if c.Config.AckPolicy == jetstream.AckNonePolicy {
@@ -55,8 +54,8 @@ func nextOf(c *jetstream.ConsumerInfo, last geo.Offset) geo.Offset {
 	return min(geo.Offset(done), last) + 1
 }
 
-// carry has the log's consumers go on where the stream's of the same names are: those that outlive
-// their clients are made, and groups are moved. Who has begun to work here is left alone.
+// moveConsumers gives the log's consumers the positions of the source's consumers of the same names. It creates durable
+// consumers and resets groups, but leaves those that are already in use.
 func (t *take) carry(ctx context.Context, from *source, last geo.Offset) (all []moved, err error) {
 	durables, err := from.durables(ctx)
 	if err != nil {
@@ -75,17 +74,17 @@ func (t *take) carry(ctx context.Context, from *source, last geo.Offset) (all []
 		case worker.New:
 			err = t.keeper.Node.ResetGroup(ctx, d.Name, t.log.ID, m.at)
 		default:
-			m.left = "its members work here already"
+			m.left = "its members already consume here"
 		}
 		if err != nil {
-			return all, fmt.Errorf("have %s go on: %w", d.Name, err)
+			return all, fmt.Errorf("move the consumer %s: %w", d.Name, err)
 		}
 		all = append(all, m)
 	}
 	return all, nil
 }
 
-// consume makes a consumer that begins at an offset, in place of one that nobody has used.
+// consume creates a consumer that starts at an offset, and replaces an unused one.
 func consume(ctx context.Context, nc *nats.Conn, stream string, c jetstream.ConsumerConfig, at geo.Offset) (left string, err error) {
 	c.DeliverPolicy, c.OptStartSeq, c.OptStartTime, c.Replicas = jetstream.DeliverByStartSequencePolicy, uint64(at), nil, 0
 	c.Metadata = maps.Clone(c.Metadata)
@@ -98,7 +97,7 @@ func consume(ctx context.Context, nc *nats.Conn, stream string, c jetstream.Cons
 	case err != nil:
 		return "", err
 	case there.Delivered.Consumer > 0:
-		return "clients read by it here already", nil
+		return "clients already use it here", nil
 	case there.Config.OptStartSeq == uint64(at):
 		return "", nil
 	default:
@@ -108,8 +107,8 @@ func consume(ctx context.Context, nc *nats.Conn, stream string, c jetstream.Cons
 	}
 	err = call(ctx, nc, "CONSUMER.CREATE."+name, map[string]any{"stream_name": stream, "config": c, "action": "create"}, nil)
 	var refusal *jetstream.APIError
-	if errors.As(err, &refusal) && refusal.Code < 500 { // asked again it would say the same
-		return fmt.Sprintf("JetStream refuses it here (%s): make it by hand, to begin at offset %d", refusal.Description, at), nil
+	if errors.As(err, &refusal) && refusal.Code < 500 { // a retry would fail too
+		return fmt.Sprintf("JetStream rejects it here (%s): create it manually, starting at offset %d", refusal.Description, at), nil
 	}
 	return "", err
 }

@@ -13,30 +13,30 @@ import (
 	"geomq/node/logs"
 )
 
-// everything is an offset behind all that a log will ever have.
+// maxOffset is above any offset that a log will reach.
 const everything = geo.Offset(1) << 62
 
-// gapReason is why offsets are recorded as deleted at which the other stream has nothing.
-const gapReason = "the stream that was taken over has no message there"
+// gapReason is recorded with the deletions for offsets that the source lacks.
+const gapReason = "the source stream has no message at this offset"
 
-// copier writes what a stream has into a log, at the same offsets.
+// copier writes a stream's messages to a log at the same offsets.
 type copier struct {
 	log  *logs.Log
 	held logs.Stored
 	out  mirror.Appender
-	last geo.Offset // written, or a hole
-	// known are holes behind last that were recorded before: a power cut took what stood there.
+	last geo.Offset // last offset written or skipped
+	// known holds the holes after last that were recorded before a power failure truncated the log.
 	known  geo.Ranges
 	epochs geo.Epochs
-	// most is how many bytes a message may have.
+	// maxSize limits a message, in bytes.
 	most int64
-	// recording lets nobody else record deletions until end.
+	// recording excludes other deletions until end is called.
 	recording func(context.Context) (end func(), err error)
-	// cover returns when the log may have these epochs.
+	// cover blocks until the epochs are reserved for the log.
 	cover func(ctx context.Context, epochs geo.Epochs, last geo.Offset) error
 }
 
-// begin has the copier go on where the log ends.
+// begin positions the copier at the end of the log.
 func (c *copier) begin(ctx context.Context) error {
 	own, err := c.held.Extent(ctx)
 	if err != nil {
@@ -54,7 +54,7 @@ func (c *copier) begin(ctx context.Context) error {
 		return err
 	}
 	c.last, c.epochs, c.known = own.Last, own.Epochs, explained.Intersect(geo.Range{First: own.Last + 1, Last: everything})
-	// Seals behind the end are those of entries that were lost.
+	// Seals beyond the end cover entries that were lost.
 	if err := c.held.DropSeals(ctx, own.Last); err != nil {
 		return err
 	}
@@ -71,8 +71,8 @@ func (c *copier) close() {
 	}
 }
 
-// write takes entries over that follow each other in their stream. Why an offset has none is
-// recorded before anything stands behind it: nobody takes it for a loss.
+// write appends consecutive messages of the source. A gap is recorded before anything is written after it, so that it
+// is never mistaken for a loss.
 func (c *copier) write(ctx context.Context, entries []entry.Entry) error {
 	for i := range entries {
 		if size := len(entries[i].Header) + len(entries[i].Body); int64(size) > c.most {
@@ -93,7 +93,7 @@ func (c *copier) write(ctx context.Context, entries []entry.Entry) error {
 			n++
 		}
 		if entries[0].Offset <= c.last {
-			return fmt.Errorf("message %d came again behind %d", entries[0].Offset, c.last)
+			return fmt.Errorf("message %d was received again after %d", entries[0].Offset, c.last)
 		}
 		if err := c.out.Append(ctx, entries[:n], n < len(entries)); err != nil {
 			return err
@@ -103,7 +103,7 @@ func (c *copier) write(ctx context.Context, entries []entry.Entry) error {
 	return nil
 }
 
-// leave has the log go on behind through, up to which the stream has nothing.
+// skipTo advances the log over offsets that the source lacks.
 func (c *copier) leave(ctx context.Context, through geo.Offset) error {
 	if through <= c.last {
 		return nil
@@ -115,15 +115,15 @@ func (c *copier) leave(ctx context.Context, through geo.Offset) error {
 	return c.out.Skip(ctx, through)
 }
 
-// settle returns when all that was written is on the disk.
+// settle blocks until everything written is on disk.
 func (c *copier) settle(ctx context.Context) error {
-	if err := c.out.Skip(ctx, c.last); err != nil { // nothing to skip: it waits
+	if err := c.out.Skip(ctx, c.last); err != nil { // skips nothing, but waits for pending writes
 		return err
 	}
 	return c.held.Flush(ctx)
 }
 
-// gaps are the offsets behind last that none of the entries has.
+// gaps returns the offsets after last that entries omit.
 func gaps(last geo.Offset, entries []entry.Entry) (gaps geo.Ranges) {
 	for i := range entries {
 		if first := entries[i].Offset; first > last+1 {
@@ -134,7 +134,7 @@ func gaps(last geo.Offset, entries []entry.Entry) (gaps geo.Ranges) {
 	return gaps
 }
 
-// record has everybody know that these offsets hold nothing.
+// record durably marks the gaps as intentional.
 func (c *copier) record(ctx context.Context, gaps geo.Ranges) error {
 	var few geo.Ranges
 	for _, gap := range gaps {
@@ -157,12 +157,11 @@ func (c *copier) record(ctx context.Context, gaps geo.Ranges) error {
 	return c.held.RecordDeletions(ctx, logs.Nothing(few), gapReason, func(uint64) {})
 }
 
-// wide tells whether a gap is to lie between two epochs: that takes one line, however wide it is,
-// while a deletion names each offset. But all epochs go with every handshake of a link, so each
-// needs a wider gap than the one before.
+// wide reports whether to record a gap as an epoch boundary, whose size is constant, rather than as a deletion, which
+// lists each offset. Every link handshake carries all epochs, so the threshold grows with their number.
 func (c *copier) wide(gap geo.Range) bool { return gap.Len() > uint64(len(c.epochs))*geo.BlockSize }
 
-// newEpoch begins an epoch behind a gap.
+// newEpoch starts an epoch after a gap.
 func (c *copier) newEpoch(ctx context.Context, gap geo.Range) error {
 	next := geo.Epoch{Number: max(c.epochs.Latest().Number+1, uint64(time.Now().Unix())), PrevEnd: gap.First - 1, First: gap.Last + 1}
 	epochs := append(slices.Clone(c.epochs), next)
@@ -175,7 +174,7 @@ func (c *copier) newEpoch(ctx context.Context, gap geo.Range) error {
 	c.epochs = epochs
 	c.log.Record(control.Record{
 		Kind: control.LogEpoch, Key: fmt.Sprintf("%s/%d", c.log.Key(control.LogEpoch), next.Number), Log: c.log.ID.Stream(), Epoch: next.Number, Offset: gap.First - 1,
-		Text: fmt.Sprintf("the stream that %s takes over has nothing at offsets %s", c.log.ID, gap),
+		Text: fmt.Sprintf("the source stream of %s has no messages at offsets %s", c.log.ID, gap),
 	})
 	return nil
 }

@@ -17,61 +17,61 @@ import (
 )
 
 const (
-	// firstPause and lastPause part two tries to go on after a fault.
+	// minBackoff and maxBackoff bound the delay after an error.
 	firstPause = 200 * time.Millisecond
 	lastPause  = 5 * time.Second
-	// cutPause is how long a log that cuts over waits for messages before it asks whether there are more.
+	// cutOverWait is how long a cut-over waits for messages before it checks whether any remain.
 	cutPause = 50 * time.Millisecond
 )
 
-// Deps are what a Keeper needs of its node.
+// Deps are the dependencies of a Migrator.
 type Deps struct {
 	Config *configs.Config
 	Broker *broker.Broker
 	Lead   lead.Lead
 	Disk   *space.Space
 	Node   Node
-	// MaxEntry is the largest entry that a log may have.
+	// MaxEntry is the maximum size of an entry.
 	MaxEntry int64
 }
 
-// Node is what a Keeper asks of its node.
+// Node is the part of a node that a Migrator uses.
 type Node interface {
-	// Written are the queues that the region's producers write of a log.
+	// Written returns the queues of a log that the region's producers write.
 	Written(geo.LogName) []*logs.Log
-	// BeginDeletion keeps others from deleting entries of a log until end is called.
+	// BeginDeletion excludes other deletions from a log until end is called.
 	BeginDeletion(context.Context, *logs.Log) (end func(), err error)
-	// ResetGroup has a consumer group go on at an offset of a log.
+	// ResetGroup moves a consumer group to an offset of a log.
 	ResetGroup(ctx context.Context, group string, log geo.CommitLog, at geo.Offset) error
 }
 
-// Keeper has the logs that its node leads take over streams of other servers.
+// Migrator migrates streams of other servers into the logs that its node leads.
 type Keeper struct {
 	Deps
 
-	mu    sync.Mutex // guards takes
+	mu    sync.Mutex // guards migrations
 	takes map[geo.CommitLog]*take
 }
 
-// New is the Keeper of a node that has taken nothing yet.
+// New returns a Migrator.
 func New(deps Deps) *Keeper { return &Keeper{Deps: deps, takes: map[geo.CommitLog]*take{}} }
 
-// take is what is done for one log.
+// migration is the runtime state for one log.
 type take struct {
 	keeper *Keeper
 	log    *logs.Log
-	// ordered holds a token when the state was changed by an order.
+	// signal wakes Work after an operation has changed the state.
 	ordered chan struct{}
-	// changing is held while the state is changed.
+	// changing serialises state changes.
 	changing sync.Mutex
 	// consumer is the name of the last consumer that read the stream. Only Work uses it.
 	consumer string
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the fields below
 	access *admin.Access
-	level  bool    // the log had all that its stream had, when that was looked at last
-	moved  []moved // consumers, when the log was opened
-	stuck  error   // what has stopped the log since the last order, and lasts until a person acts
+	level  bool    // the log had caught up at the last check
+	moved  []moved // consumers moved when the log was opened
+	stuck  error   // permanent error since the last operation
 }
 
 func (k *Keeper) of(log *logs.Log) *take {
@@ -83,7 +83,7 @@ func (k *Keeper) of(log *logs.Log) *take {
 	return k.takes[log.ID]
 }
 
-// Work does what was ordered for a log that the node leads, until ctx ends.
+// Work runs the migration of a log that the node leads, until ctx is cancelled.
 func (k *Keeper) Work(ctx context.Context, log *logs.Log) {
 	t := k.of(log)
 	defer t.show(nil)
@@ -119,7 +119,7 @@ func (k *Keeper) Work(ctx context.Context, log *logs.Log) {
 	}
 }
 
-// goOn works by a state until that is another one, or something fails.
+// runPhase acts on s until the state changes or an error occurs.
 func (t *take) goOn(ctx context.Context, s state) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var watching sync.WaitGroup
@@ -167,7 +167,7 @@ func (t *take) do(ctx context.Context, s state) error {
 	return t.follow(ctx, s, from)
 }
 
-// giveBack leaves the stream to its clients. A log that has got nothing opens again.
+// giveBack returns the stream's subjects to it. A log that is still empty reopens.
 func (t *take) giveBack(ctx context.Context, s state) error {
 	if len(s.Subjects) > 0 {
 		from, err := dial(s.From, s.Stream, t.accessNow())
@@ -191,8 +191,7 @@ func (t *take) giveBack(ctx context.Context, s state) error {
 	})
 }
 
-// follow writes what the stream has into the log. It ends with a fault, or where the log has been
-// opened.
+// follow copies the stream into the log until an error occurs or the log opens.
 func (t *take) follow(ctx context.Context, s state, from *source) (err error) {
 	patience, through := time.Second, geo.Offset(0)
 	if s.Phase == cutting {
@@ -233,7 +232,7 @@ func (t *take) follow(ctx context.Context, s state, from *source) (err error) {
 	return t.open(ctx, c, from)
 }
 
-// end has the log go on behind a stream's last offsets if there are no messages at them any more.
+// end advances the log to through if the stream has no more messages.
 func (t *take) end(ctx context.Context, c *copier, from *source, through geo.Offset) error {
 	more, err := from.holds(ctx, c.last+1)
 	if err != nil || more {
@@ -260,7 +259,7 @@ func (t *take) progress(s state, pending uint64) {
 	t.show(&admin.Taking{From: s.of(), Behind: pending})
 }
 
-// openLost opens the log with what it has.
+// openLost opens the log with the messages copied so far.
 func (t *take) openLost(ctx context.Context) error {
 	c := t.copier()
 	defer c.close()
@@ -270,7 +269,7 @@ func (t *take) openLost(ctx context.Context) error {
 	return t.open(ctx, c, nil)
 }
 
-// open gives the log to producers. It has everything that is to be taken over.
+// open completes the migration and opens the log to producers.
 func (t *take) open(ctx context.Context, c *copier, from *source) error {
 	if err := c.settle(ctx); err != nil {
 		return err
@@ -286,7 +285,7 @@ func (t *take) open(ctx context.Context, c *copier, from *source) error {
 	t.mu.Lock()
 	t.moved = moved
 	t.mu.Unlock()
-	if err := c.held.RecallIDs(ctx); err != nil { // retries come here now
+	if err := c.held.RecallIDs(ctx); err != nil { // producers now retry here
 		return err
 	}
 	if err := t.log.Folder.Settle(t.log.ID, c.last); err != nil {
@@ -301,12 +300,12 @@ func (t *take) open(ctx context.Context, c *copier, from *source) error {
 		return nil
 	})
 	if err == nil {
-		t.event(fmt.Sprintf("%s has taken over %s, and goes on at offset %d%s", t.log.ID, of, c.last+1, positions(moved)))
+		t.event(fmt.Sprintf("%s has taken over %s, and continues at offset %d%s", t.log.ID, of, c.last+1, positions(moved)))
 	}
 	return err
 }
 
-// state is what is recorded with the log's stream.
+// state reads the state stored with the log's stream.
 func (t *take) state(ctx context.Context) (state, error) {
 	text, _, err := t.log.Stored().Taken(ctx)
 	if err != nil {
@@ -315,8 +314,7 @@ func (t *take) state(ctx context.Context) (state, error) {
 	return parse(text)
 }
 
-// change records another state, unless to refuses the one that there is. An order's change is the
-// next thing that is done.
+// change updates the stored state, unless to returns an error.
 func (t *take) change(ctx context.Context, to func(*state) error) error {
 	t.changing.Lock()
 	defer t.changing.Unlock()
@@ -338,7 +336,7 @@ func (t *take) change(ctx context.Context, to func(*state) error) error {
 	return nil
 }
 
-// wake has Work look at the state.
+// wake makes Work reread the state.
 func (t *take) wake() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -355,19 +353,19 @@ func (t *take) accessNow() *admin.Access {
 	return t.access
 }
 
-// fail shows why the log goes no further.
+// fail publishes the error in the log's status.
 func (t *take) fail(s state, err error) {
 	t.mu.Lock()
-	if lasts(err) && len(t.ordered) == 0 { // an order that came meanwhile has yet to be tried
+	if lasts(err) && len(t.ordered) == 0 { // a newer operation has not been tried yet
 		t.stuck = err
 	}
 	t.mu.Unlock()
 	text := err.Error()
 	if denied(err) {
-		text += ". How to get in there is kept in memory alone: give the order again, with the user or the certificate: geomq log take " + string(t.log.ID.Log) + " --from " + s.From + " --stream " + s.Stream + " --help"
+		text += ". Credentials are kept only in memory: repeat the command with the user or the certificate: geomq log take " + string(t.log.ID.Log) + " --from " + s.From + " --stream " + s.Stream + " --help"
 	}
 	if now := t.log.Now().Taking; now == nil || now.Problem != text {
-		t.log.Logger.Warn("could not go on with a stream that the log takes over, trying again", "stream", s.Stream, "server", s.From, "error", err)
+		t.log.Logger.Warn("could not continue the migration of a stream, retrying", "stream", s.Stream, "server", s.From, "error", err)
 	}
 	t.show(&admin.Taking{From: s.of(), Problem: text, Behind: t.behind()})
 }
@@ -383,7 +381,7 @@ func (t *take) show(taking *admin.Taking) {
 	t.log.Change(func(s *logs.State) { s.Taking = taking })
 }
 
-// shut closes the log to producers, and begins only if none has written anything.
+// shut closes the log to producers, and starts the migration only if the log is empty.
 func (t *take) shut(ctx context.Context) error {
 	end, err := t.log.Stored().Fence(ctx)
 	if err != nil {
@@ -391,11 +389,11 @@ func (t *take) shut(ctx context.Context) error {
 	}
 	return t.change(ctx, func(s *state) error {
 		if s.Phase = follows; end > 0 {
-			*s = state{} // it opens again
+			*s = state{} // the log reopens
 		}
 		return nil
 	})
 }
 
-// event tells people what became of it.
+// event records an event about the migration.
 func (t *take) event(text string) { t.log.Event(control.LogTaken, text) }

@@ -12,40 +12,40 @@ import (
 	"geomq/geo"
 )
 
-// facts are what decides whether a log can take a stream over.
+// facts determine whether a stream can be migrated into a log.
 type facts struct {
 	stream jetstream.StreamConfig
 	state  jetstream.StreamState
 	// settings is the configuration as the server sent it, with the fields that the client library does not know.
 	settings map[string]json.RawMessage
-	// largest is what the other server lets in.
+	// largest is the source server's maximum payload.
 	largest int64
 
 	log    configs.Log
 	region geo.Region
-	// elects says that the region has a master and slaves.
+	// elects reports that the region has a master and slaves.
 	elects bool
 	queues int
-	// last is where the log ends. It goes on with the stream's where it has begun already.
+	// last is the log's last offset. begun reports that its entries came from this migration.
 	last   geo.Offset
 	begun  bool
 	most   int64
-	free   uint64 // bytes; 0 is not known
+	free   uint64 // bytes; 0 if unknown
 	copied uint64 // bytes that the log already has
 }
 
-// obstacles are what stands in the way, each with what to do.
+// obstacles returns the reasons that prevent the migration, each with a remedy.
 func obstacles(f facts) (all []string) {
 	in := func(is bool, text string, about ...any) {
 		if is {
 			all = append(all, fmt.Sprintf(text, about...))
 		}
 	}
-	in(f.elects, "%s has a master and slaves, where a log's offsets jump with each new master: take the stream over in a region of one broker, or of three with mode: sync", f.region)
-	in(f.queues > 1, "%s has %d queues, and a stream has one order: begin with queues: 1, and raise the number afterwards (geomq log queues)", f.log.Name, f.queues)
-	in(f.last > 0 && !f.begun, "%s has used offsets up to %d, which would be those of other messages: take the stream over into a log of another name", f.log.Name, f.last)
+	in(f.elects, "%s has a master and slaves, where a log's offsets jump with each new master: migrate the stream in a region of one broker, or of three with mode: sync", f.region)
+	in(f.queues > 1, "%s has %d queues, but a stream is a single sequence: start with queues: 1, and raise the number afterwards (geomq log queues)", f.log.Name, f.queues)
+	in(f.last > 0 && !f.begun, "%s has used offsets up to %d, which would conflict with the stream's: migrate the stream into a log of another name", f.log.Name, f.last)
 	missing := f.state.Bytes - min(f.state.Bytes, f.copied)
-	in(f.free > 0 && missing > f.free, "the stream has %s, and the disk has room for %s", megabytes(missing), megabytes(f.free))
+	in(f.free > 0 && missing > f.free, "the stream has %s, but the disk has only %s available", megabytes(missing), megabytes(f.free))
 	return append(all, refusals(f)...)
 }
 
@@ -60,11 +60,11 @@ func (f facts) age() time.Duration {
 // missingTopics checks that the log's topics cover the stream's subjects.
 func missingTopics(f facts) string {
 	left := uncovered(f.stream.Subjects, f.log.Topics)
-	return when(len(left) > 0, "%s has no topic for %s, of which the stream has messages: write topics: [%s] into the configuration, and start the nodes again",
+	return when(len(left) > 0, "%s has no topic for the stream's subjects %s: set topics: [%s] in the configuration, and restart the nodes",
 		f.log.Name, strings.Join(left, ", "), strings.Join(f.stream.Subjects, ", "))
 }
 
-// uncovered are the subjects of which some are in no topic.
+// uncovered returns the subjects that no topic fully covers.
 func uncovered(subjects []string, topics []geo.Topic) (left []string) {
 	for _, subject := range subjects {
 		covered := false

@@ -15,14 +15,14 @@ import (
 	"geomq/node/steps"
 )
 
-// look is how often an order looks how far the log is.
+// pollInterval is the interval at which operations check the migration's progress.
 const look = 50 * time.Millisecond
 
-// Orders are what persons order about streams to be taken over. It implements admin.Taker.
+// Operations implements admin.Taker.
 type Orders struct{ *Keeper }
 
-// TakeLog implements admin.Taker. What counts is what it records: the log goes on with that, whatever
-// becomes of the order.
+// TakeLog implements admin.Taker. Once the state is recorded, the migration continues even if the operation is
+// cancelled.
 func (o Orders) TakeLog(ctx context.Context, order admin.TakeOrder, report admin.Report) (admin.Outcome, error) {
 	t, s, err := o.find(ctx, order)
 	if err != nil {
@@ -41,7 +41,7 @@ func (o Orders) TakeLog(ctx context.Context, order admin.TakeOrder, report admin
 		return t.giveUpSource(ctx, p, s)
 	}
 	if order.From == "" && s.Phase == "" {
-		return admin.Outcome{}, fmt.Errorf("%w: %s takes over no stream: name one with --from and --stream", admin.ErrRefused, t.log.ID)
+		return admin.Outcome{}, fmt.Errorf("%w: %s is not migrating a stream: specify one with --from and --stream", admin.ErrRefused, t.log.ID)
 	}
 	if s.Phase == over {
 		return t.carryAgain(ctx, p, s, order)
@@ -49,7 +49,7 @@ func (o Orders) TakeLog(ctx context.Context, order admin.TakeOrder, report admin
 	return t.begin(ctx, p, s, order)
 }
 
-// find is the log of an order, and what is recorded of it.
+// find returns the migration of op's log and its stored state.
 func (o Orders) find(ctx context.Context, order admin.TakeOrder) (*take, state, error) {
 	if err := o.Lead.Elsewhere(); err != nil {
 		return nil, state{}, err
@@ -63,14 +63,14 @@ func (o Orders) find(ctx context.Context, order admin.TakeOrder) (*take, state, 
 	case !log.Leads.Load():
 		return nil, state{}, fmt.Errorf("%w: this node does not lead %s", admin.ErrElsewhere, log.ID)
 	case !log.Opened():
-		return nil, state{}, fmt.Errorf("%w: %s is being opened: give the order again when it is open", admin.ErrRefused, log.ID)
+		return nil, state{}, fmt.Errorf("%w: %s is recovering: repeat the command when it is open", admin.ErrRefused, log.ID)
 	}
 	t := o.of(log)
 	s, err := t.state(ctx)
 	return t, s, err
 }
 
-// unnamed says what to write into the configuration for a log that isn't there.
+// unconfigured returns an error that explains how to configure the missing log.
 func (o Orders) unnamed(ctx context.Context, order admin.TakeOrder) error {
 	topics := "the stream's subjects"
 	if from, err := dial(order.From, streamOf(order), order.Access); err == nil {
@@ -79,7 +79,7 @@ func (o Orders) unnamed(ctx context.Context, order admin.TakeOrder) error {
 			topics = strings.Join(info.Config.Subjects, ", ")
 		}
 	}
-	return fmt.Errorf("%w: the configuration of %s names no log %s. Write it there, under logs: {name: %s, topics: [%s]}, in all regions that are to have it, start their nodes again, and give the order again before anybody publishes to it",
+	return fmt.Errorf("%w: the configuration of %s has no log %s. Add it under logs: {name: %s, topics: [%s]} in all regions that should have it, restart their nodes, and repeat the command before anything is published to it",
 		admin.ErrNotFound, order.Region, order.Log, order.Log, topics)
 }
 
@@ -90,7 +90,7 @@ func streamOf(order admin.TakeOrder) string {
 	return string(order.Log)
 }
 
-// begin has the log follow the stream, and opens it where the order says so.
+// begin starts or resumes the migration, and cuts over if op requests it.
 func (t *take) begin(ctx context.Context, p steps.Steps, s state, order admin.TakeOrder) (admin.Outcome, error) {
 	next := s
 	if order.From != "" {
@@ -121,7 +121,7 @@ func (t *take) begin(ctx context.Context, p steps.Steps, s state, order admin.Ta
 		against = append(against, errOther.Error())
 	}
 	if len(against) > 0 {
-		return admin.Outcome{}, fmt.Errorf("%w: %s can't take over %s: %s", admin.ErrRefused, t.log.ID, next.of(), strings.Join(against, "; "))
+		return admin.Outcome{}, fmt.Errorf("%w: %s cannot take over %s: %s", admin.ErrRefused, t.log.ID, next.of(), strings.Join(against, "; "))
 	}
 	next.Created = info.Created
 	for _, w := range warnings(f) {
@@ -145,7 +145,7 @@ func (t *take) facts(ctx context.Context, s state, info *jetstream.StreamInfo, l
 		stream: info.Config, state: info.State, largest: largest, log: own.Config, region: own.Region, elects: k.Config.Broker.Elects(),
 		queues: len(k.Node.Written(own.ID.Log)), last: extent.Last, begun: s.Phase != "", most: k.MaxEntry, copied: extent.Bytes,
 	}
-	if s.Phase == cutting { // its subjects are gone by now
+	if s.Phase == cutting { // its subjects have been removed
 		f.stream.Subjects = s.Subjects
 	}
 	if disk := k.Disk.Now(); disk.Total > 0 {
@@ -155,13 +155,13 @@ func (t *take) facts(ctx context.Context, s state, info *jetstream.StreamInfo, l
 	return f, err
 }
 
-// carryOut has the log follow what next says, from where it is.
+// execute records next and waits until the log has caught up.
 func (t *take) carryOut(ctx context.Context, p steps.Steps, next state, order admin.TakeOrder, from *source, info *jetstream.StreamInfo) (admin.Outcome, error) {
 	total, id := info.State.Msgs, t.log.ID
 	note := fmt.Sprintf("offsets %d to %d, %s", info.State.FirstSeq, info.State.LastSeq, megabytes(info.State.Bytes))
 	err := p.Do(ctx, "close "+id.Stream()+" to producers", 0, "", func(ctx context.Context, _ func(uint64)) error { return t.record(ctx, next) })
 	if err == nil {
-		err = p.Do(ctx, "take over what is there", total, note, func(ctx context.Context, done func(uint64)) error {
+		err = p.Do(ctx, "copy the existing messages", total, note, func(ctx context.Context, done func(uint64)) error {
 			return t.await(ctx, func(s state, now *admin.Taking) bool {
 				if now != nil {
 					done(total - min(now.Behind, total))
@@ -176,26 +176,26 @@ func (t *take) carryOut(ctx context.Context, p steps.Steps, next state, order ad
 	if err == nil && p.Dry {
 		err = t.plan(ctx, p, from, info)
 	}
-	out := admin.Outcome{Entries: total, Text: fmt.Sprintf("%s has what %s has, and follows it. Its clients go on there until you cut over: geomq log take %s --cut-over", id, next.of(), id.Log)}
+	out := admin.Outcome{Entries: total, Text: fmt.Sprintf("%s has caught up with %s, and follows it. Clients keep using the stream until you cut over: geomq log take %s --cut-over", id, next.of(), id.Log)}
 	if p.Dry {
 		out.Text = fmt.Sprintf("%s would follow %s, closed to producers, until you cut over", id, next.of())
 	}
 	return out, err
 }
 
-// plan shows where consumers would go on if the log were opened now.
+// plan shows where consumers would resume if the log were opened now.
 func (t *take) plan(ctx context.Context, p steps.Steps, from *source, info *jetstream.StreamInfo) error {
 	durables, err := from.durables(ctx)
 	for _, d := range durables {
-		p.Plan(fmt.Sprintf("have %s go on at offset %d", d.Name, nextOf(d, geo.Offset(info.State.LastSeq))), 0, "with the cut-over, where it is then")
+		p.Plan(fmt.Sprintf("resume %s at offset %d", d.Name, nextOf(d, geo.Offset(info.State.LastSeq))), 0, "at the cut-over, from its position then")
 	}
 	return err
 }
 
-// record has the log follow the stream from now on.
+// record stores next, which starts the copy.
 func (t *take) record(ctx context.Context, next state) error {
 	err := t.change(ctx, func(s *state) error {
-		if s.Phase == over || s.Phase == cutting { // by another order
+		if s.Phase == over || s.Phase == cutting { // by another operation
 			return nil
 		}
 		next.Phase = follows
@@ -215,7 +215,7 @@ func (t *take) record(ctx context.Context, next state) error {
 	return t.await(ctx, func(s state, _ *admin.Taking) bool { return s.Phase != begun })
 }
 
-// await returns when the log is as far as an order wants it.
+// await blocks until far reports true.
 func (t *take) await(ctx context.Context, far func(state, *admin.Taking) bool) error {
 	for {
 		s, err := t.state(ctx)
@@ -223,14 +223,14 @@ func (t *take) await(ctx context.Context, far func(state, *admin.Taking) bool) e
 		case err != nil:
 			return err
 		case s.Phase == "":
-			return fmt.Errorf("%w: somebody has published to %s at the same moment, so its offsets are taken: take the stream over into a log of another name", admin.ErrRefused, t.log.ID)
+			return fmt.Errorf("%w: a client has published to %s in the meantime, so its offsets are in use: migrate the stream into a log of another name", admin.ErrRefused, t.log.ID)
 		case s.Phase == gaveUp || s.Phase == returning:
-			return errors.New("another order has given it up meanwhile")
+			return errors.New("another operation has aborted the migration")
 		case far(s, t.log.Now().Taking):
 			return nil
 		}
 		if err := t.stuckNow(); err != nil {
-			return fmt.Errorf("%w. %s stands still; geomq log take %s --abort leaves the stream to its clients", err, t.log.ID, t.log.ID.Log)
+			return fmt.Errorf("%w. %s is stalled; geomq log take %s --abort leaves the stream to its clients", err, t.log.ID, t.log.ID.Log)
 		}
 		if !sleep.For(ctx, look) {
 			return context.Cause(ctx)
@@ -250,10 +250,10 @@ func (t *take) isLevel() bool {
 	return t.level
 }
 
-// cutOver takes the subjects from the stream, and opens the log when it has all of it.
+// cutOver removes the stream's subjects, and opens the log once it has caught up.
 func (t *take) cutOver(ctx context.Context, p steps.Steps, next state, info *jetstream.StreamInfo) (admin.Outcome, error) {
 	id := t.log.ID
-	err := p.Do(ctx, "take the subjects from the stream, and open "+id.Stream(), 0, strings.Join(info.Config.Subjects, ", "), func(ctx context.Context, _ func(uint64)) error {
+	err := p.Do(ctx, "remove the stream's subjects, and open "+id.Stream(), 0, strings.Join(info.Config.Subjects, ", "), func(ctx context.Context, _ func(uint64)) error {
 		err := t.change(ctx, func(s *state) error {
 			if s.Phase == follows {
 				s.Phase, s.Subjects = cutting, info.Config.Subjects
@@ -267,12 +267,12 @@ func (t *take) cutOver(ctx context.Context, p steps.Steps, next state, info *jet
 		return t.awaitOpen(ctx)
 	})
 	if err != nil || p.Dry {
-		return admin.Outcome{Text: fmt.Sprintf("%s would take the place of %s", id, next.of())}, err
+		return admin.Outcome{Text: fmt.Sprintf("%s would replace %s", id, next.of())}, err
 	}
 	return t.opened(p, next, info.Config.Subjects)
 }
 
-// awaitOpen returns when producers can write the log.
+// awaitOpen blocks until producers can write the log.
 func (t *take) awaitOpen(ctx context.Context) error {
 	err := t.await(ctx, func(s state, _ *admin.Taking) bool { return s.Phase == over })
 	for err == nil && t.log.Now().Fenced != "" {
@@ -283,28 +283,27 @@ func (t *take) awaitOpen(ctx context.Context) error {
 	return err
 }
 
-// opened says what became of the order, and how the stream gets its clients back.
+// opened returns the outcome of a cut-over, including how to undo it.
 func (t *take) opened(p steps.Steps, s state, subjects []string) (admin.Outcome, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, m := range t.moved {
 		p.Report(admin.Step{Name: m.String(), State: admin.StepDone})
 	}
-	out := admin.Outcome{Text: fmt.Sprintf("%s has taken the place of %s: point its clients here", t.log.ID, s.of())}
+	out := admin.Outcome{Text: fmt.Sprintf("%s has replaced %s: point its clients here", t.log.ID, s.of())}
 	if len(subjects) > 0 {
 		out.Undo = []string{fmt.Sprintf("nats --server %s stream edit %s --subjects %q --force, which does not bring back what is published here", s.From, s.Stream, strings.Join(subjects, ","))}
 	}
 	return out, nil
 }
 
-// carryAgain is for who gives the order again after the log was opened: consumers of the stream may
-// have gone on there.
+// moveConsumersAgain handles a repeated cut-over. The stream's consumers may have advanced since the first.
 func (t *take) carryAgain(ctx context.Context, p steps.Steps, s state, order admin.TakeOrder) (admin.Outcome, error) {
 	if !order.CutOver {
 		return admin.Outcome{}, fmt.Errorf("%w: %s has taken over %s already, up to offset %d", admin.ErrRefused, t.log.ID, s.of(), s.Last)
 	}
-	out := admin.Outcome{Text: fmt.Sprintf("%s has taken the place of %s; its consumers go on where they are there now, but for those that are used here", t.log.ID, s.of())}
-	err := p.Do(ctx, "have consumers go on where they are now", 0, "", func(ctx context.Context, _ func(uint64)) error {
+	out := admin.Outcome{Text: fmt.Sprintf("%s has replaced %s; its consumers resume from their current positions there, except for those in use here", t.log.ID, s.of())}
+	err := p.Do(ctx, "move the consumers to their current positions", 0, "", func(ctx context.Context, _ func(uint64)) error {
 		from, err := dial(s.From, s.Stream, t.accessNow())
 		if err != nil {
 			return err
@@ -319,12 +318,12 @@ func (t *take) carryAgain(ctx context.Context, p steps.Steps, s state, order adm
 	return out, err
 }
 
-// giveUpSource opens the log with what it has, since the other server is lost.
+// abandonSource opens the log with the messages copied so far, because the source server is lost.
 func (t *take) giveUpSource(ctx context.Context, p steps.Steps, s state) (admin.Outcome, error) {
 	if !s.works() && s.Phase != gaveUp {
-		return admin.Outcome{}, fmt.Errorf("%w: %s takes over no stream", admin.ErrRefused, t.log.ID)
+		return admin.Outcome{}, fmt.Errorf("%w: %s is not migrating a stream", admin.ErrRefused, t.log.ID)
 	}
-	err := p.Do(ctx, "open "+t.log.ID.Stream()+" with what it has", 0, "what the other server had more is lost", func(ctx context.Context, _ func(uint64)) error {
+	err := p.Do(ctx, "open "+t.log.ID.Stream()+" with the messages copied so far", 0, "messages that were not copied are lost", func(ctx context.Context, _ func(uint64)) error {
 		err := t.change(ctx, func(s *state) error {
 			if s.Phase != over {
 				s.Phase, s.Lost = cutting, true
@@ -337,21 +336,21 @@ func (t *take) giveUpSource(ctx context.Context, p steps.Steps, s state) (admin.
 		t.wake()
 		return t.awaitOpen(ctx)
 	})
-	return admin.Outcome{Text: fmt.Sprintf("%s takes the place of %s with what it has got; make the consumers by hand", t.log.ID, s.of())}, err
+	return admin.Outcome{Text: fmt.Sprintf("%s replaces %s with the messages copied so far; create the consumers manually", t.log.ID, s.of())}, err
 }
 
-// abort leaves the stream to its clients. The log stays closed, since it has the stream's offsets.
+// abort leaves the stream to its clients. The log stays closed, because it holds the stream's offsets.
 func (t *take) abort(ctx context.Context, p steps.Steps, s state) (admin.Outcome, error) {
 	switch s.Phase {
 	case "":
-		return admin.Outcome{}, fmt.Errorf("%w: %s takes over no stream", admin.ErrRefused, t.log.ID)
+		return admin.Outcome{}, fmt.Errorf("%w: %s is not migrating a stream", admin.ErrRefused, t.log.ID)
 	case over:
-		return admin.Outcome{}, fmt.Errorf("%w: %s is open since it has taken over %s, and may have messages that are nowhere else: see docs/from-nats.md, the way back", admin.ErrRefused, t.log.ID, s.of())
+		return admin.Outcome{}, fmt.Errorf("%w: %s has been open since it took over %s, and may have messages that exist nowhere else: see docs/from-nats.md for how to roll back", admin.ErrRefused, t.log.ID, s.of())
 	}
-	err := p.Do(ctx, "leave "+s.of()+" as it was", 0, "", func(ctx context.Context, _ func(uint64)) error {
+	err := p.Do(ctx, "leave "+s.of()+" unchanged", 0, "", func(ctx context.Context, _ func(uint64)) error {
 		err := t.change(ctx, func(s *state) error {
 			if s.Phase == over {
-				return fmt.Errorf("%w: it was opened at the same moment", admin.ErrRefused)
+				return fmt.Errorf("%w: it was opened in the meantime", admin.ErrRefused)
 			}
 			s.Phase = returning
 			return nil
@@ -362,14 +361,14 @@ func (t *take) abort(ctx context.Context, p steps.Steps, s state) (admin.Outcome
 		t.wake()
 		return t.awaitReturn(ctx)
 	})
-	out := admin.Outcome{Text: fmt.Sprintf("%s stays closed with what it has got; the same order as before goes on with it", t.log.ID)}
+	out := admin.Outcome{Text: fmt.Sprintf("%s stays closed with the messages copied so far; repeat the original command to resume", t.log.ID)}
 	if s, failed := t.state(ctx); failed == nil && s.Phase == "" && !p.Dry {
-		out.Text = fmt.Sprintf("%s has got nothing, and takes messages from producers again", t.log.ID)
+		out.Text = fmt.Sprintf("%s is empty, and accepts messages from producers again", t.log.ID)
 	}
 	return out, err
 }
 
-// awaitReturn returns when the stream is its clients' again.
+// awaitReturn blocks until the stream has its subjects again.
 func (t *take) awaitReturn(ctx context.Context) error {
 	for {
 		s, err := t.state(ctx)

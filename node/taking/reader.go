@@ -17,21 +17,20 @@ import (
 	"geomq/geo/entry"
 )
 
-// window is how many bytes may be read and not yet written.
+// window limits the bytes that are read but not yet written.
 const window = 8 << 20
 
-// reader reads a source in order. Nothing is asked for twice: after any fault another one begins
-// behind what the log has.
+// reader reads a source in order. It never retries: after an error, a new reader starts at the end of the log.
 type reader struct {
 	messages jetstream.MessagesContext
-	arrived  chan struct{} // holds a token when there is something new
+	arrived  chan struct{} // signals new entries or an error
 	reading  sync.WaitGroup
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	room    *sync.Cond
 	entries []entry.Entry
 	bytes   int
-	pending uint64 // behind entries
+	pending uint64 // messages in the source after entries
 	err     error
 }
 
@@ -83,7 +82,7 @@ func (r *reader) close() {
 	r.reading.Wait()
 }
 
-// receive ends with the first fault: a message that comes out of turn tells of one that was lost.
+// receive stops at the first error. A gap in the consumer sequence means that a message was lost.
 func (r *reader) receive() {
 	for next := uint64(1); ; next++ {
 		m, err := r.messages.Next()
@@ -93,7 +92,7 @@ func (r *reader) receive() {
 		}
 		about, err := m.Metadata()
 		if err == nil && about.Sequence.Consumer != next {
-			err = fmt.Errorf("message %d of a consumer came where %d was due", about.Sequence.Consumer, next)
+			err = fmt.Errorf("received consumer sequence %d, expected %d", about.Sequence.Consumer, next)
 		}
 		if err != nil {
 			r.fail(err)
@@ -133,8 +132,7 @@ func (r *reader) ring() {
 	}
 }
 
-// take returns what has come, and how much the stream has behind it. It waits for something for
-// as long as patience says.
+// next returns the buffered entries and the source's remaining backlog. It blocks for up to timeout if there are none.
 func (r *reader) take(ctx context.Context, patience time.Duration) (entries []entry.Entry, pending uint64, err error) {
 	timer := time.NewTimer(patience)
 	defer timer.Stop()
@@ -145,7 +143,7 @@ func (r *reader) take(ctx context.Context, patience time.Duration) (entries []en
 		r.room.Broadcast()
 		r.mu.Unlock()
 		if len(entries) > 0 {
-			return entries, pending, nil // the fault shows next time
+			return entries, pending, nil // the next call returns any error
 		}
 		if err != nil {
 			return nil, pending, err
@@ -160,7 +158,7 @@ func (r *reader) take(ctx context.Context, patience time.Duration) (entries []en
 	}
 }
 
-// entryOf is the same each time for the same message: other regions may have it already.
+// entryOf converts a message deterministically, because other regions may already have the entry.
 func entryOf(m jetstream.Msg, about *jetstream.MsgMetadata) entry.Entry {
 	at := about.Timestamp.UnixNano()
 	return entry.Entry{
@@ -169,8 +167,7 @@ func entryOf(m jetstream.Msg, about *jetstream.MsgMetadata) entry.Entry {
 	}
 }
 
-// headerBlock has headers in the order of their names, since the client doesn't tell in which they
-// came.
+// headerBlock sorts the headers by name, because the client library does not preserve their order.
 func headerBlock(h nats.Header) []byte {
 	if len(h) == 0 {
 		return nil

@@ -20,9 +20,9 @@ import (
 )
 
 const (
-	// askPatience is how long the other server may take for an answer.
+	// requestTimeout limits a request to the source server.
 	askPatience = 5 * time.Second
-	// probePause parts two looks at where its stream ends.
+	// probeInterval separates probes of the stream's end.
 	probePause = 5 * time.Millisecond
 	// impossible is an expected sequence that no stream reaches.
 	impossible = 1 << 62
@@ -32,17 +32,17 @@ const (
 	errCodeSealed jetstream.ErrorCode = 10109
 )
 
-// errOther says that the stream isn't the one that the log has begun with.
-var errOther = errors.New("that stream was made anew since the log began to take it over: what is in the log comes from the one before. Take the new one over into another log")
+// errRecreated reports that the stream is not the one with which the migration started.
+var errOther = errors.New("the stream was recreated after the migration started, so the log holds messages of the previous one. Migrate the new stream into another log")
 
-// source is a stream of another server, over a connection that ends with the first fault.
+// source is a stream on another server. Its connection does not reconnect.
 type source struct {
 	nc     *nats.Conn
 	js     jetstream.JetStream
 	stream string
 }
 
-// dial connects to one of the servers that from names.
+// dial connects to one of the servers in from.
 func dial(from, stream string, access *admin.Access) (*source, error) {
 	options := []nats.Option{nats.Name("geomq log take"), nats.Timeout(askPatience), nats.NoReconnect(), nats.IgnoreDiscoveredServers()}
 	more, err := optionsOf(access)
@@ -71,7 +71,7 @@ func (s *source) info(ctx context.Context) (*jetstream.StreamInfo, error) {
 	return stream.CachedInfo(), nil
 }
 
-// parked is the subject of a stream whose own ones were taken.
+// parked returns the placeholder subject of a stream after the cut-over.
 func (s *source) parked() string { return "TAKEN_OVER." + s.stream }
 
 // settings returns the stream's configuration with all its fields, including those of newer servers.
@@ -101,11 +101,11 @@ func (s *source) call(ctx context.Context, endpoint string, request, answer any)
 	return call(ctx, s.nc, endpoint, request, answer)
 }
 
-// release takes the subjects from the stream, so that nobody writes it any more, and returns
-// where it ends: behind everything that its server had let in.
+// release removes the stream's subjects so that it receives no more messages. It returns the last sequence, including
+// all messages that the server had accepted.
 func (s *source) release(ctx context.Context) (end geo.Offset, err error) {
 	if err := s.setSubjects(ctx, []string{s.parked()}); err != nil {
-		return 0, fmt.Errorf("take the subjects from stream %s: %w", s.stream, err)
+		return 0, fmt.Errorf("remove the subjects of stream %s: %w", s.stream, err)
 	}
 	for before, probed := geo.Offset(0), false; ; probed = true {
 		end, err = s.probe(ctx)
@@ -129,8 +129,8 @@ func (s *source) release(ctx context.Context) (end geo.Offset, err error) {
 	}
 }
 
-// probe publishes what can't enter: the refusal stands behind all that is on its way into the
-// stream, and names its end.
+// probe publishes a message that must be rejected. The rejection is ordered after all messages in flight, and contains
+// the stream's last sequence.
 func (s *source) probe(ctx context.Context) (geo.Offset, error) {
 	_, err := s.js.Publish(ctx, s.parked(), nil, jetstream.WithExpectLastSequence(impossible), jetstream.WithRetryAttempts(0))
 	var refusal *jetstream.APIError
@@ -138,15 +138,14 @@ func (s *source) probe(ctx context.Context) (geo.Offset, error) {
 		return 0, errors.New("a message with an impossible expected sequence was accepted")
 	}
 	if !errors.As(err, &refusal) || refusal.ErrorCode != jetstream.JSErrCodeStreamWrongLastSequence {
-		return 0, fmt.Errorf("a message that can't enter was answered: %w", err)
+		return 0, fmt.Errorf("unexpected reply to the probe of the stream's end: %w", err)
 	}
 	_, number, _ := strings.Cut(refusal.Description, ": ")
 	end, err := strconv.ParseUint(number, 10, 64)
 	return geo.Offset(end), err
 }
 
-// agrees tells whether the log's last entry is the stream's message of that number, if that is still
-// there.
+// verifyTail checks that the log's last entry equals the stream's message at that offset, if both exist.
 func (s *source) agrees(ctx context.Context, held logs.Stored, last geo.Offset) error {
 	stream, err := s.js.Stream(ctx, s.stream)
 	if err != nil {
@@ -156,7 +155,7 @@ func (s *source) agrees(ctx context.Context, held logs.Stored, last geo.Offset) 
 		return fmt.Errorf("%w: it ends at %d, the log at %d", errAhead, state.LastSeq, last)
 	}
 	ours, err := held.Entry(ctx, last)
-	if err != nil { // there is a hole
+	if err != nil { // a hole
 		return nil
 	}
 	theirs, err := s.entry(ctx, last)
@@ -173,8 +172,8 @@ func (s *source) agrees(ctx context.Context, held logs.Stored, last geo.Offset) 
 	return nil
 }
 
-// entry is the stream's message of that number. The client's GetMsg would use a direct get where the
-// stream allows it, whose answer has headers that the message has not.
+// entry returns the stream's message at an offset. The client's GetMsg would use a direct get where allowed, which adds
+// headers.
 func (s *source) entry(ctx context.Context, at geo.Offset) (entry.Entry, error) {
 	var answer struct {
 		Message struct {
@@ -193,8 +192,7 @@ func (s *source) entry(ctx context.Context, at geo.Offset) (entry.Entry, error) 
 	return entry.Entry{Offset: at, Time: m.Time.UnixNano(), Subject: []byte(m.Subject), Header: headerBlock(header), Body: m.Data}, err
 }
 
-// holds tells whether the stream has a message at an offset or behind it, by the word of who
-// leads it. Who delivers messages may be a moment behind.
+// holds reports whether the stream has a message at or after an offset. It asks the leader, because a consumer may lag.
 func (s *source) holds(ctx context.Context, from geo.Offset) (bool, error) {
 	request := map[string]any{"seq": from, "next_by_subj": ">"}
 	err := s.call(ctx, "STREAM.MSG.GET."+s.stream, request, nil)
@@ -204,7 +202,7 @@ func (s *source) holds(ctx context.Context, from geo.Offset) (bool, error) {
 	return err == nil, err
 }
 
-// durables are the stream's consumers that outlive their clients.
+// durables returns the stream's durable consumers.
 func (s *source) durables(ctx context.Context) (all []*jetstream.ConsumerInfo, err error) {
 	stream, err := s.js.Stream(ctx, s.stream)
 	if err != nil {

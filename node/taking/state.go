@@ -8,31 +8,30 @@ import (
 	"geomq/geo"
 )
 
-// phase is how far a log is with a stream.
+// phase is the stage of a migration.
 type phase string
 
 const (
-	begun     phase = "begun"     // it is being closed to producers, and has to be empty
-	follows   phase = "follows"   // it gets what the stream has and gets
-	cutting   phase = "cutting"   // the stream loses its subjects, and the log opens when it has all
-	gaveUp    phase = "gave up"   // it stays closed, with what it has
-	returning phase = "returning" // it gave up, and the stream has yet to get its subjects back
-	over      phase = "over"      // it has been opened
+	begun     phase = "begun"     // the log is being closed, and must be empty
+	follows   phase = "follows"   // the log copies the stream
+	cutting   phase = "cutting"   // the stream loses its subjects, and the log opens once it has caught up
+	gaveUp    phase = "gave up"   // the log stays closed with the messages copied so far
+	returning phase = "returning" // aborted, but the stream's subjects are not restored yet
+	over      phase = "over"      // the log is open
 )
 
-// state is what stands with a log's stream. The zero state is that of a log that takes nothing over.
+// state is stored with a log's stream. The zero value means no migration.
 type state struct {
 	Phase phase `json:"phase,omitempty"`
-	// From are the other server's addresses, without any secret, and Stream is its stream, made at
-	// Created.
+	// From lists the source server's addresses, without credentials. Stream and Created identify the stream.
 	From    string    `json:"from,omitempty"`
 	Stream  string    `json:"stream,omitempty"`
 	Created time.Time `json:"created,omitzero"`
-	// Subjects are those that the stream had before cutting over.
+	// Subjects are the stream's subjects before the cut-over.
 	Subjects []string `json:"subjects,omitempty"`
-	// Lost says that the other server is gone for good.
+	// Lost reports that the source server is permanently gone.
 	Lost bool `json:"lost,omitempty"`
-	// Last is where the stream ended when the log was opened.
+	// Last is the stream's last sequence when the log was opened.
 	Last geo.Offset `json:"last,omitempty"`
 }
 
@@ -47,33 +46,33 @@ func (s state) String() string {
 	if s.Phase == "" {
 		return ""
 	}
-	text, _ := json.Marshal(s) // texts and times: can't fail
+	text, _ := json.Marshal(s) // cannot fail
 	return string(text)
 }
 
-// works tells whether there is something to do.
+// active reports whether the phase has work to do.
 func (s state) works() bool {
 	return s.Phase == begun || s.Phase == follows || s.Phase == cutting || s.Phase == returning
 }
 
-// of names the stream.
+// of describes the source stream.
 func (s state) of() string { return fmt.Sprintf("stream %s of %s", s.Stream, s.From) }
 
-// why says why the log is closed, or nothing.
+// why returns why the log is closed, or "".
 func (s state) why(log geo.LogName) string {
 	switch s.Phase {
 	case begun, follows:
-		return fmt.Sprintf("it takes over %s, and opens by geomq log take %s --cut-over", s.of(), log)
+		return fmt.Sprintf("it is migrating %s, and opens with geomq log take %s --cut-over", s.of(), log)
 	case cutting:
-		return fmt.Sprintf("it takes over %s, and opens when it has all of it", s.of())
+		return fmt.Sprintf("it is migrating %s, and opens when it has caught up", s.of())
 	case gaveUp, returning:
-		return fmt.Sprintf("it gave up taking over %s: geomq log take %s --from %s --stream %s goes on with it", s.of(), log, s.From, s.Stream)
+		return fmt.Sprintf("the migration of %s was aborted: geomq log take %s --from %s --stream %s resumes it", s.of(), log, s.From, s.Stream)
 	}
 	return ""
 }
 
-// Resting is what a copy of a log remembers of a stream that the log takes over, and why it is closed: the copy
-// leaves the other server alone until a person orders it to go on.
+// Suspend returns the migration state for a copy of a log, and why that copy is closed. The copy does not contact the
+// source server until an operator resumes the migration.
 func Resting(log geo.LogName, remembered string) (next, why string, err error) {
 	s, err := parse(remembered)
 	if s.works() {

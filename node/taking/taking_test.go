@@ -13,34 +13,33 @@ import (
 	"geomq/geo/entry"
 )
 
-// TestWhatStandsInTheWay: each reason is told, and a stream without one may be taken over.
 func TestWhatStandsInTheWay(t *testing.T) {
 	for want, change := range map[string]func(*facts){
-		"":                      func(*facts) {},
-		"master and slaves":     func(f *facts) { f.elects = true },
-		"has 4 queues":          func(f *facts) { f.queues = 4 },
-		"used offsets up to 7":  func(f *facts) { f.last = 7 },
-		"retention: WorkQueue":  func(f *facts) { f.stream.Retention = jetstream.WorkQueuePolicy },
-		"retention: Interest":   func(f *facts) { f.stream.Retention = jetstream.InterestPolicy },
-		"is a mirror":           func(f *facts) { f.stream.Mirror = &jetstream.StreamSource{Name: "A"} },
-		"from other streams":    func(f *facts) { f.stream.Sources = []*jetstream.StreamSource{{Name: "A"}} },
-		"no topic for returns":  func(f *facts) { f.stream.Subjects = []string{"sales.eu", "returns"} },
-		"no topic for >":        func(f *facts) { f.stream.Subjects = []string{">"} },
-		"disk has room for 1.0": func(f *facts) { f.state.Bytes, f.free = 2e6, 1e6 },
+		"":                     func(*facts) {},
+		"master and slaves":    func(f *facts) { f.elects = true },
+		"has 4 queues":         func(f *facts) { f.queues = 4 },
+		"used offsets up to 7": func(f *facts) { f.last = 7 },
+		"retention: WorkQueue": func(f *facts) { f.stream.Retention = jetstream.WorkQueuePolicy },
+		"retention: Interest":  func(f *facts) { f.stream.Retention = jetstream.InterestPolicy },
+		"is a mirror":          func(f *facts) { f.stream.Mirror = &jetstream.StreamSource{Name: "A"} },
+		"from other streams":   func(f *facts) { f.stream.Sources = []*jetstream.StreamSource{{Name: "A"}} },
+		"no topic for the stream's subjects returns": func(f *facts) { f.stream.Subjects = []string{"sales.eu", "returns"} },
+		"no topic for the stream's subjects >":       func(f *facts) { f.stream.Subjects = []string{">"} },
+		"disk has only 1.0":                          func(f *facts) { f.state.Bytes, f.free = 2e6, 1e6 },
 	} {
 		f := facts{stream: jetstream.StreamConfig{Subjects: []string{"sales.*.eu"}}, log: configs.Log{Name: "SALES", Topics: []geo.Topic{"sales.>"}}, region: "us-east", queues: 1, most: 1 << 20}
 		change(&f)
 		if got := strings.Join(obstacles(f), "; "); !strings.Contains(got, want) || (got == "") != (want == "") {
-			t.Errorf("%q, not %q", got, want)
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 	f := facts{last: 7, begun: true, stream: jetstream.StreamConfig{MaxConsumers: 1}, state: jetstream.StreamState{Consumers: 1, Bytes: 3e6}, copied: 2e6, free: 1e6}
 	if got := obstacles(f); len(got) > 0 {
-		t.Errorf("a log that has begun can't go on: %q", got)
+		t.Errorf("a started migration cannot resume: %q", got)
 	}
 }
 
-// TestGapsStayGaps: what a stream has nothing at is found among what it has, and behind what the log has.
+// Gaps are found between the entries, and between the log's end and the first entry.
 func TestGapsStayGaps(t *testing.T) {
 	some := func(offsets ...geo.Offset) (all []entry.Entry) {
 		for _, o := range offsets {
@@ -67,18 +66,18 @@ func TestGapsStayGaps(t *testing.T) {
 	}
 }
 
-// TestAConsumerGoesOnWhereItWas: with the first message that it has not finished, and never beyond the log.
+// It resumes at its first unacknowledged message, but never beyond the log.
 func TestAConsumerGoesOnWhereItWas(t *testing.T) {
 	c := &jetstream.ConsumerInfo{AckFloor: jetstream.SequenceInfo{Stream: 10}, Delivered: jetstream.SequenceInfo{Stream: 20}, Config: jetstream.ConsumerConfig{AckPolicy: jetstream.AckExplicitPolicy}}
 	if got := nextOf(c, 100); got != 11 {
-		t.Errorf("it goes on at %d", got)
+		t.Errorf("it resumes at %d", got)
 	}
 	if c.Config.AckPolicy = jetstream.AckNonePolicy; nextOf(c, 100) != 21 || nextOf(c, 15) != 16 {
-		t.Errorf("one that acknowledges nothing goes on at %d", nextOf(c, 100))
+		t.Errorf("a consumer without acknowledgements resumes at %d", nextOf(c, 100))
 	}
 }
 
-// TestTheSameMessageIsTheSameEntry each time that it is read: another region may have it already.
+// Another region may already have the entry.
 func TestTheSameMessageIsTheSameEntry(t *testing.T) {
 	h := nats.Header{"b": {"2", "1"}, "A": {"x"}, "c": {""}}
 	for range 20 {
@@ -91,7 +90,6 @@ func TestTheSameMessageIsTheSameEntry(t *testing.T) {
 	}
 }
 
-// TestStatesAreReadAsTheyWereWritten, and a log that takes over nothing has none.
 func TestStatesAreReadAsTheyWereWritten(t *testing.T) {
 	s := state{Phase: cutting, From: "nats://old:4222", Stream: "SALES", Created: time.Unix(1, 2).UTC(), Subjects: []string{"sales.>"}}
 	got, err := parse(s.String())

@@ -8,7 +8,7 @@ import (
 	"geomq/geo"
 )
 
-// Beyond the limit who begins to write waits the longest, though nobody has written lately.
+// Beyond the limit, new producers get the maximum delay even if there were no recent writes.
 func TestABrakeHoldsBeyondTheLimit(t *testing.T) {
 	b := brake{end: 61, copied: 10}
 	for range 5 {
@@ -20,17 +20,16 @@ func TestABrakeHoldsBeyondTheLimit(t *testing.T) {
 		b.step(61, 61, 50, time.Second)
 	}
 	if b.hold != 0 {
-		t.Errorf("others have everything, and producers wait for %s", b.hold)
+		t.Errorf("all is replicated, and producers wait for %s", b.hold)
 	}
 }
 
-// A brake settles where producers write what links carry, with half of the limit free,
-// whoever they are. It is let go when links carry more than they write.
+// For any mix of producers, the throttle converges on the replication rate with half of the limit free. It is released
+// when links have spare capacity.
 func TestABrakeSettles(t *testing.T) {
 	for _, c := range []struct {
 		carries, limit float64
-		// each of the clients sends so many entries at a time, then waits; together they
-		// write most at best.
+		// Each client sends a batch of each messages and then waits. Together they write at most maxRate.
 		clients, each, most float64
 	}{
 		{8000, 2000, 1, 60, 25_000}, {8000, 80_000, 20, 60, 25_000}, {2000, 20_000, 50, 1, 20_000},
@@ -39,7 +38,7 @@ func TestABrakeSettles(t *testing.T) {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			var b brake
 			var written, copied float64
-			holds := []time.Duration{0, 0} // gateways know of one a second later
+			holds := []time.Duration{0, 0} // gateways apply a delay one second later
 			second := func(carries float64) float64 {
 				rate := min(c.most, c.clients*c.each/(holds[len(holds)-2].Seconds()+c.clients*c.each/c.most))
 				written += rate
@@ -53,7 +52,7 @@ func TestABrakeSettles(t *testing.T) {
 			before := copied
 			for range 100 {
 				if lacks := second(c.carries); lacks > c.limit {
-					t.Fatalf("others lack %.0f after %v", lacks, holds[len(holds)-5:])
+					t.Fatalf("the backlog is %.0f after %v", lacks, holds[len(holds)-5:])
 				}
 			}
 			if carried := (copied - before) / 100; carried < 0.95*c.carries {

@@ -1,14 +1,14 @@
-// Package unreplicated knows how many entries of a region's own log are in too few other
-// regions, and what becomes of producers while these are too many (max_unreplicated): they are
-// refused, or gateways hold back what they send.
+// Package unreplicated enforces max_unreplicated. It tracks how many messages of a region's own log have been
+// replicated to too few other regions. While there are too many, producers are refused, or gateways delay their
+// messages.
 //
 // # Concurrency and failure
 //
-// One goroutine calls Watch; everything else may be called from any. A region that doesn't
-// answer counts as being where it was. A log may go beyond its limit by what it takes in one
-// Pause and one second more, until the fence is up.
+// One goroutine calls Watch; everything else is safe for concurrent use. An unreachable region is assumed to be at its
+// last known offset. A log may exceed its limit by what it accepts in one PollInterval plus one second, until it is
+// fenced.
 //
-// # Testing against it
+// # Testing
 //
-// A brake is pure.
+// The throttle is pure.
 package unreplicated

@@ -8,27 +8,27 @@ import (
 	"geomq/node/logs"
 )
 
-// Queue is a log as one of its region's queues.
+// Queue is a log in its role as one of its region's queues.
 type Queue interface {
-	// Spread is how the log is spread now, and Former tells whether it has no such queue any more.
+	// Spread returns the log's current queue layout. Former reports whether this queue is no longer part of it.
 	Spread() geo.Spread
 	Former() bool
 }
 
-// Log knows how one log stands.
+// Log tracks the replication backlog of one log.
 type Log struct {
 	*logs.Log
 	queue Queue
 
-	mu   sync.Mutex // guards what follows
-	text string     // what is wrong; empty where all is well
-	// admitted is until when an operator lets producers write in any case.
+	mu   sync.Mutex // guards the fields below
+	text string     // the current problem, or ""
+	// admitted is the time until which an operator has suspended the limit.
 	admitted time.Time
-	// hold is how long gateways are to hold back what producers send.
+	// delay is how long gateways delay the log's messages.
 	hold time.Duration
 }
 
-// New is a log of which nothing is known yet.
+// New returns a Log that is ready to Watch.
 func New(log *logs.Log, queue Queue) *Log { return &Log{Log: log, queue: queue} }
 
 func (l *Log) slow(hold time.Duration) {
@@ -37,8 +37,7 @@ func (l *Log) slow(hold time.Duration) {
 	l.hold = hold
 }
 
-// Hold is for how long gateways hold back what producers send, zero where an operator has
-// let these write as they like.
+// Delay returns how long gateways delay the log's messages; zero while an operator has suspended the limit.
 func (l *Log) Hold() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -48,7 +47,7 @@ func (l *Log) Hold() time.Duration {
 	return l.hold
 }
 
-// refusal is the Problem as long as nobody has let producers in nevertheless.
+// refusal returns the Problem unless an operator has suspended the limit.
 func (l *Log) refusal() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -58,21 +57,21 @@ func (l *Log) refusal() string {
 	return l.text
 }
 
-// admit lets producers write until then, whatever other regions lack.
+// admit suspends the limit until the given time.
 func (l *Log) admit(until time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.admitted = until
 }
 
-// Problem says that other regions lack too much, or nothing.
+// Problem describes an excessive backlog, or returns "".
 func (l *Log) Problem() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text
 }
 
-// set returns whether text says something new: that it began, or that it ended.
+// set stores the problem and reports whether it has just started or ended.
 func (l *Log) set(text string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -18,13 +18,13 @@ import (
 )
 
 const (
-	// Pause is how often other regions are asked how far their copies are.
+	// PollInterval is how often other regions are queried for their last offsets.
 	Pause = time.Second
-	// askLimit bounds that.
+	// queryTimeout limits those queries.
 	askLimit = 800 * time.Millisecond
 )
 
-// Watch keeps an eye on what the loss of this region would take of the log, until ctx ends.
+// Watch enforces the limit on the messages that would be lost with this region, until ctx is cancelled.
 func (l *Log) Watch(ctx context.Context) {
 	limit := l.Config.MaxUnreplicated
 	ends := map[geo.Region]geo.Offset{}
@@ -48,9 +48,9 @@ func (l *Log) Watch(ctx context.Context) {
 			last = time.Now()
 		}
 		text := ""
-		// Half of the limit has to be free again before it is over.
+		// Hysteresis: the problem ends only when the backlog is down to half of the limit.
 		if most := uint64(limit.Entries); more > most || l.Problem() != "" && more > most/2 {
-			text = fmt.Sprintf("up to %d entries are in fewer than %d other regions, and max_unreplicated allows %d: see which links are behind: geomq link ls", more, limit.Regions, most)
+			text = fmt.Sprintf("up to %d messages are in fewer than %d other regions, and max_unreplicated allows %d: see which links are lagging: geomq link ls", more, limit.Regions, most)
 		}
 		if l.set(text) {
 			l.Event(control.LogUnreplicated, cmp.Or(text, "other regions have caught up"))
@@ -58,8 +58,8 @@ func (l *Log) Watch(ctx context.Context) {
 	}
 }
 
-// ask notes how far other regions are. One that doesn't answer keeps what it had:
-// at first, all that was there when it was asked for the first time.
+// poll records the last offsets of the other regions. An unreachable region keeps its previous value, which initially
+// is the local last offset at the first poll.
 func (l *Log) ask(ctx context.Context, ends map[geo.Region]geo.Offset, own geo.Offset) {
 	ctx, cancel := context.WithTimeout(ctx, askLimit)
 	defer cancel()
@@ -81,7 +81,7 @@ func (l *Log) ask(ctx context.Context, ends map[geo.Region]geo.Offset, own geo.O
 	asking.Wait()
 }
 
-// end asks a region how far its copy is.
+// end queries a region for its last offset.
 func (l *Log) end(ctx context.Context, region geo.Region) (geo.Offset, error) {
 	standing, _, err := mirror.AskHolder(ctx, l.Asker, region, l.ID, l.ID.Origin)
 	if err == nil && standing.Problem != "" {
@@ -90,15 +90,14 @@ func (l *Log) end(ctx context.Context, region geo.Region) (geo.Offset, error) {
 	return standing.Extent.Last, err
 }
 
-// refuse keeps producers out while other regions lack too much, where that is what the log is
-// configured to do.
+// refuse blocks producers while the backlog is too large, if the log's action is refuse.
 func (l *Log) refuse() {
 	if l.Config.MaxUnreplicated.Action == configs.ActionRefuse {
 		l.Gate.Close(gate.Replicas, l.refusal())
 	}
 }
 
-// reached is the offset up to which so many regions have everything.
+// reached returns the highest offset that the given number of regions have.
 func reached(ends map[geo.Region]geo.Offset, regions int) geo.Offset {
 	var all []geo.Offset
 	for _, end := range ends {

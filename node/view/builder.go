@@ -17,48 +17,46 @@ import (
 )
 
 const (
-	// again is the pause before something that failed is tried again.
+	// retryDelay is the delay after an error.
 	again = 500 * time.Millisecond
-	// leftOut is how many offsets are left out where the view's tail may be lost: more
-	// than are written between two syncs of JetStream, which are 2 min apart.
+	// skipMargin is the number of offsets skipped if the view's tail may be lost. It exceeds what is written between
+	// two JetStream syncs, which are 2 min apart.
 	leftOut = 1_000_000
-	// noteEvery is how often a Builder writes its notes and trims the view.
+	// checkpointInterval is the interval at which a Builder saves a checkpoint and trims the view.
 	noteEvery = 10 * time.Second
 )
 
-// errBehind ends a merging whose logs are not as far as they were. The next one tries again.
-var errBehind = errors.New("waiting for the link of a log that has lost its end here")
+// errBehind reports that a local replica was truncated below its merged position. The next run retries.
+var errBehind = errors.New("waiting for a truncated replica to catch up")
 
-// Config describes a Builder.
+// Config configures a Builder.
 type Config struct {
-	// View is the view's name among CommitLogs.
+	// View identifies the view's stream.
 	View geo.CommitLog
-	// Logs are merged. There must be at least one.
+	// Logs are the inputs. There must be at least one.
 	Logs []geo.CommitLog
-	// Holder has them here, or will have.
+	// Holder provides the local copies, which may not exist yet.
 	Holder mirror.Holder
-	// Entries reads a stretch of one of them or of the view, and does not wait for what
-	// has yet to be written.
+	// Entries reads a range of an input or of the view, without waiting for new entries.
 	Entries func(context.Context, geo.CommitLog, geo.Range) iter.Seq2[*entry.Entry, error]
-	// Open opens the view, and makes it if need be.
+	// Open opens the view, and creates it if necessary.
 	Open func(context.Context) (mirror.Replica, error)
-	// Remove removes what the view has before first, and single entries.
+	// Remove deletes the view's entries before first, and those at offsets.
 	Remove func(ctx context.Context, first geo.Offset, offsets []geo.Offset) error
-	// Position is what was given to SetPosition last, which keeps it with the view; empty
-	// before.
+	// Position returns the value that SetPosition last stored with the view, or "".
 	Position    func(context.Context) (string, error)
 	SetPosition func(context.Context, string) error
-	// TailSafe tells whether the end of the view can't be lost; Settle notes that
-	// what may have been lost was seen to.
+	// TailSafe reports whether the view's tail is known to be intact. Settle records that a possible loss has been
+	// repaired.
 	TailSafe func() bool
 	Settle   func() error
 	// Ceiling, if set, bounds the offsets that a view ending at last had used before it was restored or copied.
 	Ceiling func(last geo.Offset) (geo.Offset, error)
-	// Tell is told why the view stands still, and nothing when it goes on.
+	// Report is called with the reason when the view stalls, and with "" when it resumes.
 	Tell func(problem string)
-	// Notes is a file that a Builder may use.
+	// CheckpointFile stores the Builder's checkpoints.
 	Notes string
-	// MaxAge is how old entries of the view may become by now; 0 or nil sets no limit.
+	// MaxAge returns the current age limit. Nil or 0 means no limit.
 	MaxAge func() time.Duration
 	Logger *slog.Logger
 }
@@ -66,7 +64,7 @@ type Config struct {
 // Builder writes a view.
 type Builder struct{ Config }
 
-// Run merges until ctx ends, whatever fails meanwhile.
+// Run merges until ctx is cancelled, and retries after errors.
 func (b *Builder) Run(ctx context.Context) {
 	var beside sync.WaitGroup
 	defer beside.Wait()
@@ -80,7 +78,7 @@ func (b *Builder) Run(ctx context.Context) {
 		}
 		text := fmt.Sprint(err)
 		if text != said {
-			b.Logger.Warn("the merged view stopped, going on from its last entry", "error", err)
+			b.Logger.Warn("the merged view stopped, resuming from its last entry", "error", err)
 			said = text
 		}
 		b.Tell(text)
@@ -88,27 +86,27 @@ func (b *Builder) Run(ctx context.Context) {
 	}
 }
 
-// merging is one run of a Builder from the view's last entry on. The goroutine that
-// called merge owns it.
+// merger is one run of a Builder, which starts at the view's last entry. It is owned by the goroutine that called
+// merge.
 type merging struct {
 	*Builder
 	view     mirror.Replica
 	appender mirror.Appender
-	last     geo.Offset // of the view, handed over
+	last     geo.Offset // last offset passed to the appender
 	vector   Vector
 	epochs   map[geo.CommitLog]geo.Epochs
 	horizon  *dedupe.Horizon
 	applied  *mark
-	crowded  time.Time // when it was last said that there is too little room for keys
-	points   []point   // the notes
-	there    there     // after a power cut
-	unsure   bool      // what a power cut may have taken is not seen to yet
+	crowded  time.Time // last warning about the key capacity
+	points   []point
+	there    there // after a power failure
+	unsure   bool  // a possible loss has not been repaired yet
 	proof    geo.Offset
 	out      []entry.Entry // scratch
-	headers  []byte        // scratch: of out
+	headers  []byte        // scratch for the headers of out
 }
 
-// batch is what a reader has got. It is the reader's again when done is closed.
+// batch holds entries from a reader, which may reuse them once done is closed.
 type batch struct {
 	log     geo.CommitLog
 	epochs  geo.Epochs
@@ -154,7 +152,7 @@ func (b *Builder) merge(ctx context.Context) error {
 	}
 }
 
-// begin finds out where the view ends and what it holds.
+// begin recovers the view's end and merge position.
 func (m *merging) begin(ctx context.Context) error {
 	var err error
 	if m.view, err = m.Open(ctx); err != nil {
@@ -203,8 +201,8 @@ func (m *merging) begin(ctx context.Context) error {
 	return nil
 }
 
-// settle notes that what a power cut may have taken is there again. The view has to
-// say so itself first, by an entry whose vector is beyond what was there.
+// settle records that a possible loss is repaired, once the view has stored an entry whose vector is beyond the old
+// position.
 func (m *merging) settle() error {
 	if !m.unsure || m.proof == 0 || !m.applied.reached(m.proof) {
 		return nil
@@ -213,7 +211,7 @@ func (m *merging) settle() error {
 	return m.Settle()
 }
 
-// take merges a batch.
+// mergeBatch merges a batch.
 func (m *merging) take(ctx context.Context, b batch) error {
 	m.out, m.headers = m.out[:0], m.headers[:0]
 	for i := range b.entries {
@@ -247,7 +245,7 @@ func (m *merging) take(ctx context.Context, b batch) error {
 	return m.settle()
 }
 
-// fresh tells whether an entry's key is not in the view yet.
+// fresh reports whether an entry's key is not in the view yet.
 func (m *merging) fresh(ctx context.Context, log geo.CommitLog, e *entry.Entry) (bool, error) {
 	c := copyOf(log, e)
 	found := m.horizon.Judge(c)
@@ -262,7 +260,7 @@ func (m *merging) fresh(ctx context.Context, log geo.CommitLog, e *entry.Entry) 
 	}
 	if found.Unsure && time.Since(m.crowded) > time.Minute {
 		m.crowded = time.Now()
-		m.Logger.Warn("more keys in a few minutes than there is room for; a repeat may pass into the merged view", "from", log.Stream(), "offset", e.Offset)
+		m.Logger.Warn("too many keys within a few minutes; a duplicate may enter the merged view", "from", log.Stream(), "offset", e.Offset)
 	}
 	return found.Verdict == dedupe.Fresh, nil
 }
@@ -277,8 +275,7 @@ func copyOf(log geo.CommitLog, e *entry.Entry) dedupe.Copy {
 	return c
 }
 
-// keys hands the entries of a stretch to each. All of it must be here: a replica
-// that has lost its end gets it back first.
+// keys calls each for the entries of a range. It fails while a truncated replica lacks some of them.
 func (m *merging) keys(ctx context.Context, stretch dedupe.Stretch, each func(dedupe.Copy)) error {
 	held, err := m.Holder.Held(ctx, stretch.Log)
 	if err != nil {

@@ -1,31 +1,22 @@
-// Package view merges all origins' CommitLogs of a log into one stream, NAME@all,
-// that has each key once, for clients that know nothing of regions.
+// Package view merges all origins' CommitLogs of a log into one deduplicated stream, NAME@all, for clients that are
+// unaware of regions.
 //
 // # Guarantees
 //
-// Each entry of the view carries a Vector: how far every CommitLog was merged when it
-// was written, itself included. What the last entry says is where merging goes on, so
-// a builder that is killed at any moment neither leaves out an entry nor writes one
-// twice. The view is written as replicas are, with the expected sequence on each
-// message: a second builder, or one that woke up late, is refused.
+// Each entry of the view carries a Vector with the merge position in every CommitLog, including the entry itself.
+// Merging resumes from the last entry's vector, so a crash neither skips nor duplicates an entry. Like a replica, the
+// view is written with an expected sequence on each message, which rejects a second or stale builder.
 //
-// The order within a CommitLog is kept. Between two there is none, and each region's
-// view has its own.
+// The order within a CommitLog is preserved. The order between CommitLogs is undefined, and differs between regions.
 //
 // # Failure
 //
-// After a power cut any of the view's newest entries may be gone. Merging goes back to
-// where all was synced then, leaves out what is there, and writes what is missing behind
-// offsets that are left out, so that no offset that a reader has had gets another entry. A view that is lost is built again from what the logs still hold. Where the
-// notes that a builder keeps in a file are lost or too new, it reads the logs' keys
-// once.
+// A power failure may remove any of the view's newest entries. Merging then restarts from a position that is known to
+// be synced, skips the entries that survived, and writes the missing ones after a gap, so that no offset that a reader
+// has seen is reused. A lost view is rebuilt from the logs. If the checkpoint file is lost or too new, the builder
+// rereads the logs' keys.
 //
 // # Concurrency
 //
-// One goroutine merges, one per CommitLog reads. Run belongs to one caller.
-//
-// # Testing against it
-//
-// A Vector is plain data. A Builder takes what package mirror calls a Holder and a
-// Replica.
+// One goroutine merges, and one per CommitLog reads. Run has one caller.
 package view

@@ -11,33 +11,32 @@ import (
 	"geomq/mirror"
 )
 
-// forgetEvery is how often a Builder looks what its logs don't have any more.
+// pruneInterval is the interval between checks for removed entries.
 const forgetEvery = 2 * time.Second
 
-// forget removes from the view what its logs don't have any more, for whatever reason: it
-// was deleted, purged, or older than is kept. It ends with ctx. It begins with all that is
-// known to be gone, since nobody notes what was seen to; to do it again changes nothing.
+// prune removes entries from the view that were deleted, purged or expired in its logs, until ctx is cancelled. Its
+// progress is not persisted, so it starts with all known removals, which is idempotent.
 func (b *Builder) forget(ctx context.Context) {
 	f := forgetting{Builder: b, seen: map[geo.CommitLog]seen{}}
 	for ctx.Err() == nil {
 		if err := f.look(ctx); err != nil && ctx.Err() == nil {
-			b.Logger.Debug("could not remove from the merged view what is gone from its logs, trying again", "error", err)
+			b.Logger.Debug("could not remove deleted entries from the merged view, retrying", "error", err)
 		}
 		sleep.For(ctx, forgetEvery)
 	}
 }
 
-// forgetting is what was seen to.
+// pruner is the state of prune.
 type forgetting struct {
 	*Builder
 	seen map[geo.CommitLog]seen
 }
 
-// seen says what of a log is not in the view any more.
+// pruned describes the removals of one log that have been applied to the view.
 type seen struct {
-	deletion uint64     // up to that number
-	first    geo.Offset // all before it
-	from     geo.Offset // where the view still had only such of it
+	deletion uint64     // last deletion number
+	first    geo.Offset // all offsets before it
+	from     geo.Offset // last view offset at which the log's merge position was before first
 }
 
 func (f *forgetting) look(ctx context.Context) error {
@@ -68,11 +67,11 @@ func (f *forgetting) look(ctx context.Context) error {
 	return nil
 }
 
-// miss notes what a log does not have any more, as far as it was merged.
+// findRemoved adds to s the merged entries that a log no longer has.
 func (f *forgetting) miss(ctx context.Context, s *search, log geo.CommitLog, merged geo.Offset) error {
 	known, gone := f.seen[log], geo.Ranges(nil)
 	held, err := f.Holder.Held(ctx, log)
-	if errors.Is(err, mirror.ErrNoLog) { // it is being made anew, or was taken out
+	if errors.Is(err, mirror.ErrNoLog) { // it is being rebuilt, or was removed
 		s.next[log] = known
 		return nil
 	}
@@ -100,8 +99,8 @@ func (f *forgetting) miss(ctx context.Context, s *search, log geo.CommitLog, mer
 	return nil
 }
 
-// deleted is what was deleted of a log behind deletion number after, as far as all
-// of it was merged: what wasn't may be under way.
+// deleted returns the offsets of the deletions after the given number. It stops at a deletion that is not fully merged,
+// because its entries may be in flight.
 func deleted(ctx context.Context, held mirror.HeldLog, after uint64, merged geo.Offset) (geo.Ranges, uint64, error) {
 	var gone []geo.Deletion
 	for {
@@ -118,22 +117,22 @@ func deleted(ctx context.Context, held mirror.HeldLog, after uint64, merged geo.
 	}
 }
 
-// search looks for the view's entries that come from places in gone.
+// search finds the view's entries that came from the offsets in gone.
 type search struct {
 	all  geo.Range  // of the view
-	from geo.Offset // where to begin; 0: everything is looked at
+	from geo.Offset // where to start; 0 scans the whole view
 	gone map[geo.CommitLog]geo.Ranges
 	next map[geo.CommitLog]seen
 
-	front   geo.Offset   // all up to it goes
-	offsets []geo.Offset // those that go behind it
-	stays   bool         // one that was found does
-	last    *position    // of the view's last entry, if that goes
+	front   geo.Offset   // the view is trimmed through here
+	offsets []geo.Offset // later offsets to delete
+	stays   bool         // an entry that stays has been seen
+	last    *position    // of the view's last entry, if that is removed
 }
 
-// remove takes out of the view what s is about.
+// remove deletes the entries that s selects from the view.
 func (f *forgetting) remove(ctx context.Context, s *search) error {
-	ahead := maps.Clone(s.gone) // what was not passed yet
+	ahead := maps.Clone(s.gone) // removals that the scan has not passed yet
 	for e, err := range f.Entries(ctx, f.View, geo.Range{First: max(s.from, s.all.First), Last: s.all.Last}) {
 		if err != nil {
 			return err
@@ -155,7 +154,7 @@ func (f *forgetting) remove(ctx context.Context, s *search) error {
 			return v[log].Offset >= gone[len(gone)-1].Last
 		})
 	}
-	if s.last != nil { // merging goes on from what it says
+	if s.last != nil { // merging resumes from this position
 		if err := f.SetPosition(ctx, s.last.String()); err != nil {
 			return err
 		}
@@ -163,7 +162,7 @@ func (f *forgetting) remove(ctx context.Context, s *search) error {
 	return f.Remove(ctx, s.front+1, s.offsets)
 }
 
-// judge decides about one entry of the view.
+// classify decides whether to remove one entry of the view.
 func (s *search) judge(offset geo.Offset, v Vector, log geo.CommitLog) {
 	switch {
 	case !s.gone[log].Contains(v[log].Offset):

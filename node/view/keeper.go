@@ -22,31 +22,31 @@ import (
 	"geomq/node/logs"
 )
 
-// Deps are what a Keeper needs of its node.
+// Deps are the dependencies of a Manager.
 type Deps struct {
 	Logs logs.Configured
-	// Now is the configuration by now, and closes a channel with the next one.
+	// Now returns the current configuration, and a channel that is closed when it changes.
 	Now    func() (*configs.Config, <-chan struct{})
 	Broker *broker.Broker
 	Lead   lead.Lead
 	Log    *slog.Logger
-	// Held are all logs that the node works on, and Handle is that of a merged view.
+	// Held returns all running logs of the node. Handle returns the handle of a merged view.
 	Held   func() []*logs.Log
 	Handle func(id geo.CommitLog, log configs.Log) *logs.Log
-	// Room tells whether the disk has room for more than the region's own logs.
+	// HasSpace reports whether the disk has space for more than the region's own logs.
 	Room func() bool
 }
 
-// Keeper has the views that the configuration asks for, and removes others.
+// Manager maintains the configured views and removes the others.
 type Keeper struct {
 	Deps
 	troubles troubles
 }
 
-// New is the Keeper of a node that works on no log yet.
+// New returns a Manager.
 func New(deps Deps) *Keeper { return &Keeper{Deps: deps} }
 
-// Run has each log's view merged, or removed, until ctx ends.
+// Run builds or removes each log's view until ctx is cancelled.
 func (k *Keeper) Run(ctx context.Context) {
 	all := map[geo.LogName]*work{}
 	for ctx.Err() == nil {
@@ -75,10 +75,10 @@ func (k *Keeper) Run(ctx context.Context) {
 	}
 }
 
-// work is what is done about one log: its view is merged, or removed.
+// task builds or removes the view of one log.
 type work struct {
 	view bool
-	end  func() // returns when it has ended
+	end  func() // cancels it and waits
 }
 
 func begin(ctx context.Context, view bool, do func(context.Context)) *work {
@@ -92,7 +92,7 @@ func viewOf(log geo.LogName) geo.CommitLog {
 	return geo.CommitLog{Log: log, Queue: geo.SoleQueue, Origin: logs.ViewRegion}
 }
 
-// Drop removes the view of a log that is to have none any more.
+// Drop removes a log's view, and retries until it succeeds.
 func (k *Keeper) Drop(ctx context.Context, log geo.LogName) {
 	id := viewOf(log)
 	for ctx.Err() == nil {
@@ -101,17 +101,17 @@ func (k *Keeper) Drop(ctx context.Context, log geo.LogName) {
 			return
 		}
 		if err == nil {
-			k.Log.Info("removing the merged view, which the configuration does not ask for any more", "log", id.Stream())
+			k.Log.Info("removing the merged view, which is no longer configured", "log", id.Stream())
 			err = k.Remove(ctx, id)
 		}
 		if err != nil && ctx.Err() == nil {
-			k.Log.Warn("could not remove the merged view, trying again", "log", id.Stream(), "error", err)
+			k.Log.Warn("could not remove the merged view, retrying", "log", id.Stream(), "error", err)
 			sleep.For(ctx, time.Second/2)
 		}
 	}
 }
 
-// removed takes a file that is not there for one that was removed.
+// ignoreNotExist returns nil for fs.ErrNotExist.
 func removed(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -119,7 +119,7 @@ func removed(err error) error {
 	return err
 }
 
-// Remove removes a view with its notes.
+// Remove deletes a view and its checkpoints.
 func (k *Keeper) Remove(ctx context.Context, id geo.CommitLog) error {
 	return errors.Join(k.Broker.Remove(ctx, id), removed(os.Remove(k.notes(id))))
 }
@@ -128,8 +128,7 @@ func (k *Keeper) notes(id geo.CommitLog) string {
 	return filepath.Join(k.Logs.Data, id.Stream()+".notes")
 }
 
-// merge keeps a log's merged view, while this node leads its stream and the disk has
-// room, until ctx ends.
+// merge builds a log's view while this node leads its stream and has disk space, until ctx is cancelled.
 func (k *Keeper) merge(ctx context.Context, log configs.Log) {
 	id := viewOf(log.Name)
 	view := k.Handle(id, log)

@@ -18,7 +18,7 @@ import (
 	"geomq/mirror"
 )
 
-// memory is a log in memory, with what a Builder uses of one.
+// memory is an in-memory log with the methods that a Builder uses.
 type memory struct {
 	mirror.Replica
 
@@ -29,7 +29,7 @@ type memory struct {
 
 func newMemory() *memory { return &memory{more: make(chan struct{})} }
 
-// store puts a message behind the others, under a key and with its origin's time.
+// store appends a message with a key and an origin timestamp.
 func (m *memory) store(key string, at time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -39,7 +39,7 @@ func (m *memory) store(key string, at time.Time) {
 	})
 }
 
-// add needs mu.
+// add requires mu to be held.
 func (m *memory) add(e entry.Entry) {
 	m.entries = append(m.entries, e)
 	close(m.more)
@@ -148,17 +148,16 @@ func (m memories) build(t *testing.T, notes string) (stop func()) {
 
 var east, west, all = log(geo.SoleQueue, "us-east"), log(geo.SoleQueue, "eu-west"), log(geo.SoleQueue, "all")
 
-// TestTheViewKnowsAFirstCopyThatComesTwoHoursLater: us-east took a message and was lost
-// before anybody had it. The producer sent it again in eu-west, which goes on for two
-// hours and takes more plain ids than anybody could remember. Then us-east returns, perhaps
-// with a clock that was an hour off.
+// us-east accepts a message and goes down before replicating it. The producer resends it in eu-west, which then
+// receives more plain IDs in two hours than fit in memory. Then us-east returns, possibly with a clock that was an hour
+// off.
 func TestTheViewKnowsAFirstCopyThatComesTwoHoursLater(t *testing.T) {
 	for _, c := range []struct {
 		name      string
 		off       time.Duration // of us-east's clock
 		restarted bool
-		plain     bool // the id is no UUIDv7
-		unheard   bool // nothing had come from us-east before
+		plain     bool // the ID is not a UUIDv7
+		unheard   bool // no earlier entry of us-east was merged
 		copies    int
 	}{
 		{name: "an hour fast", off: time.Hour, copies: 1},
@@ -217,7 +216,7 @@ func TestTheViewKnowsAFirstCopyThatComesTwoHoursLater(t *testing.T) {
 	}
 }
 
-// perMinute makes 24,000 messages in two hours, and fewer where races are looked for.
+// perMinute yields 24,000 messages in two hours, or fewer with -short.
 func perMinute() int {
 	if testing.Short() {
 		return 50
@@ -225,7 +224,7 @@ func perMinute() int {
 	return 200
 }
 
-// keyAt is a UUIDv7 that was made at a time.
+// keyAt returns a UUIDv7 with the given timestamp.
 func keyAt(at time.Time, n int) string {
 	id := uuid.UUID{6: 0x70, 8: 0x80, 14: byte(n >> 8), 15: byte(n)}
 	for i := range 6 {

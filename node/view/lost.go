@@ -7,17 +7,16 @@ import (
 	"geomq/geo/entry"
 )
 
-// there is what a view still holds of its newest entries after a power cut, which may
-// have taken any of those that were not synced. Merging goes back to where all was
-// synced, and leaves out what is there.
+// survivors holds the view's newest entries that survived a power failure, which may have removed any that were not
+// synced. Merging restarts from a synced position and skips them.
 type there struct {
 	logs map[geo.CommitLog]geo.Ranges
 	keys map[string]bool
-	// until says how far each CommitLog had been merged.
+	// until is the merge position before the failure.
 	until Vector
 }
 
-// has tells whether an entry, or a copy of it, is in the view.
+// has reports whether an entry, or a duplicate of it, is in the view.
 func (t *there) has(log geo.CommitLog, e *entry.Entry) bool {
 	if len(t.logs) == 0 {
 		return false
@@ -26,7 +25,7 @@ func (t *there) has(log geo.CommitLog, e *entry.Entry) bool {
 	return t.logs[log].Contains(e.Offset) || len(key) > 0 && t.keys[string(key)]
 }
 
-// passed tells whether merging has come as far as before, and forgets everything then.
+// passed reports whether merging has reached its old position, and then resets t.
 func (t *there) passed(v Vector) bool {
 	for log, at := range t.until {
 		if v[log].Offset < at.Offset {
@@ -37,8 +36,7 @@ func (t *there) passed(v Vector) bool {
 	return true
 }
 
-// goBack has merging begin where the view was synced, and looks at what it holds from
-// there on.
+// rewind restarts merging at a synced position, and collects the survivors after it.
 func (m *merging) goBack(ctx context.Context, extent geo.Extent) error {
 	from, vector, err := m.syncedPoint(ctx, extent)
 	if err != nil {
@@ -54,7 +52,7 @@ func (m *merging) goBack(ctx context.Context, extent geo.Extent) error {
 			return err
 		}
 		for log, at := range v {
-			if at.Offset > found.until[log].Offset { // they go back where this was done before
+			if at.Offset > found.until[log].Offset { // vectors go backwards after an earlier rewind
 				found.until[log] = at
 			}
 		}
@@ -67,12 +65,11 @@ func (m *merging) goBack(ctx context.Context, extent geo.Extent) error {
 	return nil
 }
 
-// syncedPoint is an offset of the view up to which everything was on the disk, and what
-// had been merged then. Without notes it is the view's first entry, or what the last one said
-// that was removed.
+// syncedPoint returns an offset up to which the view was on disk, and its vector. Without a checkpoint it uses the
+// view's first entry, or the position of the last removed one.
 func (m *merging) syncedPoint(ctx context.Context, extent geo.Extent) (geo.Offset, Vector, error) {
 	if n := len(m.points); n > 0 {
-		// The cut came behind the newest of the points.
+		// The power failure came after the newest checkpoint.
 		if p := m.points[0]; m.points[n-1].At.Sub(p.At) >= synced && p.Last >= extent.First {
 			v, _, err := ParseVector(p.Vector)
 			return p.Last, v, err

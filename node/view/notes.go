@@ -14,25 +14,23 @@ import (
 )
 
 const (
-	// pointsApart parts two points that are kept for long.
+	// checkpointSpacing separates the retained checkpoints.
 	pointsApart = time.Minute
-	// synced is after how long what was written is on the disk for certain: JetStream
-	// syncs every 2 min.
+	// syncDelay is the time after which a write is certainly on disk. JetStream syncs every 2 min.
 	synced = 5 * time.Minute
 )
 
-// point is where a view stood at a moment, as a Builder notes it.
+// checkpoint is the position of a view at one time.
 type point struct {
 	At time.Time `json:"at"`
-	// Last is the view's last offset, Vector what it had merged by then.
+	// Last is the view's last offset, and Vector its merge position.
 	Last   geo.Offset `json:"last"`
 	Vector string     `json:"vector"`
-	// Trails tell of each CommitLog where keys of which times stand.
+	// Trails map times to offsets for each CommitLog.
 	Trails map[string]string `json:"trails"`
 }
 
-// next adds a point to those that are kept: the newest one, and others a minute apart
-// back to one that was synced.
+// addCheckpoint appends p. It retains the newest checkpoint, and older ones a minute apart back to one that is synced.
 func next(points []point, p point) []point {
 	if n := len(points); n > 1 && points[n-1].At.Sub(points[n-2].At) < pointsApart {
 		points = points[:n-1]
@@ -43,8 +41,7 @@ func next(points []point, p point) []point {
 	return append(slices.Clone(points), p)
 }
 
-// remember tells the horizon what was merged. The notes spare reading what lies in
-// front of them.
+// loadHorizon restores the deduplication state. A checkpoint avoids reading the entries before it.
 func (m *merging) remember(ctx context.Context) error {
 	trails := m.trails()
 	for log, at := range m.vector {
@@ -61,8 +58,8 @@ func (m *merging) remember(ctx context.Context) error {
 	return nil
 }
 
-// trails are the newest that tell of nothing behind what was merged. Newer ones were
-// written before a power cut took the end of the view.
+// trails returns the newest trails that do not exceed the merge position. Newer ones predate a power failure that
+// truncated the view.
 func (m *merging) trails() map[geo.CommitLog]dedupe.Trail {
 	for _, p := range slices.Backward(m.points) {
 		trails, fit := map[geo.CommitLog]dedupe.Trail{}, true
@@ -77,8 +74,7 @@ func (m *merging) trails() map[geo.CommitLog]dedupe.Trail {
 	return nil
 }
 
-// readNotes returns nothing where there are none that can be read: what they tell can
-// be had from the logs and the view.
+// readCheckpoints returns nil if the file is missing or corrupt. The state can be rebuilt from the logs and the view.
 func (b *Builder) readNotes() []point {
 	var points []point
 	text, err := os.ReadFile(b.Notes)
@@ -86,13 +82,13 @@ func (b *Builder) readNotes() []point {
 		err = json.Unmarshal(text, &points)
 	}
 	if err != nil && !os.IsNotExist(err) {
-		b.Logger.Warn("the notes of the merged view can't be read, reading the logs instead", "error", err)
+		b.Logger.Warn("could not read the checkpoints of the merged view, reading the logs instead", "error", err)
 		return nil
 	}
 	return points
 }
 
-// note writes down how the view stands, once it holds all that the notes speak of.
+// saveCheckpoint records the current position, once the view has stored it.
 func (m *merging) note(ctx context.Context) error {
 	if len(m.vector) == 0 || m.unsure {
 		return nil
@@ -109,10 +105,10 @@ func (m *merging) note(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, again)
 	defer cancel()
 	if !m.applied.await(ctx, m.last, m.appender.Done()) {
-		return nil // next time
+		return nil // retried at the next interval
 	}
 	if err = files.Replace(m.Notes, text); err != nil {
-		return fmt.Errorf("write the notes of the merged view: %w", err)
+		return fmt.Errorf("write the checkpoints of the merged view: %w", err)
 	}
 	m.points = points
 	return nil

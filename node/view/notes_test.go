@@ -5,7 +5,6 @@ import (
 	"time"
 )
 
-// TestPointsReachBackToWhatWasSynced, and are few.
 func TestPointsReachBackToWhatWasSynced(t *testing.T) {
 	var points []point
 	began := time.Unix(0, 0)

@@ -10,8 +10,8 @@ import (
 	"geomq/geo/entry"
 )
 
-// position is what an entry of the view said that was the last one and had to go. It is kept
-// beside the view, and counts until there is a later entry.
+// position preserves the vector of the view's last entry when that entry is removed. It is stored with the view, and
+// applies until there is a later entry.
 type position struct {
 	offset geo.Offset
 	vector Vector
@@ -21,7 +21,7 @@ func (p position) String() string {
 	return strconv.FormatUint(uint64(p.offset), 10) + " " + p.vector.Text(geo.CommitLog{})
 }
 
-// parsePosition reads what String wrote; nothing is the beginning.
+// parsePosition parses the result of String. An empty text is the start.
 func parsePosition(text string) (p position, err error) {
 	if text == "" {
 		return position{vector: Vector{}}, nil
@@ -29,13 +29,13 @@ func parsePosition(text string) (p position, err error) {
 	offset, vector, _ := strings.Cut(text, " ")
 	at, bad := strconv.ParseUint(offset, 10, 64)
 	if p.vector, _, err = ParseVector(vector); err != nil || bad != nil {
-		return p, fmt.Errorf("%w: %q is no position", ErrVector, text)
+		return p, fmt.Errorf("%w: %q is not a position", ErrVector, text)
 	}
 	p.offset = geo.Offset(at)
 	return p, nil
 }
 
-// lastVector is how far everything was merged: what the view's last entry says, or said.
+// lastVector returns the merge position, from the view's last entry or the stored position.
 func (b *Builder) lastVector(ctx context.Context, extent geo.Extent) (Vector, error) {
 	text, err := b.Position(ctx)
 	if err != nil {
@@ -53,8 +53,7 @@ func (b *Builder) lastVector(ctx context.Context, extent geo.Extent) (Vector, er
 	return v, err
 }
 
-// lastEntry is looked for from the end of a view that has some: offsets may have been left
-// out behind it.
+// lastEntry searches a non-empty view backwards, because it may end with skipped offsets.
 func (b *Builder) lastEntry(ctx context.Context, extent geo.Extent) (*entry.Entry, error) {
 	for span := geo.Offset(1); ; span *= 4 {
 		r := geo.Range{First: extent.Last - min(span-1, extent.Last-extent.First), Last: extent.Last}

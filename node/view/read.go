@@ -10,13 +10,12 @@ import (
 	"geomq/mirror"
 )
 
-// read hands a CommitLog to the merging, from an offset on, as it comes. One that is
-// not here yet, or not so far, is waited for.
+// read sends a CommitLog's entries to the merger, starting at from. It waits for a log that is missing or shorter.
 func (b *Builder) read(ctx context.Context, log geo.CommitLog, from geo.Offset, to chan<- batch) {
 	for ctx.Err() == nil {
 		err := b.readOn(ctx, log, &from, to)
 		if ctx.Err() == nil && !errors.Is(err, mirror.ErrNoLog) {
-			b.Logger.Debug("reading a log for the merged view again", "log", log.Stream(), "from", from, "error", err)
+			b.Logger.Debug("could not read a log for the merged view, retrying", "log", log.Stream(), "from", from, "error", err)
 		}
 		sleep.For(ctx, again)
 	}
@@ -42,7 +41,7 @@ func (b *Builder) readOn(ctx context.Context, log geo.CommitLog, from *geo.Offse
 			return err
 		}
 		last := some[len(some)-1].Offset
-		if last-*from >= geo.Offset(len(some)) { // offsets are left out where an epoch begins
+		if last-*from >= geo.Offset(len(some)) { // a gap may mean a new epoch
 			if extent, err = held.Extent(ctx); err != nil {
 				return err
 			}
@@ -50,7 +49,7 @@ func (b *Builder) readOn(ctx context.Context, log geo.CommitLog, from *geo.Offse
 		next := batch{log: log, epochs: extent.Epochs, entries: some, done: make(chan struct{})}
 		select {
 		case to <- next:
-			<-next.done // the merging closes it, whatever comes of it
+			<-next.done // the merger always closes it
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -58,11 +57,11 @@ func (b *Builder) readOn(ctx context.Context, log geo.CommitLog, from *geo.Offse
 	}
 }
 
-// mark is how far the view was written.
+// watermark is the last offset that the view has stored.
 type mark struct {
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	at      geo.Offset
-	changed chan struct{} // closed with the next offset
+	changed chan struct{} // closed when at changes
 }
 
 func newMark() *mark { return &mark{changed: make(chan struct{})} }
@@ -81,7 +80,7 @@ func (m *mark) reached(at geo.Offset) bool {
 	return m.at >= at
 }
 
-// await returns true when the view was written up to at, false where that failed.
+// await blocks until the view has stored at. It returns false if writing fails or ctx is cancelled.
 func (m *mark) await(ctx context.Context, at geo.Offset, failed <-chan struct{}) bool {
 	for {
 		m.mu.Lock()

@@ -7,8 +7,8 @@ import (
 	"geomq/geo"
 )
 
-// trim removes what is older than MaxAge. What its logs don't have any more goes anyway (see
-// forget); those of a lost region keep what they had.
+// trim removes entries older than MaxAge. prune alone is not enough, because the replicas of a down region are not
+// trimmed.
 func (m *merging) trim(ctx context.Context) error {
 	extent, err := m.view.Extent(ctx)
 	if err != nil || extent.Entries < 2 || m.MaxAge == nil {
@@ -30,5 +30,5 @@ func (m *merging) trim(ctx context.Context) error {
 	if first <= extent.First {
 		return nil
 	}
-	return m.view.Trim(ctx, first) // the last one stays: merging goes on from it
+	return m.view.Trim(ctx, first) // the last entry stays, because merging resumes from it
 }

@@ -8,11 +8,11 @@ import (
 	"geomq/node/logs"
 )
 
-// patience is how long a merged view may stand still before that is a problem:
-// much passes by itself, as when a log is being opened.
+// stallGrace is how long a view may stall before that is reported. Short stalls, as during a log's recovery, resolve
+// themselves.
 const patience = 10 * time.Second
 
-// troubles know why merged views stand still. The zero troubles knows of none.
+// stalls records why views are stalled. The zero value is empty.
 type troubles struct {
 	mu sync.Mutex // guards of
 	of map[geo.LogName]trouble
@@ -23,7 +23,7 @@ type trouble struct {
 	since time.Time
 }
 
-// tell takes note of why a log's view stands still; an empty text says that it doesn't.
+// set records why a log's view is stalled. An empty text clears it.
 func (t *troubles) tell(log geo.LogName, text string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -41,7 +41,7 @@ func (t *troubles) tell(log geo.LogName, text string) {
 	t.of[log] = now
 }
 
-// Problem says why the merged view of an own log stands still, or nothing.
+// Problem returns why the view of an own log is stalled, or "".
 func (k *Keeper) Problem(log *logs.Log) string {
 	k.troubles.mu.Lock()
 	defer k.troubles.mu.Unlock()
@@ -49,5 +49,5 @@ func (k *Keeper) Problem(log *logs.Log) string {
 	if !there || !log.IsOrigin() || time.Since(now.since) < patience {
 		return ""
 	}
-	return "the merged view stands still, and goes on by itself when this is over: " + now.text
+	return "the merged view is stalled, and resumes automatically when this is resolved: " + now.text
 }

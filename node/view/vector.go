@@ -14,20 +14,19 @@ import (
 	"geomq/geo/entry"
 )
 
-// Header names the line that says where an entry of a view comes from and how far
-// everything was merged with it.
+// Header is the header that holds a view entry's source and merge position.
 const Header = "Merged"
 
-// ErrVector says that a view's entry was not written by a Builder.
-var ErrVector = errors.New("no vector of a merged view")
+// ErrVector reports a view entry that a Builder did not write.
+var ErrVector = errors.New("invalid vector in a merged view")
 
-// At is a place in a CommitLog.
+// At is a position in a CommitLog.
 type At struct {
 	Epoch  uint64
 	Offset geo.Offset
 }
 
-// Vector says how far each CommitLog was merged.
+// Vector holds the merge position in each CommitLog.
 type Vector map[geo.CommitLog]At
 
 // Text writes v with one CommitLog in front, that of the entry which carries it:
@@ -57,8 +56,7 @@ func btoi(b bool) int {
 	return 0
 }
 
-// ParseVector reads what Text wrote, and which CommitLog stood in front. The error
-// wraps ErrVector.
+// ParseVector parses the result of Text, and returns the CommitLog that is listed first. The error wraps ErrVector.
 func ParseVector(text string) (v Vector, first geo.CommitLog, err error) {
 	v = Vector{}
 	for part := range strings.SplitSeq(text, " ") {
@@ -80,8 +78,8 @@ func ParseVector(text string) (v Vector, first geo.CommitLog, err error) {
 
 const start = "NATS/1.0\r\n"
 
-// put returns an entry's header block with a vector in front of the producer's own
-// lines. A status that stood in the first line is lost, which no client sends.
+// put appends a header block that has the vector before the producer's headers. A status in the first line, which no
+// client sends, is lost.
 func put(dst []byte, vector string, header []byte) []byte {
 	dst = append(dst, start+Header+": "...)
 	dst = append(append(dst, vector...), "\r\n"...)
@@ -91,7 +89,7 @@ func put(dst []byte, vector string, header []byte) []byte {
 	return append(dst, "\r\n"...)
 }
 
-// of is the vector that an entry of a view carries.
+// of returns the vector of a view entry.
 func of(e *entry.Entry) (Vector, geo.CommitLog, error) {
 	return ParseVector(string(entry.Value(e.Header, Header)))
 }

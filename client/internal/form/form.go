@@ -1,11 +1,11 @@
-// Package form tells what a message in a stream means: an entry as its producer
-// sent it, or one that geomq stored in escaped form, in a replica or in ranges of
-// an origin that were pulled back from another region.
+// Package form decodes the messages of a stream. A message is either stored as its producer sent it, or in geomq's
+// escaped form. The escaped form is used in replicas, and in ranges of an origin that were restored from another
+// region.
 //
-// A message alone can't tell, because a producer may have written the same bytes.
-// The stream's metadata does; it is asked for whenever a message that could be of
-// either kind lies behind what was known. A Stream belongs to one goroutine. To
-// test against it, give it a stream with metadata.
+// The form cannot be determined from a message alone, because a producer may have sent the same bytes. The stream's
+// metadata records it, and is refetched whenever an ambiguous message lies beyond the range that it is known to cover.
+//
+// A Stream is not safe for concurrent use.
 package form
 
 import (
@@ -27,35 +27,32 @@ const (
 	metaRole    = "geomq.role"
 	metaEscaped = "geomq.escaped"
 
-	// timeLine is among the headers of every entry in escaped form.
+	// timeHeader is present in every escaped entry.
 	timeLine = "Geomq-Time"
 
 	retryWait = 200 * time.Millisecond
 )
 
-// ErrMetadata goes to readers of a stream whose metadata nobody can read: it was
-// written by somebody else. Its entries can't be told apart.
-var ErrMetadata = errors.New("unreadable metadata of a stream")
+// ErrMetadata means that a stream's metadata is invalid, so its entries cannot be decoded. It was not written by geomq.
+var ErrMetadata = errors.New("invalid stream metadata")
 
-// Stream knows the forms of one stream's entries.
+// Stream decodes the entries of one stream.
 type Stream struct {
 	js      jetstream.JetStream
 	name    string
 	replica bool
-	// escaped are the offsets in escaped form, as they were recorded when the
-	// stream ended at known.
+	// escaped are the offsets in escaped form, valid up to offset known.
 	escaped geo.Ranges
 	known   geo.Offset
 }
 
-// Of is the Stream that info describes.
+// Of returns the Stream for info.
 func Of(js jetstream.JetStream, info *jetstream.StreamInfo) *Stream {
 	return &Stream{js: js, name: info.Config.Name, replica: IsReplica(&info.Config)}
 }
 
-// IsReplica tells whether a stream is another region's. One without geomq's
-// metadata is known by its subjects: an origin captures topics, a replica a
-// subject of geomq's own.
+// IsReplica reports whether a stream is a replica of another region's log. Without geomq's metadata it goes by the
+// subjects: a replica has an internal geomq subject.
 func IsReplica(c *jetstream.StreamConfig) bool {
 	if role := c.Metadata[metaRole]; role != "" {
 		return role == "replica"
@@ -63,14 +60,12 @@ func IsReplica(c *jetstream.StreamConfig) bool {
 	return slices.ContainsFunc(c.Subjects, func(s string) bool { return strings.HasPrefix(s, "geomq.r.") })
 }
 
-// IsFiller tells whether a message only keeps an offset free until it is purged.
+// IsFiller reports whether a message is a placeholder that reserves an offset until it is purged.
 func IsFiller(subject string) bool { return strings.HasPrefix(subject, "geomq.hole.") }
 
-// Entry gives back the entry that m is, if it is in escaped form; else it is
-// what m says, and escaped is false. An error that wraps entry.ErrStored says
-// that m is not what geomq wrote into a replica. Others are ErrMetadata,
-// ordered.ErrGone, and ctx's: until that ends, a broker that is away is waited
-// for.
+// Entry decodes m if it is in escaped form. Otherwise escaped is false, and m should be used as it is. An error that
+// wraps entry.ErrStored means that m is in a replica but was not written by geomq. Other errors are ErrMetadata,
+// ordered.ErrGone and ctx's error. Entry waits for an unavailable broker until ctx ends.
 func (s *Stream) Entry(ctx context.Context, m ordered.Message) (e entry.Entry, escaped bool, err error) {
 	header := m.Headers()
 	if !s.replica && header[timeLine] == nil {
@@ -81,7 +76,7 @@ func (s *Stream) Entry(ctx context.Context, m ordered.Message) (e entry.Entry, e
 		return e, true, err
 	}
 	if err != nil {
-		return e, false, nil // nothing that geomq has written
+		return e, false, nil // not written by geomq
 	}
 	escaped, err = s.isEscaped(ctx, m.Offset)
 	return e, escaped, err
@@ -107,8 +102,8 @@ func (s *Stream) isEscaped(ctx context.Context, offset geo.Offset) (bool, error)
 	return s.escaped.Contains(offset), nil
 }
 
-// learn asks for the end before it asks for the record: in one answer, the end
-// may be newer.
+// fetchMetadata fetches the last offset before the metadata, because in a single response the offset may be newer than
+// the metadata.
 func (s *Stream) learn(ctx context.Context) error {
 	before, err := s.js.Stream(ctx, s.name)
 	if err != nil {

@@ -9,9 +9,8 @@ import (
 	"geomq/geo/entry"
 )
 
-// Key returns the Nats-Msg-Id that the producer of m gave it, empty if it gave
-// none, and when the origin stored it. The headers of m are enough: where they
-// travel in the body, the message is asked for again. Errors are Entry's.
+// Key returns the Nats-Msg-Id of m, or "" if it has none, and the time at which the origin stored it. m need not
+// include its body: if the headers are stored in the body, the message is fetched again. Errors are those of Entry.
 func (s *Stream) Key(ctx context.Context, m ordered.Message) (id string, stored time.Time, err error) {
 	e, escaped, err := s.Entry(ctx, m)
 	if errors.Is(err, entry.ErrStored) && m.Headers().Get("Geomq-Form") != "" {
@@ -26,7 +25,7 @@ func (s *Stream) Key(ctx context.Context, m ordered.Message) (id string, stored 
 	return m.Headers().Get(entry.MessageID), m.Stored, nil
 }
 
-// whole is Entry for m with its body.
+// entryWithBody refetches m with its body and decodes it.
 func (s *Stream) whole(ctx context.Context, m ordered.Message) (e entry.Entry, escaped bool, err error) {
 	one := ordered.Config{Stream: s.name, Start: m.Offset, Until: m.Offset}
 	read := ordered.Read(ctx, s.js, one, func(m ordered.Message) error {

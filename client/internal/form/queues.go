@@ -14,8 +14,8 @@ const (
 	metaTopics = "geomq.topics"
 )
 
-// Spread says how the log is spread over several queues of which a stream is one;
-// zero where it isn't, and for replicas.
+// Spread returns the partitioning of the log that a stream is a queue of. It is zero for unpartitioned logs and for
+// replicas.
 func Spread(c *jetstream.StreamConfig) geo.Spread {
 	s, err := geo.ParseSpread(c.Metadata[metaSpread])
 	if err != nil {
@@ -24,8 +24,8 @@ func Spread(c *jetstream.StreamConfig) geo.Spread {
 	return s
 }
 
-// Topics are what producers publish to for a stream to take it. For one of several
-// queues they aren't the subjects that it captures.
+// Topics returns the topics that producers publish to. For a queue of a partitioned log, these differ from the stream's
+// subjects.
 func Topics(c *jetstream.StreamConfig) []string {
 	if Spread(c).Several() {
 		return strings.Fields(c.Metadata[metaTopics])
@@ -33,7 +33,7 @@ func Topics(c *jetstream.StreamConfig) []string {
 	return c.Subjects
 }
 
-// LogOf names the log of one of several queues, e.g. ORDERS@us-east.
+// LogOf returns the name of a stream without its queue, e.g. ORDERS@us-east.
 func LogOf(stream string) string {
 	c, err := geo.ParseCommitLog(stream)
 	if err != nil {
@@ -43,7 +43,7 @@ func LogOf(stream string) string {
 	return c.Stream()
 }
 
-// Epochs are those of a log, empty where its stream doesn't tell.
+// Epochs returns the epoch table in a stream's metadata, or nil.
 func Epochs(c *jetstream.StreamConfig) geo.Epochs {
 	epochs, err := geo.ParseEpochs(c.Metadata[metaEpochs])
 	if err != nil {

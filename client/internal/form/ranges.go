@@ -8,8 +8,7 @@ import (
 	"geomq/geo"
 )
 
-// parseRanges reads a set of offsets as it stands in metadata, "5-9,12-12"; the
-// error wraps ErrMetadata.
+// parseRanges parses a set of offsets in the metadata format, "5-9,12-12". The error wraps ErrMetadata.
 func parseRanges(text string) (geo.Ranges, error) {
 	var set geo.Ranges
 	if text == "" {

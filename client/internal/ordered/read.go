@@ -1,10 +1,8 @@
-// Package ordered reads one stream in the order of its offsets, each entry once,
-// through restarts of the broker.
+// Package ordered reads a stream in offset order, without duplicates, across broker restarts.
 //
-// It drives the ordered consumer of nats.go and starts a new one behind the last
-// offset it delivered whenever that one gives up, so ctx alone decides how long
-// an outage is waited for. Read calls back on the goroutine that called it; any
-// number of Reads may share a connection. To test against it, give it a stream.
+// It wraps the ordered consumer of nats.go. Whenever that fails, it creates a new one after the last delivered offset,
+// so only ctx limits how long it waits for an outage. Callbacks run on the calling goroutine. Concurrent Reads may
+// share a connection.
 package ordered
 
 import (
@@ -22,41 +20,38 @@ import (
 	"geomq/geo"
 )
 
-// ErrGone goes to the caller of Read: the stream does not exist (any more).
-// Look for it again later, or stop.
+// ErrGone means that the stream does not exist, or was deleted.
 var ErrGone = errors.New("the stream is gone")
 
-// Config says what to read.
+// Config configures Read.
 type Config struct {
 	Stream string
-	// Start is the first offset to deliver; 0 means the oldest one, or the
-	// first one stored at Since or later where that is set.
+	// Start is the first offset to deliver. If it is 0, reading starts at the first entry stored at or after Since, or
+	// at the oldest entry.
 	Start geo.Offset
 	Since time.Time
-	// Until ends the reading behind that offset, or at the end of the stream
-	// where that comes first; 0 reads on as entries come.
+	// Until stops reading after that offset, or at the end of the stream if that comes first. If it is 0, Read waits
+	// for new entries.
 	Until geo.Offset
-	// Filter limits the reading to subjects; empty means all.
+	// Filter is a subject filter. Empty matches all subjects.
 	Filter      string
 	HeadersOnly bool
-	// Began, if set, is told behind which offset the reading begins or goes on, before
-	// anything is delivered.
+	// OnStart, if set, is called with the offset after which reading starts or resumes, before any delivery.
 	Began func(geo.Offset)
-	// Batch is how many entries are asked for at a time, 500 if 0.
+	// Batch is the number of entries per pull request, 500 if 0.
 	Batch int
 }
 
 const (
-	// retryWait is how long a Read waits before it asks again after a failure.
+	// retryDelay is the time between attempts.
 	retryWait = 200 * time.Millisecond
 	// requestTimeout bounds a request to the stream's leader.
 	requestTimeout = 5 * time.Second
-	// forgetAfter is when the broker removes the consumer of a reader that
-	// went away.
+	// inactiveThreshold is when the broker deletes the consumer of a disconnected reader.
 	forgetAfter = 30 * time.Second
 )
 
-// errDone ends a reading that has come to its end.
+// errDone signals that reading is complete.
 var errDone = errors.New("read to the end")
 
 // Message is one entry as it was delivered.
@@ -74,13 +69,17 @@ type Content interface {
 	Data() []byte
 }
 
-// Read calls each for every entry. It returns nil once Until is reached, the
-// error of each as it is, an error wrapping ErrGone where the stream does not
-// exist, the broker's *jetstream.APIError where it finds fault with the question
-// (a filter that is no subject) or withholds the stream, nats.ErrConnectionClosed
-// once the connection is closed for good, and ctx's error when ctx ends. A request that waits for a broker's
-// answer is not cut short by ctx; whoever can't wait for its ten seconds closes
-// the connection.
+// Read calls each for every entry. It returns:
+//
+//   - nil once Until is reached
+//   - the unwrapped error of each
+//   - an error that wraps ErrGone if the stream does not exist
+//   - a *jetstream.APIError if the request is invalid or the broker refuses to serve the stream
+//   - nats.ErrConnectionClosed if the connection is closed
+//   - ctx's error when ctx ends
+//
+// ctx does not interrupt a pending request to the broker, which can take ten seconds. Close the connection to stop
+// sooner.
 func Read(ctx context.Context, js jetstream.JetStream, cfg Config, each func(Message) error) error {
 	if cfg.Batch == 0 {
 		cfg.Batch = jetstream.DefaultMaxMessages
@@ -113,7 +112,7 @@ func Read(ctx context.Context, js jetstream.JetStream, cfg Config, each func(Mes
 	}
 }
 
-// refused tells whether asking again for the same can't help.
+// isPermanent reports whether retrying cannot fix err.
 func refused(err error) bool {
 	var api *jetstream.APIError
 	return errors.As(err, &api) && (api.Code == http.StatusBadRequest || api.Code == http.StatusForbidden)
@@ -122,8 +121,7 @@ func refused(err error) bool {
 // callbackError marks an error that came from the caller's function.
 type callbackError struct{ error }
 
-// attempt reads with one consumer until it fails, and moves cfg.Start on so that
-// the next attempt begins where this one ended.
+// attempt reads with one consumer until it fails, and advances cfg.Start for the next attempt.
 func attempt(ctx context.Context, js jetstream.JetStream, cfg *Config, each func(Message) error) error {
 	consumer, err := js.OrderedConsumer(ctx, cfg.Stream, consumerConfig(cfg))
 	if err != nil {
@@ -197,8 +195,7 @@ func deliver(msg jetstream.Msg, cfg *Config, each func(Message) error) (pending 
 	return meta.NumPending, nil
 }
 
-// consumerConfig allows one attempt per outage: nats.go's own retries can't be
-// ended by a context.
+// consumerConfig allows one attempt per outage, because the retries of nats.go cannot be cancelled.
 func consumerConfig(cfg *Config) jetstream.OrderedConsumerConfig {
 	c := jetstream.OrderedConsumerConfig{
 		DeliverPolicy:     jetstream.DeliverAllPolicy,

@@ -83,8 +83,7 @@ func TestReadEndsAtItsEndWhateverIsLeftThere(t *testing.T) {
 	}
 }
 
-// nats.go mends most breaks itself; where it gives up, the next consumer begins
-// where the last one ended.
+// nats.go recovers from most failures itself. If it does not, the next consumer resumes where the last one ended.
 func TestTheNextAttemptBeginsBehindTheLastDelivery(t *testing.T) {
 	js := broker(t, 6)
 	cfg := Config{Stream: stream, Until: 6, Batch: 10}
@@ -98,7 +97,7 @@ func TestTheNextAttemptBeginsBehindTheLastDelivery(t *testing.T) {
 			return nil
 		})
 		cancel()
-		// What was delivered already may still come before the end is noticed.
+		// Buffered messages may be delivered before the cancellation is noticed.
 		if !errors.Is(err, context.Canceled) && !errors.Is(err, errDone) {
 			t.Fatal(err)
 		}

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: geomq
-description: Regions of geomq, a messaging service for several regions
+description: Regions of geomq, an active-active, multi-region messaging service
 type: application
 version: 0.1.0
 appVersion: 0.1.0

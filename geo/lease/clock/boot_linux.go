@@ -6,8 +6,7 @@ import (
 	"unsafe"
 )
 
-// clockBoottime is CLOCK_BOOTTIME of linux/time.h: monotonic, with the time that
-// the machine was suspended.
+// clockBoottime is CLOCK_BOOTTIME from linux/time.h, a monotonic clock that includes system suspend.
 const clockBoottime = 7
 
 type boottime struct{}
@@ -19,7 +18,7 @@ func boot() Clock {
 	return boottime{}
 }
 
-// Now can't fail: boot has tried the call.
+// Now cannot fail, because boot has tested the system call.
 func (boottime) Now() time.Duration {
 	now, _ := read()
 	return now

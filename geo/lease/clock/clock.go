@@ -5,31 +5,31 @@ import (
 	"time"
 )
 
-// Clock tells the time since a moment that stays the same while it is used.
+// Clock measures the time since an arbitrary fixed point.
 type Clock interface {
-	// Now never goes back.
+	// Now never decreases.
 	Now() time.Duration
-	// CountsSuspension tells whether Now goes on while the machine sleeps.
+	// CountsSuspension reports whether Now advances while the system is suspended.
 	CountsSuspension() bool
 }
 
-// Boot is the clock of this machine that is best for leases.
+// Boot returns the system clock that is best suited for leases.
 func Boot() Clock { return boot() }
 
-// Manual is a clock that moves when it is told to. The zero Manual stands at 0.
+// Manual is a fake clock for tests. The zero value reads 0.
 type Manual struct{ now atomic.Int64 }
 
-// Now is where the clock stands.
+// Now returns the current reading.
 func (m *Manual) Now() time.Duration { return time.Duration(m.now.Load()) }
 
-// CountsSuspension is true: Advance is all the time there is.
+// CountsSuspension returns true.
 func (m *Manual) CountsSuspension() bool { return true }
 
-// Advance moves the clock on.
+// Advance moves the clock forward.
 func (m *Manual) Advance(by time.Duration) { m.now.Add(int64(by)) }
 
-// awake is the clock of Go's runtime. It counts while a process is stopped; what
-// the machine slept it leaves out on most systems.
+// runtimeClock is Go's monotonic clock. It advances while the process is stopped, but on most systems not during system
+// suspend.
 type awake struct{ start time.Time }
 
 func (a awake) Now() time.Duration   { return time.Since(a.start) }

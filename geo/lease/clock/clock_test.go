@@ -26,7 +26,6 @@ func TestTheClockGoesOn(t *testing.T) {
 	}
 }
 
-// TestOtherClocks: one that leaves out the time asleep says so.
 func TestOtherClocks(t *testing.T) {
 	a := awake{time.Now()}
 	if a.CountsSuspension() || a.Now() < 0 {

@@ -15,15 +15,14 @@ import (
 	"geomq/node/steps"
 )
 
-// An order waits for openPatience at most until logs are open, and looks every openPause.
+// Timeout and polling interval of Await.
 const (
 	openPatience = 10 * time.Second
 	openPause    = 50 * time.Millisecond
 )
 
-// Await waits until this region's logs for what the group gives up are open, or wait for
-// nobody but regions that don't answer. Such a log opens later by itself, and what is given
-// up waits for it.
+// Await blocks until the group's dead-letter logs in this region are open, or are waiting only for unreachable regions.
+// Such a log opens later by itself, and dead letters are held until then.
 func (k *Keeper) Await(ctx context.Context, s steps.Steps, g *group.Definition, on []*logs.Log) error {
 	if g.MaxDeliver == 0 {
 		return nil
@@ -35,7 +34,7 @@ func (k *Keeper) Await(ctx context.Context, s steps.Steps, g *group.Definition, 
 			all, names = append(all, d), append(names, string(d.ID.Log+Suffix))
 		}
 	}
-	name, total := "have a log for what it gives up", uint64(len(all))
+	name, total := "create the dead-letter log", uint64(len(all))
 	s.Plan(name, total, strings.Join(names, ", ")+", in every region")
 	if s.Dry {
 		return nil
@@ -52,16 +51,16 @@ func (k *Keeper) Await(ctx context.Context, s steps.Steps, g *group.Definition, 
 	}
 }
 
-// news is how far this region is with one log for what groups give up.
+// logStatus is the local state of one dead-letter log.
 type news struct {
 	log     geo.LogName
 	open    bool
-	regions []geo.Region // that keep it
-	awaits  []geo.Region // that have to tell before it opens, as far as is known
-	until   time.Time    // when it opens without them; zero where that is not known
+	regions []geo.Region // that hold it
+	awaits  []geo.Region // known regions that must reply before it opens
+	until   time.Time    // when it opens without them; zero if unknown
 }
 
-// news tells of the logs for what groups give up of these.
+// logStatus returns the state of the dead-letter log of each log in on.
 func (k *Keeper) news(on []*logs.Log) (all []news) {
 	for _, d := range on {
 		one := news{log: d.ID.Log + Suffix, regions: d.Config.Regions}
@@ -77,8 +76,8 @@ func (k *Keeper) news(on []*logs.Log) (all []news) {
 	return all
 }
 
-// say tells a person how many of the logs are open here, and what they wait for. It is
-// settled when nobody but silent regions could change that.
+// describe returns the number of open logs and what the others are waiting for. settled reports that only unreachable
+// regions could change the result.
 func say(here geo.Region, all []news, silent []geo.Region) (open uint64, note string, settled bool) {
 	settled = true
 	var parts []string
@@ -97,7 +96,7 @@ func say(here geo.Region, all []news, silent []geo.Region) (open uint64, note st
 		}
 	}
 	if len(away) > 0 {
-		parts = append(parts, "no answer from "+geo.Names(away)+", where it is made on return unless it was before")
+		parts = append(parts, "no response from "+geo.Names(away)+", which creates it on return if necessary")
 	}
 	return open, strings.Join(parts, "; "), settled
 }
@@ -107,11 +106,11 @@ func (l *news) say(here geo.Region) string {
 	case l.open:
 		return fmt.Sprintf("%s is open in %s", l.log, here)
 	case len(l.awaits) == 0:
-		return fmt.Sprintf("%s is being made in %s", l.log, here)
+		return fmt.Sprintf("%s is being created in %s", l.log, here)
 	}
-	text := fmt.Sprintf("%s in %s waits for %s", l.log, here, geo.Names(l.awaits))
+	text := fmt.Sprintf("%s in %s is waiting for %s", l.log, here, geo.Names(l.awaits))
 	if !l.until.IsZero() {
-		text += ", until " + l.until.Format(time.TimeOnly) + " at most"
+		text += ", until " + l.until.Format(time.TimeOnly) + " at the latest"
 	}
-	return text + ", and what is given up waits for it"
+	return text + ", and dead letters are held until it opens"
 }

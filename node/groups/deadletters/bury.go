@@ -17,14 +17,14 @@ import (
 	"geomq/node/logs"
 )
 
-// Headers of a dead letter, before those of the entry itself.
+// Headers of a dead letter. They precede those of the original message.
 const (
 	headerGroup      = "Dead-Letter-Group"
 	headerFrom       = "Dead-Letter-From"       // e.g. ORDERS@us-east/17
-	headerSubject    = group.SubjectHeader      // of the entry
-	HeaderDeliveries = "Dead-Letter-Deliveries" // at most so many
-	headerRegion     = "Dead-Letter-Region"     // whose members gave it up
-	HeaderReason     = "Dead-Letter-Reason"     // if one of them has said so
+	headerSubject    = group.SubjectHeader      // original subject
+	HeaderDeliveries = "Dead-Letter-Deliveries" // upper bound
+	headerRegion     = "Dead-Letter-Region"     // the region that dead-lettered it
+	HeaderReason     = "Dead-Letter-Reason"     // if a member gave one
 	// headerOverflow is the length of the letter's complete header block, which precedes the body
 	// when it is too large to be stored as headers.
 	headerOverflow = "Dead-Letter-Header-Bytes"
@@ -35,7 +35,7 @@ const (
 	maxSubjectBytes = 1024      // of the original subject within a letter's subject
 )
 
-// producersID is the line with the id that an entry had from its producer, none where it had none.
+// producersID returns the header with the producer's message ID, or nil if there was none.
 func producersID(header []byte) (line [][2]string) {
 	id := entry.Value(header, entry.ProducersID)
 	if len(id) == 0 {
@@ -47,23 +47,23 @@ func producersID(header []byte) (line [][2]string) {
 	return line
 }
 
-// Largest is the largest dead letter, header and body together: its headers are longer
-// than those of the entry of which it is made.
+// Largest returns the maximum size of a dead letter, including its additional headers.
 func Largest(cfg *configs.Config) int64 {
 	return int64(cfg.Broker.MaxPayload) - broker.LeastReserve
 }
 
-// Lapse makes a dead letter of a message that was to come into a log, and whose producer never said whether it shall.
-// It stands among the letters as if a group of the producer's name had given it up.
+// StoreExpired dead-letters a transactional message that its producer neither committed nor rolled back. The producer's
+// name takes the place of the group.
 func (k *Keeper) Lapse(ctx context.Context, log geo.LogName, producer, from string, e *entry.Entry) error {
 	dead := k.Log(log)
 	if dead == nil {
-		return fmt.Errorf("%w: %s has no log %s%s for what its producer does not commit", admin.ErrNotReady, k.Config.Region, log, Suffix)
+		return fmt.Errorf("%w: %s has no log %s%s for uncommitted transactions", admin.ErrNotReady, k.Config.Region, log, Suffix)
 	}
 	return k.Bury(ctx, dead, cmp.Or(producer, "nobody"), from, e)
 }
 
-// Bury publishes into dead the letter of an entry that stands at from and that who gave up. more are further headers.
+// Add publishes a dead letter for e to the log dead. from locates e, who names the group, and more holds additional
+// headers.
 func (k *Keeper) Bury(ctx context.Context, dead *logs.Log, who, from string, e *entry.Entry, more ...[2]string) error {
 	key, original := who+"/"+from, string(e.Subject)
 	if group.IsRetrySubject(who, original) { // keep the new key, or the letter would be dropped as a duplicate
@@ -84,7 +84,7 @@ func (k *Keeper) Bury(ctx context.Context, dead *logs.Log, who, from string, e *
 		header, body = headerWith(nil, append(short, [2]string{headerOverflow, strconv.Itoa(len(header))})), slices.Concat(header, body)
 	}
 	if size := int64(len(header) + len(body)); size > most {
-		return fmt.Errorf("%w: it would have %d bytes with its headers, %d more than broker.max_payload has room for", admin.ErrRefused, size, size-most)
+		return fmt.Errorf("%w: with its headers it would have %d bytes, %d more than broker.max_payload allows", admin.ErrRefused, size, size-most)
 	}
 	return k.Writer.Publish(ctx, dead, subject, header, body)
 }
@@ -112,8 +112,7 @@ func originalSubject(header []byte) string {
 	return string(subject)
 }
 
-// headerWith is an entry's header block with lines in front, and without what was said to
-// the stream in which it stood or comes from an earlier burial.
+// headerWith prepends lines to a header block, and removes existing Nats-* and Dead-Letter-* headers.
 func headerWith(block []byte, lines [][2]string) []byte {
 	header := []byte(entry.HeaderStart)
 	for _, l := range lines {

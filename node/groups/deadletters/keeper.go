@@ -1,6 +1,6 @@
-// Package deadletters keeps what consumer groups give up. It goes into a log of its own: for ORDERS
-// that is ORDERS-DLQ, and its topics take dead-letters.ORDERS.>. Each region writes its own there, as
-// in any log, and all regions have them.
+// Package deadletters stores the messages that consumer groups could not process. Each log has a dead-letter log: that
+// of ORDERS is ORDERS-DLQ, with the topic dead-letters.ORDERS.>. As with any log, each region writes its own, and all
+// regions replicate it.
 package deadletters
 
 import (
@@ -12,31 +12,31 @@ import (
 	"geomq/node/steps"
 )
 
-// Keeper writes the dead letters of a region, lists them and publishes them again.
+// Store writes, lists and republishes a region's dead letters.
 type Keeper struct {
 	Config *configs.Config
 	Made   *Logs
 	Writer Writer
 
-	// Logs are all that the node has.
+	// Logs returns all logs of the node.
 	Logs func() []*logs.Log
-	// Silent are the regions that don't answer.
+	// Unreachable returns the regions that do not respond.
 	Silent func() []geo.Region
-	// Full says why the region can't have so many logs more, or nothing.
+	// Full returns why the region cannot hold that many more logs, or "".
 	Full func(more int) string
 }
 
-// Writer changes the region's own logs, as a person's orders do.
+// Writer modifies the region's own logs.
 type Writer interface {
-	// Open refuses with a reason where this node can't change the log now.
+	// Open returns an error if this node cannot modify the log now.
 	Open(log *logs.Log) error
-	// Publish brings an entry into a log as any client does.
+	// Publish publishes to a log as a client would.
 	Publish(ctx context.Context, log *logs.Log, subject string, header, body []byte) error
 	// Erase deletes entries in all regions.
 	Erase(ctx context.Context, s steps.Steps, log *logs.Log, reason string, gone geo.Ranges) error
 }
 
-// Log is this region's log for what groups give up of log, nil if there is none.
+// Log returns this region's dead-letter log for log, or nil.
 func (k *Keeper) Log(log geo.LogName) *logs.Log {
 	for _, d := range k.Logs() {
 		if d.IsOrigin() && d.ID.Log == log+Suffix && takes(&d.Config, log) {

@@ -19,26 +19,25 @@ const (
 	subjectStart = "dead-letters."
 )
 
-// Where groups may give entries up of a log, there is one for them, with the same settings.
-// It needs no configuration: all regions know the definitions of groups, and each node
-// concludes the same from them. Who wants other settings writes the log into the
-// configuration, which counts then.
+// Every log from which a group may dead-letter messages gets an implicit dead-letter log with the same settings. It
+// needs no configuration, because every node derives it from the group definitions. A configured log of that name takes
+// precedence.
 
-// Logs are those that no configuration names. None is taken out while the node runs.
+// Logs holds the implicit dead-letter logs. None is removed while the node runs.
 type Logs struct {
 	now func() *configs.Config
 	log *slog.Logger
 
-	mu   sync.Mutex    // guards what follows
-	logs []configs.Log // is replaced, never changed
+	mu   sync.Mutex    // guards logs
+	logs []configs.Log // copy on write
 }
 
-// NewLogs has none yet. now is the configuration as it has changed since the start.
+// NewLogs returns an empty set. now returns the current configuration.
 func NewLogs(now func() *configs.Config, log *slog.Logger) *Logs {
 	return &Logs{now: now, log: log}
 }
 
-// All are those that there are by now.
+// All returns the implicit logs.
 func (l *Logs) All() []configs.Log {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -58,8 +57,8 @@ func (l *Logs) add(log configs.Log) bool {
 	return true
 }
 
-// Provide has a log for dead letters wherever a group that is known may need one, or a message may wait for the
-// word of a producer who is gone, and returns those that are new. One that was needed once stays, with what is in it.
+// Provide adds a dead-letter log for each log that has a group with a delivery limit, or that accepts transactions, and
+// returns the new ones. A log is kept even when it is no longer needed.
 func (l *Logs) Provide(definitions []*group.Definition) (more []configs.Log) {
 	cfg := l.now()
 	for i := range cfg.Logs {
@@ -69,7 +68,7 @@ func (l *Logs) Provide(definitions []*group.Definition) (more []configs.Log) {
 		}
 		dead, configured, err := logOf(cfg, log)
 		if err != nil {
-			l.log.Error("there is no log for what consumer groups give up", "log", log.Name, "error", err)
+			l.log.Error("cannot create a dead-letter log", "log", log.Name, "error", err)
 		}
 		if !configured && err == nil && l.add(dead) {
 			more = append(more, dead)
@@ -78,8 +77,7 @@ func (l *Logs) Provide(definitions []*group.Definition) (more []configs.Log) {
 	return more
 }
 
-// logOf is the log for what groups give up of log, as a configuration would have it. The
-// error says why it can't be.
+// logOf returns the configuration of log's dead-letter log, or an error if it would be invalid.
 func logOf(cfg *configs.Config, log *configs.Log) (dead configs.Log, configured bool, err error) {
 	name := log.Name + Suffix
 	at := slices.IndexFunc(cfg.Logs, func(l configs.Log) bool { return l.Name == name && takes(&l, log.Name) })
@@ -89,7 +87,7 @@ func logOf(cfg *configs.Config, log *configs.Log) (dead configs.Log, configured 
 	dead = *log
 	dead.Name, dead.Topics, dead.Key, dead.View, dead.Later, dead.MaxUnreplicated.Entries = name, []geo.Topic{topicOf(log.Name)}, configs.Key{}, false, 0, 0
 	dead.Aliases, dead.Broadcast = nil, false
-	if log.Mode != configs.ModeMultiMaster { // there is no such log of one queue
+	if log.Mode != configs.ModeMultiMaster { // a multi-master log needs several queues
 		dead.Queues = 1
 	}
 	next := *cfg
@@ -100,7 +98,7 @@ func logOf(cfg *configs.Config, log *configs.Log) (dead configs.Log, configured 
 	return dead, false, nil
 }
 
-// topicOf is under which subjects the dead letters of a log are published.
+// topicOf returns the topic of a log's dead letters.
 func topicOf(log geo.LogName) geo.Topic { return geo.Topic(subjectStart + string(log) + ".>") }
 
 func takes(l *configs.Log, log geo.LogName) bool {
@@ -108,13 +106,13 @@ func takes(l *configs.Log, log geo.LogName) bool {
 	return slices.ContainsFunc(l.Topics, func(t geo.Topic) bool { return t.Matches(subject) })
 }
 
-// IsLog tells whether a log is for dead letters.
+// IsLog reports whether l is a dead-letter log.
 func IsLog(l *configs.Log) bool {
 	log, is := strings.CutSuffix(string(l.Name), Suffix)
 	return is && takes(l, geo.LogName(log))
 }
 
-// Check refuses a group that could give entries up with nowhere to put them.
+// Check returns an error if g needs a dead-letter log that cannot be created.
 func (k *Keeper) Check(g *group.Definition, on []*logs.Log) error {
 	if g.MaxDeliver == 0 {
 		return nil
@@ -122,10 +120,10 @@ func (k *Keeper) Check(g *group.Definition, on []*logs.Log) error {
 	more := 0
 	for i, d := range on {
 		if IsLog(&d.Config) {
-			return fmt.Errorf("%w: %s has dead letters, which can't be given up again: leave out the limit of deliveries", admin.ErrRefused, d.ID.Log)
+			return fmt.Errorf("%w: %s holds dead letters, which cannot be dead-lettered again: omit the delivery limit", admin.ErrRefused, d.ID.Log)
 		}
 		if _, _, err := logOf(k.Made.now(), &d.Config); err != nil {
-			return fmt.Errorf("%w: what the group gives up of %s needs a log %s%s with the topic %s, and the configuration does not allow it: %w",
+			return fmt.Errorf("%w: dead letters from %s need a log %s%s with the topic %s, which the configuration does not allow: %w",
 				admin.ErrRefused, d.ID.Log, d.ID.Log, Suffix, topicOf(d.ID.Log), err)
 		}
 		if k.Log(d.ID.Log) == nil && !slices.ContainsFunc(on[:i], func(e *logs.Log) bool { return e.ID.Log == d.ID.Log }) {
@@ -133,13 +131,12 @@ func (k *Keeper) Check(g *group.Definition, on []*logs.Log) error {
 		}
 	}
 	if why := k.Full(more); why != "" {
-		return fmt.Errorf("%w: what the group gives up needs %d more logs, and %s: leave out the limit of deliveries", admin.ErrRefused, more, why)
+		return fmt.Errorf("%w: the group's dead letters need %d more logs, and %s: omit the delivery limit", admin.ErrRefused, more, why)
 	}
 	return nil
 }
 
-// GaveUp are logs of which a group may have given entries up before an order changes it to g,
-// which does so no more.
+// GaveUp returns the logs from which the known definition dead-letters messages and its replacement g does not.
 func (k *Keeper) GaveUp(known, g *group.Definition) (logs []geo.LogName) {
 	configured := k.Made.now().Logs
 	for i := range configured {

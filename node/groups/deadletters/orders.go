@@ -18,7 +18,7 @@ import (
 	"geomq/node/steps"
 )
 
-// List has the newest letters of a group in all regions, at most limit, the newest last.
+// List returns up to limit of a group's newest dead letters from all regions, oldest first.
 func (k *Keeper) List(ctx context.Context, name string, limit int) ([]admin.DeadLetter, error) {
 	var all []admin.DeadLetter
 	for _, d := range k.Logs() {
@@ -27,7 +27,7 @@ func (k *Keeper) List(ctx context.Context, name string, limit int) ([]admin.Dead
 		}
 		held, err := d.Lookup(ctx)
 		if errors.Is(err, broker.ErrNoLog) {
-			continue // it is not there yet
+			continue // not created yet
 		}
 		if err != nil {
 			return nil, err
@@ -56,7 +56,7 @@ func read(ctx context.Context, held logs.Stored, r geo.Range, name string) (foun
 			continue
 		}
 		header, _ := unpack(e)
-		deliveries, _ := strconv.Atoi(value(HeaderDeliveries)) // ours, or nobody's
+		deliveries, _ := strconv.Atoi(value(HeaderDeliveries)) // 0 if absent
 		found = append(found, admin.DeadLetter{
 			Log: held.ID().Stream(), Offset: e.Offset, From: value(headerFrom), Subject: originalSubject(header), Time: e.When(),
 			Region: geo.Region(value(headerRegion)), Deliveries: deliveries, Reason: value(HeaderReason), Size: uint64(len(e.Header) + len(e.Body)),
@@ -65,11 +65,11 @@ func read(ctx context.Context, held logs.Stored, r geo.Range, name string) (foun
 	return found, nil
 }
 
-// Republish publishes the letters that this region holds as their origin again, under the subject
-// that they had, and deletes them. The plan names those of groups that will receive them.
+// Republish publishes this region's dead letters under their original subjects, and deletes them. The plan names the
+// groups that will receive them.
 func (k *Keeper) Republish(ctx context.Context, order admin.RepublishDeadOrder, groups []*group.Definition, report admin.Report) (admin.Outcome, error) {
 	n, err := k.resendAll(ctx, steps.New(report, order.DryRun), order.Name, resender{
-		step: "publish again what %s has", reason: "published again",
+		step: "republish the dead letters in %s", reason: "republished",
 		plan: func(_ *logs.Log, letters []admin.DeadLetter) (string, error) {
 			return receivers(order.Name, letters, groups), nil
 		},
@@ -83,7 +83,7 @@ func (k *Keeper) Republish(ctx context.Context, order admin.RepublishDeadOrder, 
 	if order.DryRun {
 		verb = "would be"
 	}
-	outcome.Text = fmt.Sprintf("%d dead letters of group %s %s published again in %s", outcome.Entries, order.Name, verb, k.Config.Region)
+	outcome.Text = fmt.Sprintf("%d dead letters of group %s %s republished in %s", outcome.Entries, order.Name, verb, k.Config.Region)
 	return outcome, nil
 }
 
@@ -144,7 +144,7 @@ func (k *Keeper) resend(ctx context.Context, s steps.Steps, d *logs.Log, name st
 				err = fmt.Errorf("%s/%d: %w", l.Log, l.Offset, err)
 			}
 			switch {
-			case errors.Is(err, admin.ErrRefused): // the others need not wait for it
+			case errors.Is(err, admin.ErrRefused): // continue with the others
 				refused = append(refused, err)
 				continue
 			case err != nil:
@@ -155,7 +155,7 @@ func (k *Keeper) resend(ctx context.Context, s steps.Steps, d *logs.Log, name st
 		}
 		return steps.NotAll(refused, len(letters))
 	})
-	// What was published again must not be so a second time, whatever became of the rest.
+	// Delete the letters that were sent even if others failed, so that they are not sent twice.
 	if len(gone) > 0 {
 		// Retries are in the same log, and must be on disk before the deletion is.
 		deleted := held.Flush(ctx)
@@ -185,11 +185,11 @@ func receivers(name string, letters []admin.DeadLetter, groups []*group.Definiti
 	return "received as new messages by " + strings.Join(append(names, "every other reader of their subjects"), ", ") + hint
 }
 
-// revive publishes one dead letter again; its place is its key.
+// republishOne republishes a dead letter, with its log and offset as the message ID.
 func (k *Keeper) revive(ctx context.Context, held logs.Stored, l admin.DeadLetter) error {
 	target := k.logFor(l.Subject)
 	if target == nil {
-		return fmt.Errorf("%w: no log of %s takes the subject %s any more", admin.ErrRefused, k.Config.Region, l.Subject)
+		return fmt.Errorf("%w: no log of %s accepts the subject %s any more", admin.ErrRefused, k.Config.Region, l.Subject)
 	}
 	for e, err := range logs.Entries(ctx, held, geo.Range{First: l.Offset, Last: l.Offset}) {
 		if err != nil {
@@ -198,7 +198,7 @@ func (k *Keeper) revive(ctx context.Context, held logs.Stored, l admin.DeadLette
 		key := fmt.Sprintf("%s/%d", l.Log, l.Offset)
 		block, body := unpack(e)
 		header := headerWith(block, append([][2]string{{entry.MessageID, key}}, producersID(block)...))
-		if len(header) > maxHeaderBytes || int64(len(header)+len(body)) > int64(k.Config.Broker.MaxPayload)-broker.Reserve { // without a key it is as large as it was
+		if len(header) > maxHeaderBytes || int64(len(header)+len(body)) > int64(k.Config.Broker.MaxPayload)-broker.Reserve { // without an ID it has its original size
 			header = headerWith(block, nil)
 		}
 		return k.Writer.Publish(ctx, target, l.Subject, header, body)
@@ -206,7 +206,7 @@ func (k *Keeper) revive(ctx context.Context, held logs.Stored, l admin.DeadLette
 	return nil
 }
 
-// logFor is this region's own log that takes a subject, nil if there is none.
+// logFor returns this region's origin log for a subject, or nil.
 func (k *Keeper) logFor(subject string) *logs.Log {
 	for _, d := range k.Logs() {
 		if d.IsOrigin() && !d.ID.Control() && slices.ContainsFunc(d.Config.Topics, func(t geo.Topic) bool { return t.Matches(subject) }) {

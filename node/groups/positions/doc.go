@@ -1,9 +1,7 @@
-// Package positions keeps what a node knows of consumer groups: how they are defined,
-// and how far their work is in all regions.
+// Package positions stores the definitions of consumer groups and their progress in all regions.
 //
-// Definitions come from the control logs. Progress comes from the consumers of this
-// region (Note) and as News from others (Hear); what is told twice or late does no
-// harm. A Table may be used by any number of goroutines. It keeps a file, so that a
-// node knows at its start what it knew before; what was not written yet comes again as
-// News, or is worked on again.
+// Definitions come from the control logs. Progress comes from the local consumers (Report) and from the updates of
+// other regions (Handle). Duplicate and late updates are harmless. A Table is safe for concurrent use. It is saved to a
+// file and loaded at startup; unsaved progress is received again from other regions, or the messages are processed
+// again.
 package positions

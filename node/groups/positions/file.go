@@ -19,8 +19,8 @@ type stored struct {
 	Shares      []Share             `json:"shares"`
 }
 
-// Save writes what is known to a file, in place of what it held. It isn't flushed:
-// after a power cut other regions tell the same.
+// Save replaces file with the table's contents. It does not flush, because other regions have the same state after a
+// power failure.
 func (b *Table) Save(file string) error {
 	b.mu.Lock()
 	s := stored{
@@ -33,13 +33,13 @@ func (b *Table) Save(file string) error {
 		err = files.Replace(file, text)
 	}
 	if err != nil {
-		return fmt.Errorf("keep the positions of groups: %w", err)
+		return fmt.Errorf("save group positions: %w", err)
 	}
 	return nil
 }
 
-// Load takes in what Save has written. A file that is not there holds nothing; one that
-// can't be read, as after a power cut, is an error, and may be passed over.
+// Load merges a file written by Save. A missing file counts as empty. An unreadable one, as after a power failure,
+// yields an error that the caller may ignore.
 func (b *Table) Load(file string) error {
 	text, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -50,7 +50,7 @@ func (b *Table) Load(file string) error {
 		err = json.Unmarshal(text, &s)
 	}
 	if err != nil {
-		return fmt.Errorf("read the positions of groups: %w", err)
+		return fmt.Errorf("load group positions: %w", err)
 	}
 	for _, d := range s.Definitions {
 		if d != nil && d.Validate() == nil {

@@ -7,29 +7,28 @@ import (
 	"geomq/geo"
 )
 
-// atOnce is how long news may be, in bytes, before the rest waits for the next.
+// maxUpdateBytes is the approximate size limit of one Update.
 const atOnce = 256 << 10
 
-// News is what one node tells another, as JSON.
+// Update is the JSON message by which nodes exchange positions.
 type News struct {
 	From   geo.Region `json:"from"`
 	Shares []Share    `json:"shares,omitempty"`
-	// Want asks for all that the other one knows behind After.
+	// Want requests all shares after the key After.
 	Want  bool `json:"want,omitempty"`
 	After *Key `json:"after,omitempty"`
-	// More tells that there are more behind the last of Shares.
+	// More reports that further shares follow.
 	More bool `json:"more,omitempty"`
 }
 
-// Cursor is how much another region has been told.
+// Cursor marks the changes that have been sent to a region.
 type Cursor struct{ own, any uint64 }
 
-// Stirred holds a token when there may be news to tell.
+// Dirty signals that there may be changes to send.
 func (b *Table) Stirred() <-chan struct{} { return b.stirred }
 
-// News is what is new behind c, in one message or several, and the cursor for when all
-// of them were told: what this node has found out itself, or with all also what it has
-// heard.
+// Update returns the encoded changes after c, and the cursor to use once they are delivered. It includes changes
+// received from other nodes only if all is set.
 func (b *Table) News(c Cursor, all bool) (messages [][]byte, next Cursor) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -45,7 +44,7 @@ func (b *Table) News(c Cursor, all bool) (messages [][]byte, next Cursor) {
 	return messages, next
 }
 
-// sorted needs the lock.
+// sorted requires mu to be held.
 func (b *Table) sorted(which func(*kept) bool) []Share {
 	var found []Share
 	for _, parts := range b.shares {
@@ -59,7 +58,7 @@ func (b *Table) sorted(which func(*kept) bool) []Share {
 	return found
 }
 
-// some is the beginning of shares, as much as goes at once.
+// page returns the prefix of shares that fits into one Update.
 func (b *Table) some(shares []Share) News {
 	size := 0
 	for i, s := range shares {
@@ -75,14 +74,14 @@ func (b *Table) some(shares []Share) News {
 }
 
 func encode(n News) []byte {
-	b, _ := json.Marshal(n) // names and numbers: can't fail
+	b, _ := json.Marshal(n) // cannot fail
 	return b
 }
 
-// Ask is the question for all that another node knows; Hear gives the answer to it.
+// Request returns a request for all positions of another node, which Handle answers.
 func (b *Table) Ask(after *Key) []byte { return encode(News{From: b.self, Want: true, After: after}) }
 
-// Hear takes news and answers them. What can't be read is passed over.
+// Handle applies an update and returns the reply. Invalid updates are ignored.
 func (b *Table) Hear(news []byte) (answer []byte) {
 	n, err := b.Take(news)
 	if err != nil || !n.Want {
@@ -91,7 +90,7 @@ func (b *Table) Hear(news []byte) (answer []byte) {
 	return encode(b.after(n.After))
 }
 
-// Take takes news, or the answer to Ask.
+// Apply merges an update, or the reply to a Request.
 func (b *Table) Take(news []byte) (News, error) {
 	var n News
 	if err := json.Unmarshal(news, &n); err != nil {
@@ -105,8 +104,8 @@ func (b *Table) Take(news []byte) (News, error) {
 	return n, nil
 }
 
-// hear takes a Share of region from. Who has members is that region's own word, and so
-// is how much is left where it has the turn. Needs the lock.
+// mergeRemote merges a Share from a region. A region is authoritative for its own membership, and for the backlog of
+// the parts assigned to it. mu must be held.
 func (b *Table) hear(from geo.Region, s Share) {
 	has, backlog := slices.Contains(s.Members, from), s.Backlog
 	s.Members, s.Backlog = nil, Backlog{}
@@ -121,7 +120,7 @@ func (b *Table) hear(from geo.Region, s Share) {
 	b.merge(s, false)
 }
 
-// after is what follows a key, as much as goes at once.
+// after returns one page of the shares after a key.
 func (b *Table) after(k *Key) News {
 	b.mu.Lock()
 	defer b.mu.Unlock()

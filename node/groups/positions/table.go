@@ -10,7 +10,7 @@ import (
 	"geomq/geo/group"
 )
 
-// Key names one part of a group's work.
+// Key identifies one part of a group.
 type Key struct {
 	Group string     `json:"group"`
 	Part  group.Part `json:"part"`
@@ -20,24 +20,24 @@ func (k Key) compare(l Key) int {
 	return cmp.Or(strings.Compare(k.Group, l.Group), strings.Compare(string(k.Part), string(l.Part)))
 }
 
-// Share is what is known of one part. It is not changed in place.
+// Share is the known state of one part. It is never modified in place.
 type Share struct {
 	Key
 	group.Progress
-	// Members are the regions that had members at work, or waiting for some, lately.
+	// Members lists the regions that recently had active or waiting members.
 	Members []geo.Region `json:"members,omitempty"`
 	Backlog
 }
 
-// Backlog is the working region's report on a part.
+// Backlog is the assigned region's report on a part.
 type Backlog struct {
-	// Left is how many entries are not done yet, as the region whose turn it is counts.
+	// Left is the number of unprocessed messages.
 	Left uint64 `json:"left"`
 	// Unknown is why Left may be too low, or empty.
 	Unknown string `json:"unknown,omitempty"`
 	// Stuck is why the group is blocked, or empty.
 	Stuck string `json:"stuck,omitempty"`
-	// Current is false for a report from an earlier turn or life, or from before this node started.
+	// Current is false for a report from an earlier assignment or life, or from before this node started.
 	Current bool `json:"-"`
 }
 
@@ -49,27 +49,27 @@ func (s *Share) backlogFor(p group.Progress) Backlog {
 	return s.Backlog
 }
 
-// kept is a Share with the numbers of its last changes.
+// versionedShare is a Share with the sequence numbers of its last changes.
 type kept struct {
 	Share
 	own uint64 // by this node
-	any uint64 // by anybody
+	any uint64 // by any node
 }
 
-// Table is what a node knows.
+// Table holds a node's view of all groups.
 type Table struct {
 	self geo.Region
 
-	mu          sync.Mutex // guards what follows
+	mu          sync.Mutex // guards the fields below
 	definitions map[string]*group.Definition
-	byName      []*group.Definition             // the same, ascending; is replaced, never changed
+	byName      []*group.Definition             // sorted by name; copy on write
 	shares      map[string]map[group.Part]*kept // by group
 	changes     uint64
-	changed     chan struct{} // closed when a definition or a turn is another
-	stirred     chan struct{} // holds a token when there is news
+	changed     chan struct{} // closed when a definition or an assignment changes
+	stirred     chan struct{} // signals changes to send
 }
 
-// New is an empty Table of region self.
+// New returns an empty Table for region self.
 func New(self geo.Region) *Table {
 	return &Table{
 		self: self, definitions: map[string]*group.Definition{}, shares: map[string]map[group.Part]*kept{},
@@ -77,7 +77,7 @@ func New(self geo.Region) *Table {
 	}
 }
 
-// Define takes a definition; one that is known, or older, changes nothing.
+// Define stores a definition if it is newer than the known one.
 func (b *Table) Define(d *group.Definition) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -98,7 +98,7 @@ func (b *Table) Define(d *group.Definition) {
 	b.announce()
 }
 
-// announce needs the lock.
+// announce requires mu to be held.
 func (b *Table) announce() {
 	close(b.changed)
 	b.changed = make(chan struct{})
@@ -112,22 +112,23 @@ func (b *Table) stir() {
 	}
 }
 
-// Definitions are all that are known, deleted ones too, by name; the channel is closed
-// when there are others, or when a region has got a turn. Nobody may change them.
+// Definitions returns all definitions sorted by name, including deleted ones. The caller must not modify them. The
+// channel is closed when a definition or an assignment changes.
 func (b *Table) Definitions() ([]*group.Definition, <-chan struct{}) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.byName, b.changed
 }
 
-// Definition is the one of that name, nil if there is none.
+// Definition returns the named definition, or nil.
 func (b *Table) Definition(name string) *group.Definition {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.definitions[name]
 }
 
-// Share is what is known of a part whose work begins with start, in region first.
+// Share returns the state of a part. If none is known for start's life, the part begins at start and is assigned to
+// region first.
 func (b *Table) Share(k Key, start group.Start, first geo.Region) Share {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -137,7 +138,7 @@ func (b *Table) Share(k Key, start group.Start, first geo.Region) Share {
 	return Share{Key: k, Progress: group.Begin(start, first)}
 }
 
-// Shares are all that are known of a group.
+// Shares returns the known parts of a group.
 func (b *Table) Shares(name string) []Share {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -149,8 +150,8 @@ func (b *Table) Shares(name string) []Share {
 	return found
 }
 
-// Note takes what this node has found out or done: its progress, whether this region
-// has members, and with its turn how much is left.
+// Report records this node's progress, whether this region has members, and the backlog if the part is assigned to this
+// region.
 func (b *Table) Note(k Key, p group.Progress, members bool, backlog Backlog) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -177,7 +178,7 @@ func (b *Table) AddProgress(k Key, p group.Progress) {
 	b.merge(s, true)
 }
 
-// merge needs the lock.
+// merge requires mu to be held.
 func (b *Table) merge(s Share, own bool) {
 	if d := b.definitions[s.Group]; d != nil && d.Deleted {
 		return
@@ -190,7 +191,7 @@ func (b *Table) merge(s Share, own bool) {
 		}
 		b.shares[s.Group][s.Part] = known
 	} else if s.Life < known.Life || known.Merge(s.Progress).Turn != s.Turn {
-		s.Backlog = known.Backlog // counted in a turn that is over
+		s.Backlog = known.Backlog // counted under an earlier assignment
 	}
 	if known.Knows(s.Progress) && known.Backlog == s.Backlog && slices.Equal(known.Members, s.Members) {
 		return
@@ -203,13 +204,13 @@ func (b *Table) merge(s Share, own bool) {
 	turn := known.Turn
 	known.Progress = known.Merge(s.Progress)
 	known.Members, known.Backlog = s.Members, s.Backlog
-	if known.Turn != turn && (turn.Region != "" || known.Turn.Number > 0) { // the first turn is whose all take it for
+	if known.Turn != turn && (turn.Region != "" || known.Turn.Number > 0) { // all regions already assume the first assignment
 		b.announce()
 	}
 	b.stir()
 }
 
-// with is regions with or without one.
+// with returns regions with region added or removed.
 func with(regions []geo.Region, region geo.Region, is bool) []geo.Region {
 	at, there := slices.BinarySearch(regions, region)
 	switch {

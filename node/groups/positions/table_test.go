@@ -27,7 +27,7 @@ func upTo(o geo.Offset, turn uint64, of geo.Region) group.Progress {
 	return group.Progress{Life: 1, Turn: group.Turn{Number: turn, Region: of}, Done: group.UpTo(o)}
 }
 
-// tell brings all that is new from one table to another.
+// syncTo sends all changes from one table to another.
 func tell(t *testing.T, from, to *Table, c *Cursor, all bool) (messages int) {
 	t.Helper()
 	news, next := from.News(*c, all)
@@ -49,10 +49,10 @@ func TestNewsAreToldOnce(t *testing.T) {
 	}
 	us.Note(billing, upTo(5, 0, "us-east"), true, Backlog{Left: 7})
 	if n := tell(t, us, eu, &toEU, false); n != 0 {
-		t.Errorf("nothing new takes %d messages", n)
+		t.Errorf("%d messages without a change", n)
 	}
 	if n := tell(t, eu, ap, &euToAP, false); n != 0 {
-		t.Errorf("what was heard is told on in %d messages", n)
+		t.Errorf("a received update is relayed in %d messages", n)
 	}
 	for _, b := range []*Table{eu, ap} {
 		s := b.Share(billing, group.Start{Life: 1}, "us-east")
@@ -62,7 +62,7 @@ func TestNewsAreToldOnce(t *testing.T) {
 	}
 	us.Note(billing, upTo(9, 0, "us-east"), false, Backlog{Left: 3})
 	tell(t, us, eu, &toEU, false)
-	if n := tell(t, eu, ap, &euToAP, true); n != 1 { // as where us-east can't reach ap-south
+	if n := tell(t, eu, ap, &euToAP, true); n != 1 { // as if us-east could not reach ap-south
 		t.Errorf("a relay takes %d messages", n)
 	}
 	if s := ap.Share(billing, group.Start{Life: 1}, "us-east"); s.Done.Floor() != 9 {
@@ -70,7 +70,7 @@ func TestNewsAreToldOnce(t *testing.T) {
 	}
 }
 
-// TestANodeThatStartsAsksForAll: however much there is, in pieces.
+// A large table is transferred in pages.
 func TestANodeThatStartsAsksForAll(t *testing.T) {
 	us, eu := New("us-east"), New("eu-west")
 	var open []geo.Offset
@@ -94,7 +94,7 @@ func TestANodeThatStartsAsksForAll(t *testing.T) {
 		t.Errorf("%d shares in %d pieces", len(eu.shares), pieces)
 	}
 	if messages, _ := us.News(Cursor{}, true); len(messages) != pieces {
-		t.Errorf("told by itself it takes %d messages", len(messages))
+		t.Errorf("pushing the same table takes %d messages", len(messages))
 	}
 }
 
@@ -115,7 +115,7 @@ func TestATableIsKept(t *testing.T) {
 	one, _ := json.Marshal(b.Shares("BILLING"))
 	other, _ := json.Marshal(again.Shares("BILLING"))
 	if string(one) != string(other) || again.Definition("BILLING") == nil {
-		t.Errorf("%s is read %s", one, other)
+		t.Errorf("saved %s, loaded %s", one, other)
 	}
 }
 
@@ -135,7 +135,7 @@ func TestADeletedGroupIsForgotten(t *testing.T) {
 	}
 }
 
-// TestAllTablesAgreeInTheEnd: whatever is told in which order.
+// The order of updates does not matter.
 func TestAllTablesAgreeInTheEnd(t *testing.T) {
 	random := rand.New(rand.NewPCG(geotest.Seed(t), 0))
 	regions := []geo.Region{"ap-south", "eu-west", "us-east"}

@@ -1,5 +1,5 @@
-// Package repeats finds what a consumer group need not work on twice. What a producer sent again in
-// another region stands in two origins' logs, under one key.
+// Package repeats finds duplicates that a consumer group can skip. A message that a producer resent in another region
+// is stored in two origins' logs under the same key.
 package repeats
 
 import (
@@ -14,30 +14,29 @@ import (
 )
 
 const (
-	// copiesAtOnce bounds of how many entries copies are looked for.
+	// maxCandidates limits the entries for which duplicates are searched.
 	copiesAtOnce = 20_000
-	// nearby are offsets that are read along rather than left out.
+	// maxGap is the largest gap between two ranges that is read instead of skipped.
 	nearby = 1000
-	// searchPatience bounds one search, since members wait meanwhile. Beyond the first of
-	// reaches nothing is read any more when farPatience is over.
+	// searchTimeout limits a search, during which members wait. Windows other than the first are only read until
+	// farTimeout.
 	searchPatience = 5 * time.Second
 	farPatience    = 2 * time.Second
 )
 
-// reaches are how far apart the copies of a message may have been stored, by the clocks of
-// their origins. Producers that lose a region publish again within seconds: those copies
-// are looked for first, since there may be no time for minutes of everybody's messages.
+// windows are the possible distances in origin time between copies of a message. Producers resend within seconds of
+// losing a region, so the narrowest window is searched first: there may be no time for the wider ones.
 var reaches = []time.Duration{10 * time.Second, time.Minute, 10 * time.Minute}
 
-// Peer is the log of another origin on which the group works, too.
+// Peer is another origin's log that the group consumes.
 type Peer struct {
 	Held   logs.Stored
-	Done   geo.Ranges // what was worked on
+	Done   geo.Ranges // processed offsets
 	Extent geo.Extent
 }
 
-// Find tells which entries of log have a message that was worked on at a peer. It looks at what is
-// neither done nor wanted again up to an offset. whole is false where there was too little time.
+// Find returns the entries of log whose message was processed at a peer. It ignores the offsets in done, and those up
+// to again, which are being replayed on purpose. complete is false if the search timed out.
 func Find(ctx context.Context, log logs.Stored, topics geo.Topics, peers []Peer, done geo.Ranges, again geo.Offset) (found geo.Ranges, whole bool, err error) {
 	if len(peers) == 0 {
 		return nil, true, nil
@@ -52,19 +51,19 @@ func Find(ctx context.Context, log logs.Stored, topics geo.Topics, peers []Peer,
 	return s.found, !s.broken, err
 }
 
-// search is one call of Find.
+// search is the state of one Find call.
 type search struct {
 	log    logs.Stored
 	topics geo.Topics
 	peers  []Peer
-	broken bool // there was too little time
+	broken bool
 
 	copies dedupe.Copies
-	times  []time.Time // of what is wanted
+	times  []time.Time // of the candidates
 	found  geo.Ranges
 }
 
-// until works until a moment. That there was too little time is no error.
+// until runs work with a deadline. A timeout is not an error.
 func (s *search) until(ctx context.Context, moment time.Time, work func(context.Context) error) error {
 	short, cancel := context.WithDeadline(ctx, moment)
 	defer cancel()
@@ -75,7 +74,7 @@ func (s *search) until(ctx context.Context, moment time.Time, work func(context.
 	return err
 }
 
-// look compares what was worked on in a stretch of time.
+// scan compares the entries that the peers processed in a time span.
 func (s *search) look(ctx context.Context, in span) error {
 	for i := range s.peers {
 		if err := s.peers[i].between(ctx, in, s.take); err != nil {
@@ -85,7 +84,7 @@ func (s *search) look(ctx context.Context, in span) error {
 	return nil
 }
 
-// want takes in the entries that are not done.
+// collect gathers the unprocessed entries as candidates.
 func (s *search) want(ctx context.Context, done geo.Ranges, again geo.Offset) error {
 	extent, err := s.log.Extent(ctx)
 	if err != nil {
@@ -108,7 +107,7 @@ func (s *search) want(ctx context.Context, done geo.Ranges, again geo.Offset) er
 	return nil
 }
 
-// take compares an entry that was worked on in another log.
+// match compares a peer's processed entry with the candidates.
 func (s *search) take(e *entry.Entry) (more bool) {
 	for _, o := range s.copies.Find(e) {
 		s.found = s.found.Add(geo.Range{First: o, Last: o})
@@ -116,7 +115,7 @@ func (s *search) take(e *entry.Entry) (more bool) {
 	return !s.copies.Done()
 }
 
-// between hands over what was worked on of a time until no more is wanted.
+// between calls match for the processed entries in a span until it returns false.
 func (p *Peer) between(ctx context.Context, s span, take func(*entry.Entry) bool) error {
 	first, err := logs.Before(ctx, p.Held, p.Extent, s.from)
 	if err != nil {
@@ -135,7 +134,7 @@ func (p *Peer) between(ctx context.Context, s span, take func(*entry.Entry) bool
 	return nil
 }
 
-// joined reads stretches that lie close to each other in one go.
+// coalesce merges nearby ranges, so that they are read together.
 func joined(stretches geo.Ranges) (few geo.Ranges) {
 	for _, r := range stretches {
 		if at := len(few) - 1; at >= 0 && r.First-few[at].Last <= nearby {
@@ -147,15 +146,14 @@ func joined(stretches geo.Ranges) (few geo.Ranges) {
 	return few
 }
 
-// span is a stretch of time, and for how long after a search began it is looked at.
+// span is a time range, and the timeout for scanning it, measured from the start of the search.
 type span struct {
 	from, to time.Time
 	patience time.Duration
 }
 
-// spans are the times in which copies of entries of these times may have been stored, the
-// likeliest first. What is near is looked at again with what is further away: that is
-// little.
+// spans returns the time ranges that may contain copies of entries with these times, most likely first. Wider windows
+// rescan the narrower ones, which is cheap.
 func spans(times []time.Time) (all []span) {
 	slices.SortFunc(times, time.Time.Compare)
 	patience := searchPatience
@@ -167,7 +165,7 @@ func spans(times []time.Time) (all []span) {
 	return all
 }
 
-// around are the stretches that lie no further than reach from ascending times.
+// around returns the merged spans within reach of the sorted times.
 func around(times []time.Time, reach, patience time.Duration) (all []span) {
 	for _, t := range times {
 		from, to := t.Add(-reach), t.Add(reach)

@@ -9,9 +9,7 @@ import (
 	"geomq/geotest"
 )
 
-// TestCopiesAreLookedForNearbyFirst: at thousands of messages a second there is no time to
-// read minutes of them before members get their work, and who lost a region has published
-// again within seconds.
+// At thousands of messages per second there is no time to scan minutes of them, and producers resend within seconds.
 func TestCopiesAreLookedForNearbyFirst(t *testing.T) {
 	random := rand.New(rand.NewPCG(geotest.Seed(t), 0))
 	start := time.Unix(1_700_000_000, 0)
@@ -30,14 +28,14 @@ func TestCopiesAreLookedForNearbyFirst(t *testing.T) {
 			}
 			first := slices.IndexFunc(order, func(s span) bool { return !when.Before(s.from) && !when.After(s.to) })
 			if (first >= 0) != (apart <= 10*time.Minute) {
-				t.Fatalf("%s from the next wanted entry is looked at as number %d of %v", apart, first, order)
+				t.Fatalf("a time %s from the nearest candidate is in span %d of %v", apart, first, order)
 			}
 			if first >= 0 && (order[first].patience == searchPatience) != (apart <= 10*time.Second) {
-				t.Fatalf("%s from the next wanted entry has %s", apart, order[first].patience)
+				t.Fatalf("a time %s from the nearest candidate has timeout %s", apart, order[first].patience)
 			}
 		}
 		if !slices.IsSortedFunc(order, func(a, b span) int { return int(b.patience - a.patience) }) {
-			t.Fatalf("what is far is looked at before what is near: %v", order)
+			t.Fatalf("a wide window is scanned before a narrow one: %v", order)
 		}
 	}
 }

@@ -1,32 +1,26 @@
-// Package election decides between the nodes of a region which of them is its
-// master. It drives package geo/vote: it keeps a party's records on the disk, talks
-// with the other parties, and tells its owner what has been decided.
+// Package election elects the master among the nodes of a region. It drives package geo/vote: it persists a party's
+// records, exchanges messages with the other parties, and reports decisions to its owner.
 //
 // # Guarantees
 //
-// Those of package vote, which rest on two things that this package sees to: a
-// record is on the disk before anybody hears of it, and a party that has lost its
-// records does not vote. A node on a new disk can't know whether it is new itself or
-// has lost what it promised. So it keeps from voting until every other voter has told
-// it all its records; it then votes for nothing that it could have voted on before.
-// The same holds for the first start of all: the first master is elected when all
-// voters have met.
+// The guarantees of package vote depend on two rules that this package enforces: a record is on disk before it is sent,
+// and a party that has lost its records does not vote. A node with an empty disk cannot tell whether it is new or has
+// lost its promises. It therefore abstains until every other voter has sent all its records, and never votes in a term
+// in which it might have voted before. This also applies to the first start: the first master is elected once all
+// voters have been in contact.
 //
-// # Talk
+// # Protocol
 //
-// Every party asks every other one a few times a second, and at once when there is
-// news. Questions and answers are alike: all that the party has on the disk for the
-// target, requests for leases and grants. What is lost comes with the next one. A party
-// that is no holder (a witness) needs no configuration: the questions bring it.
+// Every party polls every other party several times a second, and immediately after a change. Requests and replies have
+// the same form: all of the party's records for the target, lease requests and grants. The next message replaces a lost
+// one. A witness, which holds no logs, needs no configuration, because the requests carry it.
 //
 // # Concurrency and failure
 //
-// All methods may be called from any goroutine. Config.Do is called with the actions
-// in their order, under a lock: it takes note and returns. While records can't be
-// written nothing is decided, and leases lapse.
+// All methods are safe for concurrent use. Config.Do is called with the actions in order and under a lock, so it must
+// return quickly. While records cannot be written, nothing is decided and leases expire.
 //
-// # Testing against it
+// # Testing
 //
-// Config.Ask may lead straight to another Election's Answer; see election_test.go, in
-// fake time.
+// Config.Ask may call another Election's Answer directly; see election_test.go.
 package election

@@ -13,49 +13,48 @@ import (
 	"geomq/geo/vote"
 )
 
-// Config describes one party's part in one election.
+// Config configures one party in one election.
 type Config struct {
 	Self   vote.Party
 	Target vote.Target
 	Terms  Terms
-	// File is where the party keeps its records.
+	// File stores the party's records.
 	File string
-	// Forgetful says that the file may be older than what the party has promised, as in
-	// a restored folder. It counts as missing then.
+	// Forgetful reports that File may be older than the party's promises, as in a restored data directory. The file is
+	// then ignored.
 	Forgetful bool
-	// Ask puts a question to another party and returns what its Answer says.
+	// Ask sends a request to another party and returns the result of its Answer.
 	Ask func(ctx context.Context, to vote.Party, question []byte) ([]byte, error)
-	// Do takes what is to be done, except for what this package does itself: Freeze,
-	// Opening, Extend, Fence, Lost and Refused. It must not block, nor call the
-	// Election.
+	// Do receives the actions that this package does not handle itself: Freeze, Opening, Extend, Fence, Lost and
+	// Refused. It must not block or call the Election.
 	Do func(vote.Action)
-	// Shut tells whether this party takes nothing though it is master, which the others are
-	// told; nil: never. It must not call the Election.
+	// Shut reports whether this party rejects producers although it is master, which is passed on to the others. It may
+	// be nil, and must not call the Election.
 	Shut func() bool
-	// Clock counts leases; default clock.Boot().
+	// Clock measures leases. The default is clock.Boot().
 	Clock clock.Clock
 	Log   *slog.Logger
 }
 
-// Election is one party's part in deciding who has a target.
+// Election is one party's state in the election for a target.
 type Election struct {
 	cfg     Config
 	started time.Duration
 	life    uint64
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	machine *vote.Machine
-	claim   *vote.Claim // what the owner wants, nil: nothing
+	claim   *vote.Claim // the owner's current claim, or nil
 	memory  memory
-	writes  []vote.Write // not on the disk yet, in their order
-	failed  bool         // the last write did
+	writes  []vote.Write // not yet on disk, in order
+	failed  bool         // the last write failed
 	peers   map[vote.Party]*peer
-	changed chan struct{} // closed when Master says something else
+	changed chan struct{} // closed when the result of Master changes
 	lapse   *time.Timer   // fires when this party's lease ends
 }
 
-// New takes up where the party's file ends. Run has it talk with others; it answers
-// at once.
+// New restores the party's state from its file. The Election answers requests immediately, and sends its own once Run
+// is called.
 func New(cfg Config) (*Election, error) {
 	if cfg.Clock == nil {
 		cfg.Clock = clock.Boot()
@@ -77,7 +76,7 @@ func New(cfg Config) (*Election, error) {
 	return e, nil
 }
 
-// begin makes the machine from what is on the disk. Needs the lock, or nobody else.
+// begin builds the state machine from the stored records. The caller must have exclusive access.
 func (e *Election) begin() error {
 	t := e.cfg.Terms
 	cfg := vote.Config{
@@ -85,7 +84,7 @@ func (e *Election) begin() error {
 		Lease: t.Lease, Started: e.started, Life: e.life, Silence: t.Silence, Patience: t.Patience, Margin: t.Margin,
 	}
 	if !e.memory.Whole {
-		cfg.Abstain = "it is new, or has lost its records, and has not heard from all other voters yet"
+		cfg.Abstain = "it is new or has lost its records, and has not yet heard from all other voters"
 	}
 	machine, err := vote.New(cfg, e.memory.records())
 	if err != nil {
@@ -96,20 +95,20 @@ func (e *Election) begin() error {
 		e.step(*e.claim)
 		return nil
 	}
-	// A process before this one may have been killed as master. Its claim is not gone on
-	// with: the logs are closed, and what a person said for it may not hold any more.
+	// The previous process may have been killed while it was master. Its claim is withdrawn, because the logs are
+	// closed and an operator's override may no longer apply.
 	e.step(vote.Withdraw{})
 	return nil
 }
 
-// others are all parties but this one.
+// others returns all parties except this one.
 func (e *Election) others() []vote.Party {
 	all := slices.Concat(e.cfg.Terms.Voters, e.cfg.Terms.Holders)
 	slices.Sort(all)
 	return slices.DeleteFunc(slices.Compact(all), func(p vote.Party) bool { return p == e.cfg.Self })
 }
 
-// Run talks with the other parties until ctx ends.
+// Run exchanges messages with the other parties until ctx is cancelled.
 func (e *Election) Run(ctx context.Context) {
 	var group sync.WaitGroup
 	defer group.Wait()
@@ -123,13 +122,13 @@ func (e *Election) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
-		case <-e.lapse.C: // until its fence stands a master acknowledges what comes
+		case <-e.lapse.C: // a master acknowledges messages until it is fenced
 		}
 		e.Tell(vote.Tick{})
 	}
 }
 
-// Farewell has all others hear what this party has on record now, as far as they answer.
+// Broadcast sends this party's current records to all reachable parties.
 func (e *Election) Farewell(ctx context.Context) {
 	var group sync.WaitGroup
 	defer group.Wait()
@@ -138,8 +137,7 @@ func (e *Election) Farewell(ctx context.Context) {
 	}
 }
 
-// Tell passes on what the owner has done or wants: Claim, Withdraw, Frozen, Ready,
-// Raise.
+// Submit passes an event from the owner to the state machine: Claim, Withdraw, Frozen, Ready or Raise.
 func (e *Election) Tell(event vote.Event) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -152,7 +150,7 @@ func (e *Election) Tell(event vote.Event) {
 	e.step(event)
 }
 
-// step needs the lock.
+// step requires mu to be held.
 func (e *Election) step(event vote.Event) {
 	for _, action := range e.machine.Step(e.cfg.Clock.Now(), event) {
 		switch a := action.(type) {
@@ -176,20 +174,19 @@ func (e *Election) step(event vote.Event) {
 	e.write()
 }
 
-// write brings records to the disk, one after the other; what fails is tried again
-// with the next event, which is a Tick at the latest.
+// write persists the pending records in order. A failed write is retried with the next event or tick.
 func (e *Election) write() {
 	for len(e.writes) > 0 {
 		next := e.writes[0]
 		if err := e.memory.put(e.cfg.File, next.Record); err != nil {
 			if !e.failed {
-				e.cfg.Log.Error("could not write down a vote: nothing is decided here until that works", "target", e.cfg.Target, "error", err)
+				e.cfg.Log.Error("could not persist a vote: this node cannot take part in decisions until that succeeds", "target", e.cfg.Target, "error", err)
 			}
 			e.failed = true
 			return
 		}
 		e.writes, e.failed = e.writes[1:], false
-		e.cfg.Log.Debug("on record", "target", e.cfg.Target, "what", next.Record.String())
+		e.cfg.Log.Debug("persisted an election record", "target", e.cfg.Target, "what", next.Record.String())
 		for _, p := range e.peers {
 			p.poke()
 		}
@@ -197,32 +194,30 @@ func (e *Election) write() {
 	}
 }
 
-// Status says how the election stands.
+// Status returns the state of the election.
 func (e *Election) Status() vote.Status {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.machine.Status()
 }
 
-// Votes tells whether this party has all its records: until then it neither votes nor
-// should it claim.
+// Votes reports whether this party's records are complete. Until then it does not vote, and should not claim.
 func (e *Election) Votes() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.memory.Whole
 }
 
-// Accepts tells whether the target's logs may take entries here from who has an epoch
-// as its last; see vote.Machine.Accepts.
+// Accepts reports whether the local logs may accept entries from a source whose latest epoch is epoch. See
+// vote.Machine.Accepts.
 func (e *Election) Accepts(epoch uint64) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.machine.Accepts(epoch)
 }
 
-// Master is who serves, as far as is known here, and until when its lease lasts at
-// least; nobody where that is over or was never heard. The channel is closed when
-// somebody else serves, or the lease was prolonged.
+// Master returns the known master and a lower bound for the end of its lease, or "" if no valid lease is known. The
+// channel is closed when the master changes or its lease is extended.
 func (e *Election) Master() (master vote.Party, until time.Time, changed <-chan struct{}) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -238,14 +233,14 @@ func (e *Election) Master() (master vote.Party, until time.Time, changed <-chan 
 	return master, until, e.changed
 }
 
-// Shut tells whether another party, which is master, has said that it takes nothing.
+// Shut reports whether the master has announced that it rejects producers.
 func (e *Election) Shut(master vote.Party) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.peer(master).shut
 }
 
-// Heard are the other parties that have said something lately.
+// Reachable returns the other parties that were seen recently.
 func (e *Election) Heard() (heard []vote.Party) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -257,8 +252,8 @@ func (e *Election) Heard() (heard []vote.Party) {
 	return heard
 }
 
-// Forgetful are the voters that can't keep notes, since they run an older version, or have
-// not said so since this party began.
+// Forgetful returns the voters that have not announced support for notes since this party started, for example
+// because they run an older version.
 func (e *Election) Forgetful() (forgetful []vote.Party) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -270,7 +265,7 @@ func (e *Election) Forgetful() (forgetful []vote.Party) {
 	return forgetful
 }
 
-// Silent is for how long another party has said nothing, since this one began at most.
+// SinceSeen returns the time since p was last seen, or since this party started.
 func (e *Election) Silent(p vote.Party) time.Duration {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -280,7 +275,7 @@ func (e *Election) Silent(p vote.Party) time.Duration {
 	return e.cfg.Clock.Now() - e.started
 }
 
-// Problems are what other parties have against this one's configuration.
+// Problems returns the other parties' objections to this party's configuration.
 func (e *Election) Problems() (problems []string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -292,7 +287,7 @@ func (e *Election) Problems() (problems []string) {
 	return problems
 }
 
-// news needs the lock.
+// notify requires mu to be held.
 func (e *Election) news() {
 	close(e.changed)
 	e.changed = make(chan struct{})

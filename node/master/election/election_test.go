@@ -23,28 +23,28 @@ import (
 
 const theLog = "ORDERS@us-east"
 
-// parties are elections whose questions reach each other unless a path is cut.
+// parties connects elections over a simulated network whose paths can be cut.
 type parties struct {
 	t      *testing.T
 	start  time.Time
 	folder string
 	terms  Terms
-	delay  atomic.Int64 // added to the way back of each answer
+	delay  atomic.Int64 // added to each reply
 
-	mu  sync.Mutex // guards what follows, and the members
+	mu  sync.Mutex // guards the fields below, and the members
 	all map[vote.Party]*member
 	cut map[[2]vote.Party]bool
 }
 
-// member carries out what is decided, as a node with one log does.
+// member executes decisions like a node with one log.
 type member struct {
 	*Election
 	parties *parties
-	until   time.Duration // on the clock
+	until   time.Duration // end of its lease
 	opened  vote.Term     // for which it has opened the log
 	terms   []vote.Term   // under which it served
 	events  chan vote.Event
-	shut    atomic.Bool // it takes nothing
+	shut    atomic.Bool // it rejects producers
 	stop    func()
 }
 
@@ -103,7 +103,7 @@ func (p *parties) launch(self vote.Party) *member {
 	return m
 }
 
-// carry takes 10 ms each way; where the path is cut, or nobody lives, it is silent.
+// carry delivers a request with a latency of 10 ms each way. It times out if the path is cut or the receiver is down.
 func (p *parties) carry(ctx context.Context, from, to vote.Party, question []byte) ([]byte, error) {
 	time.Sleep(10 * time.Millisecond)
 	p.mu.Lock()
@@ -150,7 +150,7 @@ func (m *member) do(a vote.Action) {
 		}
 	case vote.Fence:
 		if late := m.parties.Now() - m.until; m.until > 0 && late > time.Millisecond {
-			m.parties.t.Errorf("%s goes on for %s after its lease", m.cfg.Self, late)
+			m.parties.t.Errorf("%s served for %s after its lease ended", m.cfg.Self, late)
 		}
 		m.until = 0
 	}
@@ -162,14 +162,14 @@ func (m *member) serves() bool {
 	return m.until > m.parties.Now()
 }
 
-// served are the terms that it has served.
+// served returns the terms that it has served.
 func (m *member) served() []vote.Term {
 	m.parties.mu.Lock()
 	defer m.parties.mu.Unlock()
 	return slices.Clone(m.terms)
 }
 
-// cutOff has some parties reach one no more, nobody has all paths heal.
+// cutOff partitions one from the given parties, and heals all other paths.
 func (p *parties) cutOff(one vote.Party, from ...vote.Party) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -179,7 +179,7 @@ func (p *parties) cutOff(one vote.Party, from ...vote.Party) {
 	}
 }
 
-// await passes time until it is so.
+// await advances time until so returns true.
 func (p *parties) await(within time.Duration, what string, so func() bool) {
 	p.t.Helper()
 	for end := time.Now().Add(within); !so(); time.Sleep(50 * time.Millisecond) {
@@ -198,8 +198,7 @@ func (p *parties) end() {
 	}
 }
 
-// TestABlackHoleBetweenTwoNodes: with a witness the other one takes over, and the one
-// that was cut off has stopped before.
+// With a witness, the other node takes over, but only after the partitioned master has stopped.
 func TestABlackHoleBetweenTwoNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newParties(t, "us-east-1", "us-east-2", "eu-west-1")
@@ -208,11 +207,11 @@ func TestABlackHoleBetweenTwoNodes(t *testing.T) {
 		one.Tell(vote.Claim{})
 		time.Sleep(10 * time.Second)
 		if one.serves() {
-			t.Fatal("somebody was elected before all voters had met")
+			t.Fatal("a master was elected before all voters were in contact")
 		}
 		p.launch("eu-west-1")
 		p.await(5*time.Second, "the first master", one.serves)
-		p.await(time.Second, "us-east-2 hears who is master", func() bool {
+		p.await(time.Second, "us-east-2 learns who is master", func() bool {
 			master, until, _ := two.Master()
 			return master == "us-east-1" && time.Until(until) <= 2*time.Second
 		})
@@ -224,7 +223,7 @@ func TestABlackHoleBetweenTwoNodes(t *testing.T) {
 		p.cutOff("us-east-1", "us-east-2", "eu-west-1")
 		p.await(5*time.Second, "the second master", two.serves)
 		if master, _, _ := one.Master(); master != "" {
-			t.Errorf("cut off, us-east-1 takes %s for the master", master)
+			t.Errorf("partitioned us-east-1 believes that %s is master", master)
 		}
 		p.cutOff("")
 		time.Sleep(5 * time.Second)
@@ -234,7 +233,7 @@ func TestABlackHoleBetweenTwoNodes(t *testing.T) {
 	})
 }
 
-// TestAMasterThatTakesNothing is one for as long as its lease lasts, and the others know.
+// It stays master while its lease lasts, and the other nodes learn its state.
 func TestAMasterThatTakesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newParties(t, "us-east-1", "us-east-2")
@@ -244,7 +243,7 @@ func TestAMasterThatTakesNothing(t *testing.T) {
 		p.await(5*time.Second, "the first master", one.serves)
 		for _, shut := range []bool{true, false} {
 			one.shut.Store(shut)
-			p.await(time.Second, fmt.Sprintf("us-east-2 hears of it: %t", shut), func() bool { return two.Shut("us-east-1") == shut })
+			p.await(time.Second, fmt.Sprintf("us-east-2 learns that shut is %t", shut), func() bool { return two.Shut("us-east-1") == shut })
 		}
 		if master, _, _ := two.Master(); master != "us-east-1" {
 			t.Errorf("%q is master", master)
@@ -252,8 +251,7 @@ func TestAMasterThatTakesNothing(t *testing.T) {
 	})
 }
 
-// TestTwoNodesWithoutAWitness lose each other: neither takes the other's place, and
-// the one that is left says that a person has to decide.
+// Neither node takes over, and the status asks for an operator.
 func TestTwoNodesWithoutAWitness(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newParties(t, "us-east-1", "us-east-2")
@@ -265,25 +263,24 @@ func TestTwoNodesWithoutAWitness(t *testing.T) {
 		two.Tell(vote.Claim{})
 		time.Sleep(time.Minute)
 		if one.serves() || two.serves() {
-			t.Error("one of two serves without the other's word")
+			t.Error("one of two nodes serves without the other's vote")
 		}
 		if s := two.Status(); !s.NeedsPerson || !strings.Contains(s.Text, "us-east-1") {
-			t.Errorf("it says: %s", s.Text)
+			t.Errorf("status: %s", s.Text)
 		}
 		two.Tell(vote.Claim{Override: &vote.Override{By: "anna", Reason: "its machine is off", Without: []vote.Party{"us-east-1"}}})
-		p.await(5*time.Second, "the master that a person wanted", two.serves)
+		p.await(5*time.Second, "the master chosen by the operator", two.serves)
 		two.stop()
 		two = p.launch("us-east-2")
 		two.Tell(vote.Claim{})
 		time.Sleep(time.Minute)
 		if two.serves() {
-			t.Error("a person's word holds for a process that was started after it")
+			t.Error("an override survived a restart")
 		}
 	})
 }
 
-// TestAMasterIsKilledAndComesBackAlone: nobody has taken its place, and yet it has to open
-// its logs again before it serves.
+// No other node has taken over, but it must still reopen its logs before it serves.
 func TestAMasterIsKilledAndComesBackAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newParties(t, "us-east-1", "us-east-2", "eu-west-1")
@@ -300,8 +297,8 @@ func TestAMasterIsKilledAndComesBackAlone(t *testing.T) {
 	})
 }
 
-// TestAVoterThatLostItsDisk has voted for a term that it knows nothing of any more. It
-// votes again when all others have told, and for nothing that may have been decided.
+// The voter has forgotten a vote. It votes again only after all others have sent their records, and never in a term
+// that may have been decided.
 func TestAVoterThatLostItsDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newParties(t, "us-east-1", "us-east-2", "eu-west-1")
@@ -319,14 +316,14 @@ func TestAVoterThatLostItsDisk(t *testing.T) {
 		two.Tell(vote.Claim{})
 		time.Sleep(30 * time.Second)
 		if two.serves() {
-			t.Fatal("a voter without memory voted before all others had told")
+			t.Fatal("a voter without records voted before all others had sent theirs")
 		}
 		one = p.launch("us-east-1")
 		p.await(10*time.Second, "the next master", two.serves)
-		// The two that remember are enough; without one of them the other needs a term that
-		// the witness can't have voted in.
+		// The two voters with records are a majority. Without one of them, the other needs a term in which the witness
+		// cannot have voted.
 		one.stop()
-		p.await(10*time.Second, "a term with the vote of the one that forgot", func() bool {
+		p.await(10*time.Second, "a term with the vote of the voter that lost its records", func() bool {
 			return two.serves() && witness.Status().Voted == two.served()[len(two.served())-1]
 		})
 		if last := two.served()[len(two.served())-1]; last.N <= term.N+1 {
@@ -335,7 +332,7 @@ func TestAVoterThatLostItsDisk(t *testing.T) {
 	})
 }
 
-// TestAWitnessNeedsNoConfiguration, and is one only for who names it.
+// It also rejects groups that do not list it as a voter.
 func TestAWitnessNeedsNoConfiguration(t *testing.T) {
 	p := newParties(t, "us-east-1", "us-east-2", "eu-west-1")
 	one, err := New(Config{Self: "us-east-1", Target: "master/us-east", Terms: p.terms, File: p.file("us-east-1"), Clock: p, Log: slog.New(slog.DiscardHandler)})
@@ -345,7 +342,7 @@ func TestAWitnessNeedsNoConfiguration(t *testing.T) {
 	w := &Witness{Self: "eu-west-1", Folder: filepath.Join(p.folder, "votes"), Log: slog.New(slog.DiscardHandler)}
 	answer, _, err := parse(w.Answer(one.say("eu-west-1")))
 	if err != nil || answer.Problem != "" || answer.From != "eu-west-1" {
-		t.Errorf("it answers %+v, %v", answer, err)
+		t.Errorf("reply: %+v, %v", answer, err)
 	}
 	stranger := &Witness{Self: "ap-south-1", Folder: t.TempDir(), Log: slog.New(slog.DiscardHandler)}
 	for _, question := range [][]byte{one.say("ap-south-1"), []byte("{"), nil} {
@@ -358,7 +355,7 @@ func TestAWitnessNeedsNoConfiguration(t *testing.T) {
 	}
 }
 
-// TestOtherTermsAreRefused: two nodes whose files differ must not decide together.
+// Nodes with different configurations must not decide together.
 func TestOtherTermsAreRefused(t *testing.T) {
 	p := newParties(t, "us-east-1", "us-east-2")
 	make := func(self vote.Party) *Election {
@@ -372,11 +369,10 @@ func TestOtherTermsAreRefused(t *testing.T) {
 	p.terms.Voters = append(p.terms.Voters, "eu-west-1")
 	two := make("us-east-2")
 	if w, _, err := parse(two.Answer(one.say("us-east-2"))); err != nil || !strings.Contains(w.Problem, "eu-west-1") {
-		t.Errorf("it answers %+v, %v", w, err)
+		t.Errorf("reply: %+v, %v", w, err)
 	}
 }
 
-// TestOlderVersionsAreForgetful: they don't say that they keep notes.
 func TestOlderVersionsAreForgetful(t *testing.T) {
 	p := newParties(t, "us-east-1", "us-east-2")
 	make := func(self vote.Party) *Election {

@@ -6,12 +6,11 @@ import (
 	"geomq/geo/vote"
 )
 
-// A party that has no memory can't tell a first start from a lost disk. What it may
-// have voted for was a claim, and claims are kept by who made them. So when all other
-// voters have told their records, whatever it has forgotten is of a number that it
-// knows now to be taken.
+// A party without records cannot distinguish a first start from a lost disk. It can only have voted for claims, and
+// candidates store their claims. Once all other voters have sent their records, it therefore knows every term in which
+// it may have voted.
 
-// learns takes note of all that a voter has on its disk. Needs the lock.
+// collect stores a voter's records during bootstrap. mu must be held.
 func (e *Election) learns(from vote.Party, records []vote.Record) {
 	if e.memory.Whole {
 		return
@@ -23,11 +22,11 @@ func (e *Election) learns(from vote.Party, records []vote.Record) {
 		}
 	}
 	if err := e.found(); err != nil {
-		e.cfg.Log.Error("could not write down that this node votes from now on", "target", e.cfg.Target, "error", err)
+		e.cfg.Log.Error("could not record that this node may vote", "target", e.cfg.Target, "error", err)
 	}
 }
 
-// found begins to vote.
+// bootstrap makes this party a voter.
 func (e *Election) found() error {
 	forgotten := vote.Record{Kind: vote.KindVote, Format: 1, Target: e.cfg.Target, Party: e.cfg.Self, Voters: e.machine.Status().Voters}
 	known := map[string]vote.Reach{}
@@ -45,7 +44,7 @@ func (e *Election) found() error {
 	}
 	last := maps.Clone(e.memory.last)
 	if forgotten.Term.N > 0 {
-		// A term of its own that it never claimed: this vote counts for nobody.
+		// Vote in a term that this party never claimed, so that the vote counts for no candidate.
 		forgotten.Term = vote.Term{N: forgotten.Term.N + 1, Claimant: e.cfg.Self}
 		for _, reach := range known {
 			forgotten.Reaches = append(forgotten.Reaches, reach)
@@ -55,11 +54,11 @@ func (e *Election) found() error {
 	if err := e.memory.replace(e.cfg.File, true, last); err != nil {
 		return err
 	}
-	e.cfg.Log.Info("this node votes from now on: all other voters have told what they know", "target", e.cfg.Target, "term", forgotten.Term.N)
+	e.cfg.Log.Info("this node can now vote: all other voters have sent their records", "target", e.cfg.Target, "term", forgotten.Term.N)
 	return e.begin()
 }
 
-// everything are the records of all voters.
+// allRecords returns the records of all voters.
 func (e *Election) everything() []vote.Record {
 	all := e.memory.records()
 	for _, p := range e.peers {

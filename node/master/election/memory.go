@@ -10,21 +10,19 @@ import (
 	"geomq/node/marks"
 )
 
-// memory is what a party has on the disk: the last record of each kind.
+// storage is a party's persistent state: the last record of each kind.
 type memory struct {
 	Format int `json:"format"`
-	// Whole says that nothing is missing that the party ever promised.
+	// Whole reports that no promise of the party is missing.
 	Whole   bool                          `json:"whole"`
 	Records map[vote.Kind]json.RawMessage `json:"records"`
 
 	last map[vote.Kind]vote.Record
 }
 
-// memoryFormat is that of the file.
 const memoryFormat = 1
 
-// readMemory returns an empty memory, which is not whole, where there is no file or a
-// damaged one. A record that can't be read makes it one too.
+// readStorage returns an empty, incomplete state if the file is missing or corrupt, or if a record cannot be decoded.
 func readMemory(path string, forgetful bool) (memory, error) {
 	empty := memory{Format: memoryFormat, last: map[vote.Kind]vote.Record{}}
 	body, ok, err := marks.ReadSealed(path)
@@ -36,7 +34,7 @@ func readMemory(path string, forgetful bool) (memory, error) {
 		return empty, nil
 	}
 	if m.Format > memoryFormat {
-		return empty, fmt.Errorf("%s is of format %d, this version knows %d: run the newer version of geomq", path, m.Format, memoryFormat)
+		return empty, fmt.Errorf("%s has format %d, but this version supports %d: run the newer version of geomq", path, m.Format, memoryFormat)
 	}
 	for kind, text := range m.Records {
 		r, err := vote.Decode(text)
@@ -48,7 +46,7 @@ func readMemory(path string, forgetful bool) (memory, error) {
 	return m, nil
 }
 
-// put returns when the record is on the disk; if it can't be, memory is as it was.
+// put blocks until the record is on disk. On error, m is unchanged.
 func (m *memory) put(path string, r vote.Record) error {
 	last := maps.Clone(m.last)
 	last[r.Kind] = r
@@ -74,7 +72,7 @@ func (m *memory) replace(path string, whole bool, last map[vote.Kind]vote.Record
 	return err
 }
 
-// records are in an order in which they may have been written.
+// records returns the records in a valid write order.
 func (m *memory) records() (all []vote.Record) {
 	for _, kind := range slices.Sorted(maps.Keys(m.last)) {
 		all = append(all, m.last[kind])

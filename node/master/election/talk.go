@@ -10,42 +10,39 @@ import (
 	"geomq/geo/vote"
 )
 
-// answerPatience is how long a question may take before the next one is sent, as a part of
-// Terms.Silence: two of them fit.
+// resendFraction is the fraction of Terms.Silence after which the next request is sent without waiting for a reply.
 const answerPatience = 0.5
 
-// word is what one party says to another, as a question or as its answer. It travels
-// as JSON; fields are added, never renamed.
+// message is a request or a reply. It is encoded as JSON; fields may be added, but never renamed.
 type word struct {
 	From   vote.Party  `json:"from"`
 	Target vote.Target `json:"target"`
 	Terms  Terms       `json:"terms"`
-	// Records are all that the party has on the disk.
+	// Records are all of the party's stored records.
 	Records []json.RawMessage `json:"records,omitempty"`
 	Ask     *vote.Ask         `json:"ask,omitempty"`
 	Grant   *vote.Grant       `json:"grant,omitempty"`
-	// Serves is for how much longer the party is master, at least.
+	// Serves is a lower bound for the remaining time of the party's lease.
 	Serves time.Duration `json:"serves,omitempty"`
-	// Shut says that it takes nothing meanwhile.
+	// Shut reports that the master rejects producers.
 	Shut bool `json:"shut,omitempty"`
-	// Notes says that the party can keep a vote.NoteLog.
+	// Notes reports that the party supports vote.NoteLog.
 	Notes bool `json:"notes,omitempty"`
-	// Problem says why a question was not taken for one; then the rest is not set.
+	// Problem explains why a request was rejected. The other fields are then unset.
 	Problem string `json:"problem,omitempty"`
 }
 
-// peer is another party, as far as it is known here, and what is to be said to it. The
-// Election's lock guards it.
+// peer is the known state of another party and the pending output for it. It is guarded by Election.mu.
 type peer struct {
-	news    chan struct{} // capacity 1: there is something to say
+	news    chan struct{} // signals pending output
 	ask     *vote.Ask
 	grant   *vote.Grant
 	heard   time.Time
-	asked   time.Time     // when the newest answered question was sent
-	serves  time.Time     // until when it is master
-	shut    bool          // it takes nothing then
-	notes   bool          // it can keep notes
-	told    []vote.Record // nil: nothing was heard of it since the start
+	asked   time.Time     // when the newest answered request was sent
+	serves  time.Time     // end of its lease
+	shut    bool          // it rejects producers
+	notes   bool          // it supports notes
+	told    []vote.Record // its records during bootstrap; nil until it is first seen
 	problem string
 }
 
@@ -58,7 +55,7 @@ func (p *peer) poke() {
 	}
 }
 
-// peer needs the lock. Voters may come to be known later than others.
+// peer returns the state of p, which is created on demand. mu must be held.
 func (e *Election) peer(p vote.Party) *peer {
 	if e.peers[p] == nil {
 		e.peers[p] = newPeer()
@@ -66,7 +63,7 @@ func (e *Election) peer(p vote.Party) *peer {
 	return e.peers[p]
 }
 
-// talk asks another party again and again.
+// poll exchanges messages with another party until ctx is cancelled.
 func (e *Election) talk(ctx context.Context, to vote.Party) {
 	e.mu.Lock()
 	news := e.peer(to).news
@@ -103,7 +100,7 @@ func (e *Election) ask(ctx context.Context, to vote.Party, began time.Time) {
 	defer cancel()
 	answer, err := e.cfg.Ask(ctx, to, e.say(to))
 	if err != nil {
-		return // silence says enough
+		return // the failure detector notices
 	}
 	w, records, err := parse(answer)
 	if err != nil || w.Problem != "" || w.From != to {
@@ -114,11 +111,11 @@ func (e *Election) ask(ctx context.Context, to vote.Party, began time.Time) {
 	defer e.mu.Unlock()
 	p := e.peer(to)
 	if began.Before(p.asked) {
-		return // the answer to a later question has overtaken this one
+		return // the reply to a later request arrived first
 	}
 	p.asked = began
 	if w.Serves > 0 || !p.serves.IsZero() {
-		// It had that much left when it answered, which was after the question.
+		// The remaining time was measured after the request was sent, so this is a lower bound.
 		p.serves = time.Time{}
 		if w.Serves > 0 {
 			p.serves = began.Add(w.Serves)
@@ -138,11 +135,11 @@ func (e *Election) objected(to vote.Party, w word, err error) {
 	case w.Problem != "":
 		p.problem = w.Problem
 	default:
-		p.problem = fmt.Sprintf("%s answers in its place", w.From)
+		p.problem = fmt.Sprintf("%s replied instead", w.From)
 	}
 }
 
-// Answer answers another party's question.
+// Answer handles another party's request.
 func (e *Election) Answer(question []byte) []byte {
 	w, records, err := parse(question)
 	if err == nil && w.Target != e.cfg.Target {
@@ -163,15 +160,15 @@ func (e *Election) Answer(question []byte) []byte {
 }
 
 func refuse(err error) []byte {
-	text, _ := json.Marshal(word{Problem: err.Error()}) // a string: can't fail
+	text, _ := json.Marshal(word{Problem: err.Error()}) // cannot fail
 	return text
 }
 
-// hear takes in what another party says. Needs the lock.
+// receive processes another party's message. mu must be held.
 func (e *Election) hear(w word, records []vote.Record) {
 	p := e.peer(w.From)
 	p.heard, p.problem, p.notes, p.shut = time.Now(), "", w.Notes, w.Shut
-	if w.Serves == 0 && !p.serves.IsZero() { // it has given its term back
+	if w.Serves == 0 && !p.serves.IsZero() { // it has resigned
 		p.serves = time.Time{}
 		e.news()
 	}
@@ -188,7 +185,7 @@ func (e *Election) hear(w word, records []vote.Record) {
 	}
 }
 
-// say is all there is to say to a party now.
+// outgoing returns the next message for a party.
 func (e *Election) say(to vote.Party) []byte {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -197,7 +194,7 @@ func (e *Election) say(to vote.Party) []byte {
 	w.Shut = w.Serves > 0 && e.cfg.Shut != nil && e.cfg.Shut()
 	p.ask, p.grant = nil, nil
 	select {
-	case <-p.news: // this is it
+	case <-p.news: // this message covers it
 	default:
 	}
 	for _, r := range e.memory.Records {
@@ -205,13 +202,12 @@ func (e *Election) say(to vote.Party) []byte {
 	}
 	text, err := json.Marshal(w)
 	if err != nil {
-		return refuse(err) // not with these types
+		return refuse(err) // not reachable with these types
 	}
 	return text
 }
 
-// parse reads a question or an answer. Records that this version can't read are an
-// error: what they say might bind.
+// parse decodes a message. A record that this version cannot decode is an error, because it might be binding.
 func parse(text []byte) (w word, records []vote.Record, err error) {
 	if err := json.Unmarshal(text, &w); err != nil {
 		return w, nil, fmt.Errorf("%w: %w", ErrQuestion, err)

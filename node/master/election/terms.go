@@ -9,9 +9,9 @@ import (
 	"geomq/geo/vote"
 )
 
-// Terms are what all parties of an election agree on.
+// Terms are the settings on which all parties of an election must agree.
 type Terms struct {
-	// Voters are the first ones, Holders keep the logs.
+	// Voters are the initial voters. Holders store the logs.
 	Voters  []vote.Party `json:"voters"`
 	Holders []vote.Party `json:"holders"`
 	Logs    []string     `json:"logs"`
@@ -22,19 +22,18 @@ type Terms struct {
 	Margin   uint64        `json:"margin"`
 }
 
-// pulse is how often parties talk without news.
+// heartbeat returns the polling interval when nothing changes.
 func (t Terms) pulse() time.Duration { return max(t.Lease.Length/10, 20*time.Millisecond) }
 
-// differs says in what other terms are not these, or nothing. The logs may differ
-// while a configuration is brought out.
+// differs describes how other differs from t, or returns "". Logs may differ during a configuration rollout.
 func (t Terms) differs(other Terms) string {
 	switch {
 	case !sameParties(t.Voters, other.Voters):
-		return fmt.Sprintf("here the voters are %v, there %v", t.Voters, other.Voters)
+		return fmt.Sprintf("the voters are %v here and %v there", t.Voters, other.Voters)
 	case !sameParties(t.Holders, other.Holders):
-		return fmt.Sprintf("here the nodes of the group are %v, there %v", t.Holders, other.Holders)
+		return fmt.Sprintf("the nodes of the group are %v here and %v there", t.Holders, other.Holders)
 	case t.Lease != other.Lease:
-		return fmt.Sprintf("here leases last %v, there %v", t.Lease.Length, other.Lease.Length)
+		return fmt.Sprintf("leases last %v here and %v there", t.Lease.Length, other.Lease.Length)
 	}
 	return ""
 }

@@ -12,14 +12,14 @@ import (
 	"geomq/geo/vote"
 )
 
-// mostWitnessed is in how many elections a node can be a witness.
+// maxElections limits the elections in which a node is a witness.
 const mostWitnessed = 256
 
-// Witness votes in elections of groups that the node does not belong to: what it has to
-// know of them comes with their questions. It is safe for concurrent use.
+// Witness votes in the elections of groups to which the node does not belong. It learns their configuration from their
+// requests. It is safe for concurrent use.
 type Witness struct {
 	Self vote.Party
-	// Folder is where its records are, Forgetful that of Config.
+	// Dir stores its records. Restored is as Config.Forgetful.
 	Folder    string
 	Forgetful bool
 	Log       *slog.Logger
@@ -28,7 +28,7 @@ type Witness struct {
 	elections map[vote.Target]*Election
 }
 
-// Answer answers a question of any group that has this node for a witness.
+// Answer handles a request from any group that uses this node as a witness.
 func (w *Witness) Answer(question []byte) []byte {
 	said, _, err := parse(question)
 	if err != nil {
@@ -49,7 +49,7 @@ func (w *Witness) election(said word) (*Election, error) {
 	}
 	switch {
 	case !slices.Contains(said.Terms.Voters, w.Self) || slices.Contains(said.Terms.Holders, w.Self):
-		return nil, fmt.Errorf("%w: %s is no witness for %s", ErrQuestion, w.Self, said.Target)
+		return nil, fmt.Errorf("%w: %s is not a witness for %s", ErrQuestion, w.Self, said.Target)
 	case len(w.elections) >= mostWitnessed:
 		return nil, fmt.Errorf("%w: %s is a witness for %d groups already", ErrQuestion, w.Self, mostWitnessed)
 	}

@@ -17,38 +17,35 @@ import (
 	"geomq/node/marks"
 )
 
-// fileName is where a node keeps which regions were added or taken out by order:
-// it has to know that before it reads any log.
+// fileName stores the membership changes in the data directory.
 const fileName = "regions"
 
-// Register is what a node knows of orders by which regions were added to the deployment or
-// taken out. They outweigh its configuration file. Each region writes those that it
-// goes by into its control log: so others see how far an order has come, and one whose
-// disks are lost learns of it from any of them.
+// Registry holds the membership changes that a node knows. They override its configuration file. Each region records
+// the changes that it has applied in its control log, so that others can follow the progress, and a region that loses
+// its disks can learn them from any other.
 type Register struct {
-	file *configs.Config // as the node was given it
+	file *configs.Config // the configuration without membership changes
 	path string
 
-	heard chan struct{} // closed when another party has answered
+	heard chan struct{} // closed when another party has replied
 
-	mu sync.Mutex // guards what follows
+	mu sync.Mutex // guards the fields below
 	kept
-	next *configs.Config // what Known makes of file
-	wait time.Time       // since when next is another one than the node runs by
-	held int             // orders that are being carried out here
-	// applied is by which orders other regions go.
+	next *configs.Config // file with Known applied
+	wait time.Time       // since when next differs from the running configuration
+	held int             // operations in progress on this node
+	// applied holds the change numbers that other regions have applied.
 	applied map[geo.Region]map[geo.Region]uint64
 }
 
-// kept is what the file has.
+// stored is the content of the file.
 type kept struct {
 	Known states.Places `json:"known"`
-	// InForce are those that the node runs by. One that dies before its turn has come
-	// begins by these again.
+	// InForce holds the changes that the node runs with, also after a crash before its turn to restart.
 	InForce states.Places `json:"in_force"`
 }
 
-// Open reads what the node knew when it ended.
+// Open loads the saved membership changes.
 func Open(file *configs.Config) (*Register, error) {
 	p := &Register{file: file, path: filepath.Join(file.Data, fileName), heard: make(chan struct{}), applied: map[geo.Region]map[geo.Region]uint64{}}
 	body, err := marks.Load(p.path)
@@ -56,14 +53,14 @@ func Open(file *configs.Config) (*Register, error) {
 		err = json.Unmarshal(body, &p.kept)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read which regions were added or taken out: %w", err)
+		return nil, fmt.Errorf("read the membership changes: %w", err)
 	}
 	p.next = p.Config(p.Known)
 	return p, nil
 }
 
-// Config is what the node runs by. One whose region was taken out goes on by itself,
-// closed to producers, until it is stopped.
+// Config returns the configuration with the changes applied. A removed region keeps running, closed to producers, until
+// it is stopped.
 func (p *Register) Config(known states.Places) *configs.Config { return with(p.file, known) }
 
 func with(file *configs.Config, known states.Places) *configs.Config {
@@ -77,14 +74,14 @@ func with(file *configs.Config, known states.Places) *configs.Config {
 	return file.WithRegions(regions, known.Spares)
 }
 
-// With is what the node runs by where its file has changed since its start.
+// With applies the changes in force to a reloaded configuration.
 func (p *Register) With(file *configs.Config) *configs.Config {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return with(file, p.InForce)
 }
 
-// Take takes in an order, and keeps it.
+// Add durably stores a change.
 func (p *Register) Take(place states.Place) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -95,29 +92,28 @@ func (p *Register) Take(place states.Place) error {
 	return p.keep(kept{known, p.InForce})
 }
 
-// keep needs the lock.
+// save requires mu to be held.
 func (p *Register) keep(next kept) error {
 	body, err := json.Marshal(next)
 	if err == nil {
 		err = marks.Save(p.path, body)
 	}
 	if err != nil {
-		return fmt.Errorf("write down that regions were added or taken out: %w", err)
+		return fmt.Errorf("save the membership changes: %w", err)
 	}
 	p.kept, p.next = next, p.Config(next.Known)
 	return nil
 }
 
-// Enforce has the next start go by these orders. What has been heard since waits for its
-// own turn.
+// Enforce makes these changes take effect at the next start. Newer ones need another restart.
 func (p *Register) Enforce(known states.Places) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.keep(kept{p.Known, known})
 }
 
-// First are the orders that a node with these regions is to enforce next. Where regions are to be
-// taken in it does that first (grows), and takes others out when it can read everybody's votes.
+// First returns the changes that a node with the running regions must enforce next. Additions come first (grows), so
+// that it can read all votes before it removes regions.
 func (p *Register) First(running []geo.Region) (first states.Places, grows bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -136,15 +132,15 @@ func (p *Register) First(running []geo.Region) (first states.Places, grows bool)
 	return first, true
 }
 
-// Begin is what the node runs by from its start on.
+// Begin returns the configuration with which the node starts.
 func (p *Register) Begin() *configs.Config {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.Config(p.InForce)
 }
 
-// Hear takes in what another party says of the own region's place, and of all. What can't be
-// written down is read in its control log, or said again.
+// Merge stores the changes that another party reports, about the local region and about all. A change that cannot be
+// saved is received again later.
 func (p *Register) Hear(own *states.Place, all states.Places) {
 	if own != nil && own.Region == p.file.Region {
 		_ = p.Take(*own)
@@ -163,26 +159,26 @@ func (p *Register) Hear(own *states.Place, all states.Places) {
 	}
 }
 
-// Now returns all orders that are known, and what they make of the configuration.
+// Now returns all known changes and the resulting configuration.
 func (p *Register) Now() (states.Places, *configs.Config) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.Known, p.next
 }
 
-// File is the configuration as the node was given it.
+// File returns the configuration without membership changes.
 func (p *Register) File() *configs.Config { return p.file }
 
-// Heard is closed when another party has answered.
+// Contacted returns a channel that is closed when another party has replied.
 func (p *Register) Heard() <-chan struct{} { return p.heard }
 
-// Of is the last order about a region.
+// Of returns the last change of a region.
 func (p *Register) Of(region geo.Region) states.Place {
 	known, _ := p.Now()
 	return known[region]
 }
 
-// Gone are the regions that were taken out.
+// Gone returns the other regions that were removed.
 func (p *Register) Gone() (gone []geo.Region) {
 	known, _ := p.Now()
 	for _, region := range slices.Sorted(maps.Keys(known)) {
@@ -193,13 +189,13 @@ func (p *Register) Gone() (gone []geo.Region) {
 	return gone
 }
 
-// Parties are those who vote.
+// Parties returns the voters.
 func (p *Register) Parties() []geo.Region {
 	known, _ := p.Now()
 	return append(known.Regions(p.file.Regions), p.file.Witnesses...)
 }
 
-// Hold keeps the node from beginning anew while an order is being carried out.
+// Hold prevents a restart until release is called.
 func (p *Register) Hold() (release func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -211,24 +207,23 @@ func (p *Register) Hold() (release func()) {
 	}
 }
 
-// Record is what a region writes into its control log. Applied says that the
-// region goes by the order.
+// Record is a membership change in a control log. Applied reports that the log's region has applied it.
 type Record struct {
 	states.Place
 	Applied bool `json:"applied,omitempty"`
 }
 
-// Control is r as it stands in the control log.
+// Control returns r as a control log record.
 func (r Record) Control() control.Record {
-	payload, _ := json.Marshal(r) // names and numbers: can't fail
+	payload, _ := json.Marshal(r) // cannot fail
 	text := fmt.Sprintf("%s is part of the deployment", r.Region)
 	if r.Gone {
-		text = fmt.Sprintf("%s is no part of the deployment any more", r.Region)
+		text = fmt.Sprintf("%s is no longer part of the deployment", r.Region)
 	}
 	return control.Record{Kind: control.RegionPlace, Key: string(control.RegionPlace) + "/" + string(r.Region), Text: text, Payload: control.Payload(payload)}
 }
 
-// Read takes in what a region has written into its control log.
+// Read processes a record from a region's control log.
 func (p *Register) Read(from geo.Region, r Record) error {
 	if err := p.Take(r.Place); err != nil || !r.Applied {
 		return err
@@ -242,8 +237,8 @@ func (p *Register) Read(from geo.Region, r Record) error {
 	return nil
 }
 
-// Waits tells for how long the node has waited for its turn to begin anew, from the first
-// call on, and whether an order that is being carried out keeps it from that.
+// Waits returns the time since its first call, for which the node has waited to restart, and whether an operation
+// prevents the restart.
 func (p *Register) Waits() (waited time.Duration, held bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -253,8 +248,8 @@ func (p *Register) Waits() (waited time.Duration, held bool) {
 	return time.Since(p.wait), p.held > 0
 }
 
-// Settled takes note that the node waits for no turn. It tells whether what is known has
-// yet to be enforced: an order has changed nothing here then.
+// Settled records that no restart is pending. It reports whether known changes are not yet enforced, which happens if
+// they do not affect this node.
 func (p *Register) Settled() (late bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -262,8 +257,8 @@ func (p *Register) Settled() (late bool) {
 	return !reflect.DeepEqual(p.Known, p.InForce)
 }
 
-// GoesBy tells whether a region goes by all orders that are known here. One that was taken out
-// itself is not waited for: it goes by none until it is taken in again.
+// HasApplied reports whether a region has applied all known changes. It is true for a removed region, which applies
+// none until it is added again.
 func (p *Register) GoesBy(region geo.Region) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -9,8 +9,7 @@ import (
 	"geomq/geo/states"
 )
 
-// TestANodeThatDiesBeforeItsTurnGoesOnAsBefore: the voters may not have changed yet. What
-// it was told it knows nevertheless.
+// The voters may not have changed yet. The node still remembers the change.
 func TestANodeThatDiesBeforeItsTurnGoesOnAsBefore(t *testing.T) {
 	file := configs.Defaults()
 	file.Region, file.Regions, file.Data = "us-east", []geo.Region{"us-east", "eu-west"}, t.TempDir()
@@ -22,10 +21,10 @@ func TestANodeThatDiesBeforeItsTurnGoesOnAsBefore(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := p.Begin().Regions; !slices.Equal(got, running) {
-			t.Errorf("it runs by %v, not %v", got, running)
+			t.Errorf("running regions are %v, want %v", got, running)
 		}
 		if got := p.Parties(); !slices.Equal(got, known) {
-			t.Errorf("it knows of %v, not %v", got, known)
+			t.Errorf("known regions are %v, want %v", got, known)
 		}
 		return p
 	}
@@ -42,7 +41,7 @@ func TestANodeThatDiesBeforeItsTurnGoesOnAsBefore(t *testing.T) {
 	open(alone, alone)
 }
 
-// TestARegionGoesByAllOrders when it has said so of each that is about another one.
+// A region must report every change that concerns another region.
 func TestARegionGoesByAllOrders(t *testing.T) {
 	file := configs.Defaults()
 	file.Region, file.Regions, file.Data = "us-east", []geo.Region{"us-east", "eu-west", "tokyo"}, t.TempDir()
@@ -68,22 +67,21 @@ func TestARegionGoesByAllOrders(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := p.GoesBy(c.from); got != c.want {
-			t.Errorf("%s has said that it goes by number %d: %v", c.from, c.applied, got)
+			t.Errorf("%s has applied number %d: got %v", c.from, c.applied, got)
 		}
 	}
 	if err := p.Take(states.Place{Region: "eu-west", Number: 1, Gone: true, By: "eu-west"}); err != nil {
 		t.Fatal(err)
 	}
 	if !p.GoesBy("tokyo") {
-		t.Error("tokyo, which was taken out at the same moment as eu-west, is waited for")
+		t.Error("tokyo, which was removed at the same time as eu-west, is waited for")
 	}
 	if all := p.Gone(); !slices.Equal(all, []geo.Region{"eu-west", "tokyo"}) || !p.Of("tokyo").Gone || !p.Settled() {
 		t.Errorf("%v are gone", all)
 	}
 }
 
-// TestRegionsAreTakenInBeforeOthersAreTakenOut: us-east was away by order, and runs without
-// tokyo, whose votes it needs to go on without eu-west.
+// us-east runs without tokyo, whose votes it needs before it can remove eu-west.
 func TestRegionsAreTakenInBeforeOthersAreTakenOut(t *testing.T) {
 	file := configs.Defaults()
 	file.Region, file.Regions, file.Data = "us-east", []geo.Region{"us-east", "eu-west", "tokyo"}, t.TempDir()
@@ -99,7 +97,7 @@ func TestRegionsAreTakenInBeforeOthersAreTakenOut(t *testing.T) {
 			t.Fatal(err)
 		}
 		if regions := p.Begin().Regions; got != grows || !slices.Equal(regions, want) {
-			t.Errorf("it runs by %v, grows: %v", regions, got)
+			t.Errorf("running regions are %v, grows: %v", regions, got)
 		}
 	}
 	take := func(place states.Place) {

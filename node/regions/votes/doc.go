@@ -1,32 +1,22 @@
-// Package votes drives the machines of package vote: it turns what happens into
-// their events and carries out their actions.
+// Package votes drives the state machines of package vote: it feeds them events and executes their actions.
 //
 // # Use
 //
-// A party has one Voter, and begins a Poll of it for each target that it has a part in: as a
-// voter, a claimant, or both. The Voter is told of everything that comes from other parties,
-// whatever target it is about: records as they are read from their control logs (Read), letters
-// that came straight (Receive), signs of life (Heard). A Poll that begins later gets what was
-// read before.
+// A party has one Voter, and runs a Poll for each target for which it votes or claims. The Voter receives all input
+// from other parties: records from their control logs (Read), direct messages (Receive) and heartbeats (Heard). A Poll
+// that starts later receives the records read so far.
 //
-// When a claim has won, Decide writes down what is decided, and the claim is over. Of several
-// decisions about a target the one with the highest term counts. Masters, which hold a lease,
-// are elected by package election.
+// When a claim wins, Decide records the decision, which ends the claim. The decision with the highest term wins.
+// Masters, which hold leases, are elected by package election instead.
 //
 // # Guarantees
 //
-// What package vote asks of its caller: actions are carried out in their order;
-// records are written in their order and never given up while the process lives,
-// also where a Poll ends and another one begins; a Decide that is given up is over
-// before the next one begins.
+// The package meets the requirements of package vote. Actions are executed in order. Records are written in order and
+// never dropped during the life of the process, even across Polls. A cancelled Decide returns before the next one
+// starts.
 //
 // # Concurrency and failure
 //
-// Everything here may be called from any goroutine, and never waits for the disk or
-// the network; what a Transport and a Work have to do is said there. Nothing is lost by a
-// crash but letters: a new process goes on from the own control log.
-//
-// # Testing against it
-//
-// The tests connect Voters by a Transport in memory and let fake time pass.
+// All methods are safe for concurrent use and never wait for the disk or the network; Transport and Work state their
+// own requirements. A crash loses only direct messages, and the next process resumes from the control log.
 package votes

@@ -6,9 +6,9 @@ import (
 	"geomq/geo/vote"
 )
 
-// inbox keeps events in order for one reader; putting one in never waits.
+// inbox is an unbounded event queue with one reader.
 type inbox struct {
-	some chan struct{} // holds a token while there may be events
+	some chan struct{} // signals that there may be events
 
 	mu     sync.Mutex // guards events
 	events []vote.Event
@@ -28,7 +28,7 @@ func (b *inbox) put(e vote.Event) {
 	}
 }
 
-// holds keeps signs of life from piling up while nobody reads.
+// holds reports whether an identical heartbeat is queued, so that they do not pile up.
 func (b *inbox) holds(heard vote.Heard) bool {
 	for _, e := range b.events {
 		if e == vote.Event(heard) {

@@ -10,39 +10,37 @@ import (
 	"geomq/geo/vote"
 )
 
-// Poll is a party's part in deciding about one target.
+// Poll is a party's participation in the decisions about one target.
 type Poll struct {
 	voter  *Voter
 	target Target
 	log    *slog.Logger
 
 	inbox inbox
-	// What Decide is doing, for the goroutine of Run.
-	stop func()          // ends it; nil where nothing was begun
-	done <-chan struct{} // closed when all of it is over
+	// The background work, owned by Run.
+	stop func()          // cancels it; nil if there is none
+	done <-chan struct{} // closed when it has finished
 
-	mu      sync.Mutex    // guards what follows
-	machine *vote.Machine // nil until the own records are known
+	mu      sync.Mutex    // guards the fields below
+	machine *vote.Machine // nil until the party's own records have been read
 	refused string
 }
 
-// Poll prepares a part in the decisions about t. One poll per target is Run at a
-// time.
+// Poll returns a Poll for t. Only one Poll per target may run at a time.
 func (v *Voter) Poll(t Target) *Poll {
 	return &Poll{voter: v, target: t, log: v.log.With("target", string(t.Name)), inbox: newInbox()}
 }
 
-// Claim begins to claim the target. Saying it again changes nothing. Override is a
-// person's word for voters that can't be asked, or nil.
+// Claim starts a claim on the target. It is idempotent. o is an operator's override for unreachable voters, or nil.
 func (p *Poll) Claim(o *vote.Override) { p.push(vote.Claim{Override: o}) }
 
 // Withdraw ends a claim.
 func (p *Poll) Withdraw() { p.push(vote.Withdraw{}) }
 
-// Reconfigure names the next version of the voters.
+// Reconfigure proposes the next version of the voters.
 func (p *Poll) Reconfigure(v vote.Voters) { p.push(vote.Reconfigure{Voters: v}) }
 
-// Status is what the party knows; ok is false until the own control log was read.
+// Status returns the party's state. ok is false until its control log has been read.
 func (p *Poll) Status() (status vote.Status, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -52,7 +50,7 @@ func (p *Poll) Status() (status vote.Status, ok bool) {
 	return p.machine.Status(), true
 }
 
-// Refused is why the last Claim or Reconfigure was not taken up, if it was not.
+// Refused returns why the last Claim or Reconfigure was refused, or "".
 func (p *Poll) Refused() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -61,14 +59,13 @@ func (p *Poll) Refused() string {
 
 func (p *Poll) push(e vote.Event) { p.inbox.put(e) }
 
-// Run takes part until ctx ends, and returns nil then, when nothing of Work is
-// running any more. An error wraps vote.ErrConfig: the target can't be.
+// Run takes part in decisions until ctx is cancelled, waits for Work to return, and returns nil. If the target is
+// invalid, the error wraps vote.ErrConfig.
 func (p *Poll) Run(ctx context.Context) error {
 	before := p.voter.join(p)
 	defer p.voter.leave(p)
 	defer p.finish()
-	// What an earlier poll wrote is in the log before it is read: else this one might
-	// vote for a number that was voted for.
+	// Wait for an earlier poll's writes before reading the log, or this one might vote twice in a term.
 	for _, written := range before {
 		select {
 		case <-written:
@@ -103,7 +100,7 @@ func (p *Poll) Run(ctx context.Context) error {
 	}
 }
 
-// step has the machine take an event in and carries out what it says.
+// step applies an event and executes the resulting actions.
 func (p *Poll) step(ctx context.Context, e vote.Event) {
 	p.mu.Lock()
 	if _, again := e.(vote.Claim); again {
@@ -135,25 +132,25 @@ func (p *Poll) carryOut(ctx context.Context, a vote.Action) {
 	case vote.SendGrant:
 		p.voter.transport.Send(a.To, Letter{From: self, Grant: &a.Grant})
 	case vote.Freeze:
-		p.giveUp() // and there are no logs to close
+		p.giveUp() // there are no logs to close
 		p.begin(ctx, func(context.Context) vote.Event { return vote.Frozen{Term: a.Term} })
 	case vote.Opening:
 		p.begin(ctx, func(ctx context.Context) vote.Event { return p.decide(ctx, a) })
 	case vote.Fence:
 		p.giveUp()
 	case vote.Lost:
-		p.log.Info("another's claim has won", "term", a.To.String())
+		p.log.Info("another party's claim has won", "term", a.To.String())
 		p.ended()
 	case vote.Refused:
 		p.mu.Lock()
 		p.refused = a.Why
 		p.mu.Unlock()
-		p.log.Warn("not claimed", "why", a.Why)
+		p.log.Warn("the claim was refused", "why", a.Why)
 		p.ended()
 	}
 }
 
-// write has the record written, and tells the machine when it is.
+// write queues the record, and notifies the machine when it is on disk.
 func (p *Poll) write(ctx context.Context, w vote.Write) {
 	written := p.voter.write(w.Record)
 	p.log.Debug("writes", "record", w.Record.String())
@@ -166,8 +163,7 @@ func (p *Poll) write(ctx context.Context, w vote.Write) {
 	}()
 }
 
-// begin has work done beside, behind what is being done. What it returns is told to
-// the machine, unless it was given up.
+// begin runs work in the background, after earlier work. Its result goes to the machine unless it was cancelled.
 func (p *Poll) begin(ctx context.Context, work func(context.Context) vote.Event) {
 	before, stopBefore := p.done, p.stop
 	ctx, stop := context.WithCancel(ctx)
@@ -192,7 +188,7 @@ func (p *Poll) begin(ctx context.Context, work func(context.Context) vote.Event)
 	}()
 }
 
-// giveUp ends what is being done. It doesn't wait: what begins next does.
+// cancelWork cancels the background work without waiting. The next work waits for it.
 func (p *Poll) giveUp() {
 	if p.stop != nil {
 		p.stop()
@@ -200,7 +196,7 @@ func (p *Poll) giveUp() {
 	}
 }
 
-// finish ends what is being done, and waits for it.
+// finish cancels the background work and waits for it.
 func (p *Poll) finish() {
 	p.giveUp()
 	if p.done != nil {
@@ -208,10 +204,10 @@ func (p *Poll) finish() {
 	}
 }
 
-// decide ends the claim in any case: the decision is made, and stands where it was written.
+// decide runs Work.Decide and always ends the claim. A decision that was written stays valid.
 func (p *Poll) decide(ctx context.Context, o vote.Opening) vote.Event {
 	if err := p.target.Work.Decide(ctx, o.Term); err != nil {
-		p.log.Warn("withdrew the claim: what was won can't be carried out", "term", o.Term.String(), "error", err)
+		p.log.Warn("withdrew a winning claim that could not be executed", "term", o.Term.String(), "error", err)
 	}
 	return vote.Withdraw{}
 }

@@ -9,40 +9,38 @@ import (
 	"geomq/geo/vote"
 )
 
-// Transport is what a party writes with: its control log, and the way to others.
+// Transport provides a party's control log and its connections to other parties.
 type Transport interface {
-	// Own returns what the own control log holds of a target, in order, once all of
-	// it is known. The error is the context's.
+	// Own returns the party's own records for a target, in order, once the control log has been read. It fails only if
+	// ctx is cancelled.
 	Own(ctx context.Context, target vote.Target) ([]vote.Record, error)
-	// Write brings a record into the own control log, behind all that came before
-	// it, and closes written when it is on disk. It doesn't wait, and gives up
-	// nothing while the process lives.
+	// Write appends a record to the control log after all earlier ones, and closes written when it is on disk. It does
+	// not block, and never drops a record.
 	Write(r vote.Record) (written <-chan struct{})
-	// Send takes a letter straight to another party. It doesn't wait, and may lose
-	// it.
+	// Send sends a message directly to another party. It does not block, and may lose the message.
 	Send(to vote.Party, l Letter)
 }
 
-// ErrLetter goes to who reads what is no letter; it is passed over.
-var ErrLetter = errors.New("not a letter of votes")
+// ErrMessage reports an invalid message, which the receiver ignores.
+var ErrLetter = errors.New("invalid vote message")
 
-// Letter is what goes straight from one party to another: one of the two.
+// Message is sent directly between parties. Exactly one of Ask and Grant is set.
 type Letter struct {
 	From  vote.Party  `json:"from"`
 	Ask   *vote.Ask   `json:"ask,omitempty"`
 	Grant *vote.Grant `json:"grant,omitempty"`
 }
 
-// maxLetter is what the longest Ask takes, and more.
+// maxMessageBytes exceeds the size of the largest Ask.
 const maxLetter = 64 << 10
 
-// Encode writes l as JSON.
+// Encode returns the JSON encoding.
 func (l Letter) Encode() []byte {
-	b, _ := json.Marshal(l) // numbers and names: can't fail
+	b, _ := json.Marshal(l) // cannot fail
 	return b
 }
 
-// DecodeLetter reads what Encode wrote. The error wraps ErrLetter.
+// DecodeMessage decodes the result of Encode. The error wraps ErrMessage.
 func DecodeLetter(b []byte) (Letter, error) {
 	var l Letter
 	if len(b) > maxLetter {
@@ -52,12 +50,11 @@ func DecodeLetter(b []byte) (Letter, error) {
 		return l, fmt.Errorf("%w: %w", ErrLetter, err)
 	}
 	if l.From == "" || (l.Ask == nil) == (l.Grant == nil) {
-		return l, fmt.Errorf("%w: it says nothing", ErrLetter)
+		return l, fmt.Errorf("%w: it needs a sender, and either a request or a grant", ErrLetter)
 	}
 	return l, nil
 }
 
-// target is what the letter is about.
 func (l Letter) target() vote.Target {
 	if l.Ask != nil {
 		return l.Ask.Target

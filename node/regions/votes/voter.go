@@ -8,23 +8,23 @@ import (
 	"geomq/geo/vote"
 )
 
-// maxKept bounds how many records are kept for polls that have yet to begin.
+// maxKept limits the records that are kept for future polls.
 const maxKept = 10_000
 
-// Voter is one party's part in all decisions.
+// Voter dispatches one party's input to its polls.
 type Voter struct {
 	self      vote.Party
 	transport Transport
 	clock     clock.Clock
 	log       *slog.Logger
 
-	mu        sync.Mutex // guards what follows
+	mu        sync.Mutex // guards the fields below
 	polls     map[vote.Target]*Poll
-	read      map[string]vote.Read              // the newest record of each key of others
+	read      map[string]vote.Read              // other parties' newest record of each key
 	unwritten map[vote.Target][]<-chan struct{} // writes that may not be on disk yet
 }
 
-// New is the voter of party self. Its time passes on c.
+// New returns the Voter of party self, which uses the clock c.
 func New(self vote.Party, transport Transport, c clock.Clock, log *slog.Logger) *Voter {
 	return &Voter{
 		self: self, transport: transport, clock: c, log: log,
@@ -32,7 +32,7 @@ func New(self vote.Party, transport Transport, c clock.Clock, log *slog.Logger) 
 	}
 }
 
-// Read takes a record from another party's control log, in the log's order.
+// Read processes a record from another party's control log, in log order.
 func (v *Voter) Read(from vote.Party, r vote.Record) {
 	if from == v.self {
 		return
@@ -49,7 +49,7 @@ func (v *Voter) Read(from vote.Party, r vote.Record) {
 	}
 }
 
-// Heard takes note that a party answers: something has come straight from it.
+// Heard records a heartbeat from a party.
 func (v *Voter) Heard(from vote.Party) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -58,7 +58,7 @@ func (v *Voter) Heard(from vote.Party) {
 	}
 }
 
-// Receive takes a letter.
+// Receive processes a direct message.
 func (v *Voter) Receive(l Letter) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -67,8 +67,8 @@ func (v *Voter) Receive(l Letter) {
 	}
 }
 
-// join begins to pass events on to p, what was read before first, and returns the
-// writes of an earlier one that may still be under way.
+// join registers p and replays the records read so far. It returns the writes of an earlier poll that may still be in
+// flight.
 func (v *Voter) join(p *Poll) (before []<-chan struct{}) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -89,7 +89,7 @@ func (v *Voter) leave(p *Poll) {
 	}
 }
 
-// write hands a record over, and remembers it until it is on disk.
+// write queues a record, and tracks it until it is on disk.
 func (v *Voter) write(r vote.Record) (written <-chan struct{}) {
 	written = v.transport.Write(r)
 	v.mu.Lock()

@@ -13,7 +13,7 @@ import (
 	"geomq/geo/vote"
 )
 
-// town is some parties that reach each other in 20 ms, unless they are cut off.
+// network connects parties with a latency of 20 ms, unless they are isolated.
 type town struct {
 	t       *testing.T
 	start   time.Time
@@ -24,7 +24,7 @@ type town struct {
 	cut map[vote.Party]bool
 }
 
-// party has a control log that is a slice.
+// party has an in-memory control log.
 type party struct {
 	town  *town
 	name  vote.Party
@@ -35,7 +35,7 @@ type party struct {
 	disk time.Duration // how long a write takes
 }
 
-// Now is a clock.
+// Now implements clock.Clock.
 func (w *town) Now() time.Duration     { return time.Since(w.start) }
 func (w *town) CountsSuspension() bool { return true }
 
@@ -59,7 +59,7 @@ func (w *town) isolate(name vote.Party, cut bool) {
 	w.cut[name] = cut
 }
 
-// tell does something at all others that are in reach, a little later.
+// send calls do on each reachable party after the network's latency.
 func (p *party) tell(to func(vote.Party) bool, do func(*party)) {
 	for name, other := range p.town.parties {
 		if name != p.name && to(name) {
@@ -78,7 +78,7 @@ func (p *party) tell(to func(vote.Party) bool, do func(*party)) {
 
 func everybody(vote.Party) bool { return true }
 
-// beat tells others that the party is there, and what its log holds.
+// beat sends heartbeats and replicates the party's log.
 func (p *party) beat(ctx context.Context) {
 	for ; ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
 		p.mu.Lock()
@@ -119,7 +119,7 @@ func (p *party) Send(to vote.Party, l Letter) {
 	p.tell(func(name vote.Party) bool { return name == to }, func(other *party) { other.voter.Receive(sent) })
 }
 
-// work notes what it decides.
+// work reports its decisions.
 type work struct {
 	name vote.Party
 	told chan string
@@ -130,7 +130,7 @@ func (w *work) Decide(_ context.Context, term vote.Term) error {
 	return nil
 }
 
-// polls prepares one for each party.
+// polls starts a Poll for each party.
 func (w *town) polls(told chan string, target Target) map[vote.Party]*Poll {
 	polls := map[vote.Party]*Poll{}
 	for name, p := range w.parties {
@@ -164,7 +164,7 @@ func expect(t *testing.T, told chan string, want string, patience time.Duration)
 			}
 			before = append(before, got)
 		case <-timer.C:
-			t.Fatalf("%q was not told within %v, but %q", want, patience, before)
+			t.Fatalf("no %q within %v, got %q", want, patience, before)
 		}
 	}
 }
@@ -181,7 +181,7 @@ func TestAMajorityDecidesAndAMinorityDoesNot(t *testing.T) {
 		polls["b"].Claim(nil)
 		time.Sleep(time.Minute)
 		if s, _ := polls["b"].Status(); !s.NeedsPerson || len(told) > 0 {
-			t.Errorf("b is alone, and %d were told: %+v", len(told), s)
+			t.Errorf("b is isolated, but made %d decisions: %+v", len(told), s)
 		}
 		polls["b"].Claim(&vote.Override{By: "me", Reason: "a test", Without: []vote.Party{"a", "c"}})
 		synctest.Wait()
@@ -193,7 +193,7 @@ func TestAMajorityDecidesAndAMinorityDoesNot(t *testing.T) {
 	})
 }
 
-// TestOfTwoClaimsAtOnceOneWins, and the other one may win after it, under a later term.
+// The other claim may win afterwards, in a later term.
 func TestOfTwoClaimsAtOnceOneWins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTown(t, "a", "b", "c")
@@ -206,19 +206,18 @@ func TestOfTwoClaimsAtOnceOneWins(t *testing.T) {
 		for n := len(told); n > 0; n-- {
 			won := <-told
 			if term := won[len(won)-1:]; terms[term] {
-				t.Errorf("%q, and so did another one", won)
+				t.Errorf("%q, but that term was already decided", won)
 			} else {
 				terms[term] = true
 			}
 		}
 		if len(terms) == 0 {
-			t.Error("nobody has won")
+			t.Error("no claim has won")
 		}
 	})
 }
 
-// TestAPollThatBeginsAgainKnowsWhatWasOnItsWay: a vote that reaches the disk after
-// the poll was left still binds.
+// A vote that reaches the disk after its poll has ended is still binding.
 func TestAPollThatBeginsAgainKnowsWhatWasOnItsWay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTown(t, "a")
@@ -238,7 +237,7 @@ func TestAPollThatBeginsAgainKnowsWhatWasOnItsWay(t *testing.T) {
 		w.run(second)
 		time.Sleep(59 * time.Second)
 		if _, ok := second.Status(); ok {
-			t.Error("it takes part before it knows what it has written")
+			t.Error("the poll started before its earlier writes were on disk")
 		}
 		time.Sleep(2 * time.Second)
 		if s, ok := second.Status(); !ok || s.Claim == nil {
@@ -250,7 +249,7 @@ func TestAPollThatBeginsAgainKnowsWhatWasOnItsWay(t *testing.T) {
 func TestWhatIsNoLetterIsRefused(t *testing.T) {
 	for _, text := range []string{"", "{}", `{"from":"a"}`, `{"from":"a","ask":{},"grant":{}}`, `{"ask":{}}`} {
 		if _, err := DecodeLetter([]byte(text)); err == nil {
-			t.Errorf("%q is a letter", text)
+			t.Errorf("%q was accepted", text)
 		}
 	}
 }

@@ -1,5 +1,5 @@
-// Package tuning carries out the orders about links into this region that hold for a while: a pause,
-// a cap, which logs go first, credit, frames and compression.
+// Package tuning applies operators' overrides to the links into this region: pauses, rate limits, priorities, credit,
+// frame size and compression.
 package tuning
 
 import (
@@ -16,36 +16,36 @@ import (
 	"geomq/node/logs"
 )
 
-// Deps are what a Keeper needs of its node.
+// Deps are the dependencies of a Controller.
 type Deps struct {
 	Config *configs.Config
-	Now    func() *configs.Config // Config, as it has changed since the start
+	Now    func() *configs.Config // the current configuration, with changes since the start
 	Log    *slog.Logger
 
-	// Logs are all that the node works on.
+	// Logs returns all logs that the node handles.
 	Logs func() []*logs.Log
-	// Standings returns the states of all regions, and a channel that is closed when they change.
+	// RegionStates returns the states of all regions, and a channel that is closed when they change.
 	Standings func() (states.Table, <-chan struct{})
-	// Members are the nodes that are known, of all regions.
+	// Members returns the known nodes of all regions.
 	Members func() []gossip.Node
-	// Record writes into the region's control log.
+	// Record writes to the region's control log.
 	Record func(control.Record) (written <-chan struct{})
-	// Elsewhere says that another node has to carry out an order about the region, or nothing.
+	// Elsewhere returns an error if another node must execute the region's operations.
 	Elsewhere func() error
-	// Holder is the admin API of a node in another region.
+	// Holder returns an admin client for a node in another region.
 	Holder func(context.Context, geo.Region) (*admin.Client, error)
 }
 
-// lent is how many bytes the links of a node may have under way together beyond their credit.
+// creditPoolSize is how many bytes the links of a node may have in flight together beyond their own credit.
 const lent = 128 << 20
 
-// Keeper knows what is ordered about the links of a node. Any goroutine may call it.
+// Controller tracks the overrides for a node's links. It is safe for concurrent use.
 type Keeper struct {
 	Deps
 	standing standing
 	purses   purses
-	bank     *mirror.Bank // of all links
+	bank     *mirror.Bank // credit pool of all links
 }
 
-// New is the Keeper of a node that has heard of no order yet.
+// New returns a Controller without overrides.
 func New(deps Deps) *Keeper { return &Keeper{Deps: deps, bank: mirror.NewBank(lent)} }

@@ -11,8 +11,7 @@ import (
 	"geomq/node/steps"
 )
 
-// pausedNow is the order that has the link rest for longest; the channel is closed when
-// there is another.
+// pausedNow returns the active pause that ends last, and a channel that is closed when the overrides change.
 func (c Tuner) pausedNow() (order standingOrder, changed <-chan struct{}) {
 	orders, changed := c.keeper.standing.about(c.Log, control.LinkPaused)
 	// A takeover needs the most complete copy: of the failed region's logs, and of all records about delayed messages.
@@ -32,16 +31,16 @@ func (k *Keeper) standsIn(origin geo.Region) bool {
 	return table.Of(origin).StandIn == k.Config.Region
 }
 
-// Paused says which order has the link rest, and since when; nothing where none does.
+// Paused describes the link's active pause and its start. why is empty if there is none.
 func (c Tuner) Paused() (why string, since time.Time) {
 	order, _ := c.pausedNow()
 	if order.Until.IsZero() {
 		return "", time.Time{}
 	}
-	return "an order has it rest until " + order.Until.Format(time.RFC3339) + steps.Because(order.Reason), order.At
+	return "paused by an operator until " + order.Until.Format(time.RFC3339) + steps.Because(order.Reason), order.At
 }
 
-// Await waits while the link is paused; it is false where something else came first.
+// Await blocks while the link is paused. It returns false if asked is closed or ctx is cancelled first.
 func (c Tuner) Await(ctx context.Context, asked <-chan struct{}) bool {
 	for {
 		_, decided := c.keeper.Standings()
@@ -61,8 +60,7 @@ func (c Tuner) Await(ctx context.Context, asked <-chan struct{}) bool {
 	}
 }
 
-// Abide has the running link go by what is ordered, and returns when an order pauses it, or ctx has
-// ended.
+// Run keeps the running link's settings up to date. It returns when the link is paused or ctx is cancelled.
 func (c Tuner) Abide(ctx context.Context) {
 	for {
 		_, decided := c.keeper.Standings()
@@ -84,7 +82,7 @@ func (c Tuner) Abide(ctx context.Context) {
 	}
 }
 
-// PauseLinks is that of admin.ReplicaOperator.
+// PauseLinks implements the method of admin.ReplicaOperator.
 func (k *Keeper) PauseLinks(ctx context.Context, order admin.PauseLinksOrder, report admin.Report) (admin.Outcome, error) {
 	named, err := k.concerned(order.From, order.To, order.Log)
 	if err != nil {
@@ -101,9 +99,9 @@ func (k *Keeper) PauseLinks(ctx context.Context, order admin.PauseLinksOrder, re
 	}
 	now := time.Now()
 	pause := standingOrder{At: now.UTC().Truncate(time.Second), Until: now.Add(time.Duration(order.Seconds) * time.Second).UTC().Truncate(time.Second), Reason: order.Reason}
-	what := fmt.Sprintf("%s gets nothing new of %s from %s until %s", order.To, joined(named), order.From, pause.Until.Format(time.RFC3339))
+	what := fmt.Sprintf("%s does not replicate %s from %s until %s", order.To, joined(named), order.From, pause.Until.Format(time.RFC3339))
 	if k.standsIn(order.From) {
-		what = fmt.Sprintf("%s stands in for %s, so the pause of %s takes effect only after the failback; it ends at %s", order.To, order.From, joined(named), pause.Until.Format(time.RFC3339))
+		what = fmt.Sprintf("%s has taken over for %s, so the pause of %s takes effect only after the failback; it ends at %s", order.To, order.From, joined(named), pause.Until.Format(time.RFC3339))
 	}
 	undo := again(k.standing.at(key), order.To)
 	if len(undo) == 0 {
@@ -113,28 +111,29 @@ func (k *Keeper) PauseLinks(ctx context.Context, order admin.PauseLinksOrder, re
 	return admin.Outcome{Text: what, Undo: undo}, err
 }
 
-// resume lets the links go on that an order is about: those of single logs, too, where it names none.
+// resume resumes the links that an operation names. If it names no log, pauses of individual logs end too.
 func (k *Keeper) resume(ctx context.Context, order admin.PauseLinksOrder, named string, s steps.Steps) (admin.Outcome, error) {
 	if all := k.standing.at(standingKey(control.LinkPaused, order.From, "")); order.Log != "" && len(all) > 0 {
-		return admin.Outcome{}, fmt.Errorf("%w: an order has all logs of %s rest until %s; let all go on: geomq link resume %s",
+		return admin.Outcome{}, fmt.Errorf("%w: all logs of %s are paused until %s; resume them all: geomq link resume %s",
 			admin.ErrRefused, order.From, all[0].Until.Format(time.RFC3339), path(order.From, order.To, ""))
 	}
 	gone := k.standing.under(control.LinkPaused, order.From, order.Log)
 	if len(gone) == 0 {
-		return admin.Outcome{Text: fmt.Sprintf("no order has %s from %s rest in %s", named, order.From, order.To)}, nil
+		return admin.Outcome{Text: fmt.Sprintf("%s from %s is not paused in %s", named, order.From, order.To)}, nil
 	}
 	after := map[string][]standingOrder{}
 	for _, o := range gone {
 		after[o.key] = nil
 	}
-	what := fmt.Sprintf("%s gets %s from %s again", order.To, named, order.From)
+	what := fmt.Sprintf("%s replicates %s from %s again", order.To, named, order.From)
 	return admin.Outcome{Text: what, Undo: again(gone, order.To)}, k.announce(ctx, control.LinkPaused, after, what, order.Reason, s)
 }
 
-// safeWith refuses an order that would leave the newest entries of its logs in their own region only:
-// no other one has them, and this one gets less than is written, rate bytes a second.
+// checkSafe refuses an operation that would leave the newest messages of its logs only at their origin: no other region
+// has them, and this one would receive less than is written. rate is the new limit in bytes per second, or 0 for a
+// pause.
 func (k *Keeper) safeWith(ctx context.Context, from geo.Region, log geo.LogName, rate uint64) error {
-	const instead = "--anyway orders it nevertheless"
+	const instead = "use --anyway to proceed"
 	var status admin.Status
 	client, err := k.Holder(ctx, from)
 	if err == nil {
@@ -142,7 +141,7 @@ func (k *Keeper) safeWith(ctx context.Context, from geo.Region, log geo.LogName,
 		status, err = client.Status(ctx, admin.ScopeAll)
 	}
 	if err != nil {
-		return fmt.Errorf("%w: it is not known who else has the newest entries of %s: %w; %s", admin.ErrRefused, from, err, instead)
+		return fmt.Errorf("%w: cannot determine which other regions have the newest messages of %s: %w; %s", admin.ErrRefused, from, err, instead)
 	}
 	needs, to := status.Needs(from, k.Config.Region, log), k.Config.Region
 	if rate > 0 && float64(rate) >= needs {
@@ -159,7 +158,7 @@ func (k *Keeper) safeWith(ctx context.Context, from geo.Region, log geo.LogName,
 		if rate > 0 {
 			why = fmt.Sprintf(", which needs %s", perSecond(needs))
 		}
-		return fmt.Errorf("%w: no other region than %s has the newest entries of %s%s: they would be lost with %s; %s", admin.ErrRefused, to, c.ID.Stream(), why, from, instead)
+		return fmt.Errorf("%w: no region other than %s has the newest messages of %s%s: they would be lost with %s; %s", admin.ErrRefused, to, c.ID.Stream(), why, from, instead)
 	}
 	return nil
 }

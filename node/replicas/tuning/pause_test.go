@@ -21,7 +21,7 @@ func TestPauseAtAStandInSaysWhenItTakesEffect(t *testing.T) {
 		})
 		out, err := k.PauseLinks(t.Context(), admin.PauseLinksOrder{From: "us-east", To: "eu-west", Seconds: 60, Anyway: true, DryRun: true}, func(admin.Step) {})
 		if err != nil || strings.Contains(out.Text, "after the failback") != deferred {
-			t.Errorf("%s does the work of us-east: %q, %v", standIn, out.Text, err)
+			t.Errorf("the failover region of us-east is %s: %q, %v", standIn, out.Text, err)
 		}
 	}
 }

@@ -15,10 +15,10 @@ import (
 	"geomq/node/steps"
 )
 
-// mostSets is how many orders about one pair of regions, or one log, are kept to be taken back.
+// maxOverrides is how many overrides are kept for undo, per pair of regions or per log.
 const mostSets = 10
 
-// SetLinks is that of admin.ReplicaOperator.
+// SetLinks implements the method of admin.ReplicaOperator.
 func (k *Keeper) SetLinks(ctx context.Context, order admin.SetLinksOrder, report admin.Report) (admin.Outcome, error) {
 	named, err := k.concerned(order.From, order.To, order.Log)
 	if err != nil {
@@ -28,10 +28,10 @@ func (k *Keeper) SetLinks(ctx context.Context, order admin.SetLinksOrder, report
 	if err := k.mayGoFirst(order, before); err != nil {
 		return admin.Outcome{}, err
 	}
-	what := fmt.Sprintf("%s gets %s from %s ", order.To, joined(named), order.From)
+	what := fmt.Sprintf("%s replicates %s from %s ", order.To, joined(named), order.From)
 	after, how, undo := changed(order, before, k.standing.under(control.LinkSet, order.From, order.Log))
 	if len(after) == 0 {
-		return admin.Outcome{Text: what + "as before: there is no such order"}, nil
+		return admin.Outcome{Text: what + "as before: there is no such override"}, nil
 	}
 	if rate := k.lowered(order, before, after); rate > 0 && !order.Anyway {
 		if err := k.safeWith(ctx, order.From, order.Log, rate); err != nil {
@@ -42,8 +42,8 @@ func (k *Keeper) SetLinks(ctx context.Context, order admin.SetLinksOrder, report
 	return admin.Outcome{Text: what + how + "." + k.lately(order), Undo: undo}, err
 }
 
-// changed is what stands after an order, by record, how links go on then, and what undoes it. before
-// has the order's own record, standing those of single logs, too.
+// plan returns the overrides after an operation by record key, a description of the result, and the commands that undo
+// it. before holds the overrides of the operation's own record, and active also those of individual logs.
 func changed(order admin.SetLinksOrder, before, standing []standingOrder) (after map[string][]standingOrder, how string, undo []string) {
 	key := standingKey(control.LinkSet, order.From, order.Log)
 	after = map[string][]standingOrder{}
@@ -62,11 +62,11 @@ func changed(order admin.SetLinksOrder, before, standing []standingOrder) (after
 	if order.Last && len(gone) > 0 {
 		after[key] = before[1:]
 	}
-	return after, "without what was ordered: " + listed(values(gone), ""), again(gone, order.To)
+	return after, "without the overrides: " + listed(values(gone), ""), again(gone, order.To)
 }
 
-// lowered is the rate that an order leaves to its logs, 0 where that is not less than before. A log
-// without a rate of its own shares that of all.
+// lowered returns the rate limit of an operation's logs if the operation lowers it, and otherwise 0. A log without its
+// own limit shares that of its origin.
 func (k *Keeper) lowered(order admin.SetLinksOrder, before []standingOrder, after map[string][]standingOrder) uint64 {
 	var shared uint64
 	if order.Log != "" {
@@ -79,7 +79,7 @@ func (k *Keeper) lowered(order admin.SetLinksOrder, before []standingOrder, afte
 	return is
 }
 
-// rateOf is what the newest of the orders says that caps anything.
+// rateOf returns the newest rate limit among overrides, or 0.
 func rateOf(orders []standingOrder) uint64 {
 	for _, o := range orders {
 		if o.MaxRate > 0 {
@@ -89,7 +89,7 @@ func rateOf(orders []standingOrder) uint64 {
 	return 0
 }
 
-// ordered is what stands from now on.
+// newOverride returns the override that an operation creates.
 func ordered(order admin.SetLinksOrder) standingOrder {
 	s := standingOrder{At: time.Now().UTC().Truncate(time.Second), Reason: order.Reason, LinkSettings: order.LinkSettings}
 	if order.Seconds > 0 {
@@ -98,7 +98,7 @@ func ordered(order admin.SetLinksOrder) standingOrder {
 	return s
 }
 
-// String is e.g. "credit 32MiB, max-rate 5MB/s until 2026-01-02T06:00:00Z".
+// String returns, for example, "credit 32MiB, max-rate 5MB/s until 2026-01-02T06:00:00Z".
 func (o standingOrder) String() string {
 	text := listed(values([]standingOrder{o}), "")
 	if !o.Until.IsZero() {
@@ -107,7 +107,7 @@ func (o standingOrder) String() string {
 	return text
 }
 
-// values are what orders set, the first of them before the others, each as its flag takes it.
+// values returns the settings of overrides in flag syntax. Earlier overrides take precedence.
 func values(orders []standingOrder) map[string]string {
 	set := map[string]string{}
 	for _, o := range slices.Backward(orders) {
@@ -116,7 +116,7 @@ func values(orders []standingOrder) map[string]string {
 	return set
 }
 
-// listed is e.g. "credit 32MiB, max-rate 5MB/s", or with dashes the flags of a command.
+// listed formats values as "credit 32MiB, max-rate 5MB/s", or with dashes as command-line flags.
 func listed(values map[string]string, dashes string) string {
 	var parts []string
 	for _, name := range slices.Sorted(maps.Keys(values)) {
@@ -128,7 +128,7 @@ func listed(values map[string]string, dashes string) string {
 	return strings.Join(parts, " ")
 }
 
-// mayGoFirst refuses logs that are not there, and an order that would do nothing.
+// checkPriority refuses unknown logs, and priorities that would have no effect.
 func (k *Keeper) mayGoFirst(order admin.SetLinksOrder, before []standingOrder) error {
 	for _, log := range order.First {
 		if _, err := k.concerned(order.From, order.To, log); err != nil {
@@ -139,30 +139,30 @@ func (k *Keeper) mayGoFirst(order admin.SetLinksOrder, before []standingOrder) e
 	if len(order.First) == 0 || capped {
 		return nil
 	}
-	return fmt.Errorf("%w: logs go first only where a rate is shared: add --max-rate, %s", admin.ErrRefused, shared(k.carried(order)))
+	return fmt.Errorf("%w: log priorities need a shared rate limit: add --max-rate, %s", admin.ErrRefused, shared(k.carried(order)))
 }
 
-// shared proposes a rate for logs to share, of what came lately. That says nothing of the path where it
-// is less than any order may leave.
+// shared proposes a shared rate limit from the recent throughput. Throughput below the lowest allowed limit says
+// nothing about the path.
 func shared(came float64) string {
 	if 0.95*came < admin.LowestRate {
-		return "a little less than the path carries"
+		return "a little less than the path's bandwidth"
 	}
-	return fmt.Sprintf("such as %s, of the %s that came lately", perSecond(0.95*came), perSecond(came))
+	return fmt.Sprintf("such as %s, given the recent throughput of %s", perSecond(0.95*came), perSecond(came))
 }
 
-// lately tells what a cap would do to what comes now.
+// describeThroughput reports the recent throughput for comparison with a new rate limit.
 func (k *Keeper) lately(order admin.SetLinksOrder) string {
 	if order.MaxRate == 0 {
 		return ""
 	}
 	if rate := k.carried(order); rate > 1000 {
-		return fmt.Sprintf(" Lately %s came.", perSecond(rate))
+		return fmt.Sprintf(" Recent throughput: %s.", perSecond(rate))
 	}
-	return " Lately hardly anything came."
+	return " Recent throughput: almost none."
 }
 
-// carried is how many bytes a second came lately by the links that an order is about, to this node.
+// throughput returns the recent bytes per second of this node's links that an operation affects.
 func (k *Keeper) carried(order admin.SetLinksOrder) (rate float64) {
 	for _, c := range k.Logs() {
 		if c.ID.Origin == order.From && !c.ID.Control() && !c.IsOwn() && (order.Log == "" || order.Log == c.ID.Log) {
@@ -172,7 +172,7 @@ func (k *Keeper) carried(order admin.SetLinksOrder) (rate float64) {
 	return rate
 }
 
-// perSecond is e.g. 4200kB/s, as --max-rate takes it.
+// perSecond formats a rate as --max-rate accepts it, for example 4200kB/s.
 func perSecond(bytes float64) string {
 	unit := configs.Bytes(1e3)
 	if bytes >= 1e6 {

@@ -9,7 +9,7 @@ import (
 	"geomq/geo/control"
 )
 
-// TestUndoOfUnset: what is taken back can be ordered again as it was, with its end and its reason.
+// The undo commands restore removed overrides with their expiry and reason.
 func TestUndoOfUnset(t *testing.T) {
 	all, audit := standingKey(control.LinkSet, "us-east", ""), standingKey(control.LinkSet, "us-east", "AUDIT")
 	before := []standingOrder{
@@ -27,19 +27,19 @@ func TestUndoOfUnset(t *testing.T) {
 			t.Errorf("%q undoes it, want %q", undo, want)
 		}
 		if left := len(after[all]); (left == 1) != last {
-			t.Errorf("%d orders about all logs are left, last %v", left, last)
+			t.Errorf("%d overrides for all logs are left, last %v", left, last)
 		}
 	}
 }
 
-// TestNoRateIsProposedThatIsRefused, when hardly anything came.
+// With almost no throughput, the suggestion must not be below the lowest allowed rate.
 func TestNoRateIsProposedThatIsRefused(t *testing.T) {
 	for came, want := range map[float64]string{
-		0: "a little less than the path carries", 1100: "a little less than the path carries",
-		10_600: "such as 10kB/s, of the 10kB/s that came lately", 5e6: "such as 4700kB/s, of the 5MB/s that came lately",
+		0: "a little less than the path's bandwidth", 1100: "a little less than the path's bandwidth",
+		10_600: "such as 10kB/s, given the recent throughput of 10kB/s", 5e6: "such as 4700kB/s, given the recent throughput of 5MB/s",
 	} {
 		if got := shared(came); got != want {
-			t.Errorf("%.0f bytes a second came: %s, want %s", came, got, want)
+			t.Errorf("throughput of %.0f bytes per second: %s, want %s", came, got, want)
 		}
 	}
 }

@@ -17,31 +17,30 @@ import (
 	"geomq/node/steps"
 )
 
-// standing are the orders about links into this region that hold for a while. They stand in the
-// region's control log, so that all its nodes hear of them, after a restart, too.
+// overrideSet holds the overrides for the links into this region. They are stored in the region's control log, so all
+// its nodes see them, also after a restart.
 type standing struct {
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	orders  map[string][]standingOrder
-	changed chan struct{} // closed with the next change
+	changed chan struct{} // closed by the next change
 }
 
-// standingOrder is the payload of a record of the kind control.LinkPaused, or one of those in a
-// record of the kind control.LinkSet, of which the newest comes first.
+// override is the payload of a control.LinkPaused record, or one element of a control.LinkSet record, newest first.
 type standingOrder struct {
 	At time.Time `json:"at,omitzero"`
-	// Until is when it is over. Zero is never for settings, and now for a pause.
+	// Until is the expiry time. Zero means never for settings, and immediately for a pause.
 	Until  time.Time `json:"until"`
 	Reason string    `json:"reason,omitempty"`
 	admin.LinkSettings
 	key string // of the record
 }
 
-// standingKey names the orders of a kind about the logs of an origin, or about one of them.
+// overrideKey returns the record key for the overrides of a kind for all logs of an origin, or for one of them.
 func standingKey(kind control.Kind, from geo.Region, log geo.LogName) string {
 	return strings.TrimSuffix(fmt.Sprintf("%s/%s/%s", kind, from, log), "/")
 }
 
-// Hear takes in a record of this region's control log about links.
+// Apply applies a link record from this region's control log.
 func (k *Keeper) Hear(r control.Record) {
 	var orders []standingOrder
 	payload := string(r.Payload)
@@ -49,14 +48,14 @@ func (k *Keeper) Hear(r control.Record) {
 		payload = "[" + payload + "]"
 	}
 	if err := json.Unmarshal([]byte(payload), &orders); err != nil {
-		k.Log.Warn("passed over an order about links", "key", r.Key, "error", err)
+		k.Log.Warn("ignored an invalid link override", "key", r.Key, "error", err)
 		return
 	}
 	for i := range orders {
 		orders[i].key = r.Key
 	}
 	if r.Kind == control.LinkPaused && orders[0].Until.IsZero() {
-		orders = nil // it was over at once
+		orders = nil // a resume
 	}
 	k.standing.put(r.Key, orders)
 	k.Fund()
@@ -72,7 +71,7 @@ func (s *standing) put(key string, orders []standingOrder) {
 	s.stir()
 }
 
-// stir has everybody look again; it needs mu.
+// notify wakes all watchers. The caller holds mu.
 func (s *standing) stir() {
 	if s.changed != nil {
 		close(s.changed)
@@ -80,21 +79,21 @@ func (s *standing) stir() {
 	}
 }
 
-// Retune has links go by Now.
+// Retune makes the links pick up a changed configuration.
 func (k *Keeper) Retune() {
 	k.standing.mu.Lock()
 	defer k.standing.mu.Unlock()
 	k.standing.stir()
 }
 
-// at are the orders of a record that are not over.
+// at returns the unexpired overrides of a record.
 func (s *standing) at(key string) []standingOrder {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return inForce(s.orders[key])
 }
 
-// under are the orders of a kind about one of an origin's logs that are not over, or about any of them.
+// under returns the unexpired overrides of a kind for one log of an origin, or for any of its logs if log is empty.
 func (s *standing) under(kind control.Kind, from geo.Region, log geo.LogName) (all []standingOrder) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -107,14 +106,13 @@ func (s *standing) under(kind control.Kind, from geo.Region, log geo.LogName) (a
 	return all
 }
 
-// inForce leaves out what is over.
+// inForce returns the overrides that have not expired.
 func inForce(orders []standingOrder) []standingOrder {
 	return slices.DeleteFunc(slices.Clone(orders), func(o standingOrder) bool { return !o.Until.IsZero() && !o.Until.After(time.Now()) })
 }
 
-// about are the orders of a kind about a log first, then those about all of its origin's.
-// The channel is closed when there are others. None is about control logs: they say what holds for
-// the others.
+// about returns the overrides of a kind for a log, followed by those for all logs of its origin, and a channel that is
+// closed when they change. Control logs have none, because they carry the overrides for the others.
 func (s *standing) about(log *logs.Log, kind control.Kind) (orders []standingOrder, changed <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -127,7 +125,7 @@ func (s *standing) about(log *logs.Log, kind control.Kind) (orders []standingOrd
 	return slices.Concat(s.orders[standingKey(kind, log.ID.Origin, log.ID.Log)], s.orders[standingKey(kind, log.ID.Origin, "")]), s.changed
 }
 
-// concerned are the logs that an order is about.
+// affectedLogs returns the logs that an operation applies to.
 func (k *Keeper) concerned(from, to geo.Region, log geo.LogName) (named []geo.LogName, err error) {
 	if err := k.Elsewhere(); err != nil {
 		return nil, err
@@ -138,15 +136,15 @@ func (k *Keeper) concerned(from, to geo.Region, log geo.LogName) (named []geo.Lo
 		}
 	}
 	if len(named) == 0 {
-		return nil, fmt.Errorf("%w: %s gets %s from %s; see geomq link ls", admin.ErrNotFound, to, strings.TrimSpace("no log "+string(log)), from)
+		return nil, fmt.Errorf("%w: %s replicates %s from %s; see geomq link ls", admin.ErrNotFound, to, strings.TrimSpace("no log "+string(log)), from)
 	}
 	return named, nil
 }
 
-// announce has all nodes of the region hear what stands from now on, by record. what says what that
-// does.
+// announce writes the new overrides, by record key, to the control log for all nodes of the region. what describes
+// their effect.
 func (k *Keeper) announce(ctx context.Context, kind control.Kind, after map[string][]standingOrder, what, reason string, s steps.Steps) error {
-	return s.Do(ctx, "tell all nodes of "+string(k.Config.Region), 0, what, func(ctx context.Context, _ func(uint64)) error {
+	return s.Do(ctx, "notify all nodes of "+string(k.Config.Region), 0, what, func(ctx context.Context, _ func(uint64)) error {
 		for _, key := range slices.Sorted(maps.Keys(after)) {
 			var payload any = after[key]
 			if kind == control.LinkPaused {
@@ -168,7 +166,7 @@ func (k *Keeper) announce(ctx context.Context, kind control.Kind, after map[stri
 	})
 }
 
-// again are the commands that order anew what was taken back, the oldest first.
+// redoCommands returns the commands that restore removed overrides, oldest first.
 func again(gone []standingOrder, to geo.Region) (commands []string) {
 	for _, o := range slices.Backward(gone) {
 		kind, about, _ := strings.Cut(o.key, "/")
@@ -192,7 +190,7 @@ func again(gone []standingOrder, to geo.Region) (commands []string) {
 	return commands
 }
 
-// path names as commands do what an order is about.
+// path formats a link selector in command-line syntax.
 func path(from, to geo.Region, log geo.LogName) string {
 	text := fmt.Sprintf("%s:%s", from, to)
 	if log != "" {

@@ -14,10 +14,10 @@ import (
 	"geomq/node/logs"
 )
 
-// tuned is what a log's link goes by: for each setting the newest order about its log that is not
-// over, else about all of its origin's, else the configuration.
+// tuned holds the effective overrides of a log's link. For each setting that is the newest unexpired one for the log,
+// else for all logs of its origin; otherwise the configuration applies.
 type tuned struct {
-	rate, first, credit, frame, compression standingOrder // without At: no order
+	rate, first, credit, frame, compression standingOrder // a zero At means no override
 }
 
 // Tuner tunes a log's link.
@@ -26,12 +26,12 @@ type Tuner struct {
 	keeper *Keeper
 }
 
-// Tuner is that of a log's link.
+// Tuner returns the Tuner of a log's link.
 func (k *Keeper) Tuner(log *logs.Log) Tuner { return Tuner{log, k} }
 
 func (c Tuner) now() (t tuned) {
 	orders, _ := c.keeper.standing.about(c.Log, control.LinkSet)
-	for _, o := range slices.Backward(inForce(orders)) { // the first one comes last, and stays
+	for _, o := range slices.Backward(inForce(orders)) { // the first one is applied last and wins
 		if o.MaxRate > 0 {
 			t.rate = o
 		}
@@ -51,7 +51,7 @@ func (c Tuner) now() (t tuned) {
 	return t
 }
 
-// next is when one of the orders is over, zero if none ends.
+// next returns the earliest expiry of the overrides, or zero if none expires.
 func (t *tuned) next() (next time.Time) {
 	for _, o := range []*standingOrder{&t.rate, &t.first, &t.credit, &t.frame, &t.compression} {
 		if !o.Until.IsZero() && (next.IsZero() || o.Until.Before(next)) {
@@ -61,17 +61,16 @@ func (t *tuned) next() (next time.Time) {
 	return next
 }
 
-// Tune has the link go by what holds now, and returns when that may change by itself, zero if it
-// doesn't.
+// Tune applies the current settings to the link. It returns when the next override expires, or zero.
 func (c Tuner) Tune() (next time.Time) {
 	if c.IsOwn() {
 		return time.Time{}
 	}
 	t := c.now()
 	link := &c.keeper.Now().Link
-	codec, _ := mirror.ParseCodec(cmp.Or(t.compression.Compression, string(link.Compression))) // both were checked
+	codec, _ := mirror.ParseCodec(cmp.Or(t.compression.Compression, string(link.Compression))) // both were validated
 	bank := c.keeper.bank
-	if t.credit.Credit > 0 || link.Credit != configs.Defaults().Link.Credit { // somebody has set it
+	if t.credit.Credit > 0 || link.Credit != configs.Defaults().Link.Credit { // explicitly set
 		bank = nil
 	}
 	c.Link.Tune(mirror.Tuning{
@@ -81,16 +80,16 @@ func (c Tuner) Tune() (next time.Time) {
 	return t.next()
 }
 
-// purseKey names the purse from which the link pays: a log with a rate of its own has its own.
+// limiterKey identifies the link's rate limiter. A log with its own rate limit has its own limiter.
 func (c Tuner) purseKey(t *tuned) string {
 	return cmp.Or(t.rate.key, standingKey(control.LinkSet, c.ID.Origin, ""))
 }
 
-// purses are what links may carry together, by the record that says so.
+// limiterSet holds the rate limiters by record key.
 type purses struct {
-	mu   sync.Mutex // guards what follows
+	mu   sync.Mutex // guards all
 	all  map[string]*mirror.Purse
-	busy sync.Mutex // one fund at a time
+	busy sync.Mutex // serialises UpdateLimits
 }
 
 func (p *purses) of(key string) *mirror.Purse {
@@ -105,8 +104,8 @@ func (p *purses) of(key string) *mirror.Purse {
 	return p.all[key]
 }
 
-// Fund gives each purse what orders leave to this node now: of the region's links it runs some. Where
-// its nodes have brokers of their own, each pulls everything.
+// UpdateLimits sets each rate limiter to this node's share of the limit. The node runs only some of the region's links;
+// if the region's nodes have separate brokers, each pulls everything.
 func (k *Keeper) Fund() {
 	k.purses.busy.Lock()
 	defer k.purses.busy.Unlock()
@@ -127,12 +126,12 @@ func (k *Keeper) Fund() {
 		}
 	}
 	for key, p := range parts {
-		ours := max(p.ours, 1) // one that is taken over in a moment is capped, too
+		ours := max(p.ours, 1) // also limits a link that this node is about to take over
 		k.purses.of(key).Set(p.rate*ours/p.links/k.pullers(), int(ours))
 	}
 }
 
-// pullers is how many nodes of the region pull the same logs.
+// pullers returns how many nodes of the region pull the same logs.
 func (k *Keeper) pullers() uint64 {
 	if len(k.Config.Broker.Nodes) == 0 {
 		return 1
@@ -146,7 +145,7 @@ func (k *Keeper) pullers() uint64 {
 	return uint64(max(n, 1))
 }
 
-// Settings are what the link goes by, and who says so.
+// Settings returns the link's effective settings and their sources.
 func (c Tuner) Settings() []admin.LinkSetting {
 	if c.ID.Control() || c.IsOwn() {
 		return nil
@@ -183,7 +182,7 @@ func (c Tuner) Settings() []admin.LinkSetting {
 	return all
 }
 
-// values are what an order sets, each as its flag takes it.
+// values returns the override's settings in flag syntax.
 func (o *standingOrder) values() map[string]string {
 	values := map[string]string{}
 	if o.MaxRate > 0 {
@@ -204,7 +203,7 @@ func (o *standingOrder) values() map[string]string {
 	return values
 }
 
-// Show adds to a link's description how it is tuned, how it goes, and what holds it back.
+// Show adds the link's settings, rates and bottleneck to its description.
 func (c Tuner) Show(link *admin.Link, f mirror.Flow) {
 	link.Settings, link.MaxRate = c.Settings(), c.MaxRate()
 	link.Flow = &admin.LinkFlow{AppliedRate: f.Applied, WrittenRate: f.Written, WireRate: f.Wire, Capped: f.Unpaid, Unapplied: f.Full}
@@ -213,13 +212,12 @@ func (c Tuner) Show(link *admin.Link, f mirror.Flow) {
 	}
 	now := time.Now()
 	if link.Silent(now) {
-		link.Flow.WrittenRate = 0 // nothing is heard of more
+		link.Flow.WrittenRate = 0 // unknown while the origin is unreachable
 	}
 	link.HeldBack = link.Holding(now)
 }
 
-// MaxRate is how many bytes a second the link may carry with those that share its purse here, 0
-// where no order says so.
+// MaxRate returns the rate limit in bytes per second that the link shares with others, or 0 if there is none.
 func (c Tuner) MaxRate() uint64 {
 	t := c.now()
 	return t.rate.MaxRate

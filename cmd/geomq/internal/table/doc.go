@@ -1,16 +1,8 @@
-// Package table lays out aligned columns and writes numbers, sizes and
-// durations the way all of geomq's tables show them.
+// Package table lays out aligned columns, and formats numbers, sizes and durations for geomq's tables.
 //
-// Guarantees. Columns line up whatever the cells hold; a table that does not fit
-// into the width drops its least important columns and names them, and only then
-// cuts lines. Cells are cleaned (term.Clean), so text from other machines is
-// safe to put into them.
+// A table that is too wide first drops its least important columns and lists them, and only then truncates lines. Cells
+// are sanitized with term.Clean, so they may contain untrusted text. Rows are padded or truncated to the number of
+// columns.
 //
-// Concurrency. A Table belongs to one goroutine; the formatting functions may be
-// called from any.
-//
-// Failure. None of it can fail. A row with too few cells is filled up with empty
-// ones, one with too many loses the rest.
-//
-// To test against it, compare Lines with a golden text.
+// A Table is not safe for concurrent use. The formatting functions are.
 package table

@@ -7,10 +7,10 @@ import (
 	"geomq/client"
 )
 
-// Unknown stands where there is no fresh value; it is not the same as zero.
+// Unknown is shown if there is no recent value. It does not mean zero.
 const Unknown = "unknown"
 
-// None stands where there can't be a value.
+// None is shown if a value does not apply.
 const None = "–"
 
 // Count writes n with thousands separators: "39,244".
@@ -62,8 +62,8 @@ func SecondsOr(seconds *float64) string {
 	return Duration(time.Duration(*seconds * float64(time.Second)))
 }
 
-// Since is the time from then to now, None where then is zero. What lies ahead,
-// by clocks that differ, counts as now.
+// Since formats the time from then to now, or returns None if then is zero. Negative durations, caused by clock skew,
+// are shown as zero.
 func Since(then, now time.Time) string {
 	if then.IsZero() {
 		return None

@@ -6,20 +6,20 @@ import (
 	"geomq/cmd/geomq/internal/term"
 )
 
-// gap is what stands between two columns.
+// gap separates two columns.
 const gap = "  "
 
 // Column is one column of a Table.
 type Column struct {
 	Title string
-	// Right aligns the cells to the right, as numbers are.
+	// Right aligns the cells to the right.
 	Right bool
-	// Spare says how willingly the column goes where the table is too wide: 0
-	// never does, of the others the highest goes first.
+	// DropPriority selects the columns to drop if the table is too wide, highest first. A column with 0 is never
+	// dropped.
 	Spare int
 }
 
-// Cell is a text and what it means.
+// Cell is a text with a style.
 type Cell struct {
 	Text  string
 	Style term.Style
@@ -28,13 +28,13 @@ type Cell struct {
 // Text is a Cell without a style.
 func Text(text string) Cell { return Cell{Text: text} }
 
-// Table is a head and rows.
+// Table is a header and rows.
 type Table struct {
 	columns []Column
 	rows    [][]Cell
 }
 
-// New makes a Table without rows.
+// New returns an empty Table.
 func New(columns ...Column) *Table { return &Table{columns: columns} }
 
 // Row adds a row.
@@ -49,7 +49,7 @@ func (t *Table) Row(cells ...Cell) {
 // Len is the number of rows.
 func (t *Table) Len() int { return len(t.rows) }
 
-// Lines lays the table out for out.
+// Lines renders the table for out.
 func (t *Table) Lines(out term.Output) []string {
 	widths := t.widths()
 	shown, dropped := t.fit(widths, out.Width())
@@ -86,7 +86,7 @@ func (t *Table) widths() []int {
 	return widths
 }
 
-// fit decides which columns are shown, by index, and names the others.
+// fit returns the indexes of the columns to show and the titles of the dropped ones.
 func (t *Table) fit(widths []int, limit int) (shown []int, dropped []string) {
 	for i := range t.columns {
 		shown = append(shown, i)
@@ -110,7 +110,7 @@ func total(shown, widths []int) int {
 	return sum - len(gap)
 }
 
-// sparest is the place in shown of the column to drop next, -1 if none may go.
+// nextToDrop returns the position in shown of the next column to drop, or -1 if none may be dropped.
 func (t *Table) sparest(shown []int) int {
 	at, most := -1, 0
 	for place, i := range shown {

@@ -1,17 +1,8 @@
-// Package term knows what a terminal is: whether an output is one, how wide it
-// is, colours, and the two ways in which a command redraws (a whole Screen, a
-// single Live line).
+// Package term handles terminal output: detection, size, colours, and redrawing a whole Screen or a single Live line.
 //
-// Guarantees. An output that is no terminal never receives an escape sequence.
-// Text that came from elsewhere goes through Clean before it is shown, so that
-// it can't steer the terminal.
+// An output that is not a terminal never receives escape sequences. Untrusted text must pass through Clean so that it
+// cannot control the terminal. Write errors are ignored.
 //
-// Concurrency. An Output is a value and may be copied; a Screen and a Live belong
-// to one goroutine.
-//
-// Failure. Writes to an output that has gone away are not reported: there is
-// nobody left to tell.
-//
-// To test against it, make an Output by hand: Fixed gives one of a chosen size
-// over any io.Writer.
+// An Output is a value and may be copied. Screen and Live are not safe for concurrent use. For tests, Fixed returns a
+// terminal of a given size over any io.Writer.
 package term

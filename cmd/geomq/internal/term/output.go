@@ -7,18 +7,17 @@ import (
 	"golang.org/x/term"
 )
 
-// Output is a stream to a person or to a program.
+// Output is an output stream that may be a terminal.
 type Output struct {
 	io.Writer
-	// Terminal tells whether a person looks at it.
+	// Terminal reports whether the stream is a terminal.
 	Terminal bool
-	// Colour tells whether Paint colours.
+	// Colour reports whether Paint emits colours.
 	Colour bool
 	size   func() (columns, rows int)
 }
 
-// Open describes w. lookup is os.LookupEnv, or the like: NO_COLOR, when it is
-// set to anything but nothing, turns colour off, and so does TERM=dumb.
+// Open returns an Output for w. lookup is normally os.LookupEnv. A non-empty NO_COLOR or TERM=dumb disables colour.
 func Open(w io.Writer, lookup func(string) (string, bool)) Output {
 	f, ok := w.(*os.File)
 	if !ok || !term.IsTerminal(int(f.Fd())) {
@@ -37,7 +36,7 @@ func Open(w io.Writer, lookup func(string) (string, bool)) Output {
 	}}
 }
 
-// Asks tells whether a person at a terminal answers what r is read for.
+// IsInteractive reports whether r is a terminal.
 func Asks(r io.Reader) bool {
 	f, ok := r.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
@@ -48,7 +47,7 @@ func Fixed(w io.Writer, columns, rows int, colour bool) Output {
 	return Output{Writer: w, Terminal: true, Colour: colour, size: func() (int, int) { return columns, rows }}
 }
 
-// Width is how many characters fit into a line; 0 means that there is no limit.
+// Width returns the number of columns, or 0 if there is no limit.
 func (o Output) Width() int {
 	if o.size == nil {
 		return 0
@@ -57,7 +56,7 @@ func (o Output) Width() int {
 	return columns
 }
 
-// Height is how many lines are visible; 0 means that there is no limit.
+// Height returns the number of rows, or 0 if there is no limit.
 func (o Output) Height() int {
 	if o.size == nil {
 		return 0

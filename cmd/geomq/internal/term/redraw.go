@@ -14,8 +14,7 @@ const (
 	clearBelow  = escape + "J"
 )
 
-// Screen redraws a whole terminal. The terminal's old contents come back when it
-// is closed, followed by what was drawn last.
+// Screen redraws a whole terminal. Close restores the previous contents and prints the last frame after them.
 type Screen struct {
 	out  Output
 	last []string
@@ -27,8 +26,8 @@ func NewScreen(out Output) *Screen {
 	return &Screen{out: out}
 }
 
-// Draw shows lines instead of what was there. Lines that don't fit are cut, and
-// those below the last row are counted.
+// Draw replaces the screen's contents. Long lines are truncated, and lines below the last row are replaced by their
+// count.
 func (s *Screen) Draw(lines []string) {
 	s.last = lines
 	if rows := s.out.Height(); rows > 1 && len(lines) > rows-1 {
@@ -45,7 +44,7 @@ func (s *Screen) Draw(lines []string) {
 	io.WriteString(s.out, b.String())
 }
 
-// Close gives the terminal back.
+// Close restores the terminal.
 func (s *Screen) Close() {
 	io.WriteString(s.out, closeScreen)
 	for _, line := range s.last {
@@ -54,7 +53,7 @@ func (s *Screen) Close() {
 	s.last = nil
 }
 
-// Live is one line at the end of a terminal that is written over again and again.
+// Live is a status line that is redrawn in place.
 type Live struct {
 	out   Output
 	shown bool
@@ -63,7 +62,7 @@ type Live struct {
 // NewLive makes a line on out, which must be a terminal.
 func NewLive(out Output) *Live { return &Live{out: out} }
 
-// Show puts text into the line, cut to the width.
+// Show replaces the line with text, truncated to the terminal's width.
 func (l *Live) Show(text string) {
 	l.shown = true
 	io.WriteString(l.out, "\r"+Cut(text, l.out.Width()-1)+clearLine)

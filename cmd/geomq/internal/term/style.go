@@ -5,7 +5,7 @@ import (
 	"unicode/utf8"
 )
 
-// Style is what a text means; Paint gives it a colour.
+// Style is a text style that Paint renders as a colour.
 type Style string
 
 // The styles. Their values are the parameters of the escape sequence SGR.
@@ -31,8 +31,7 @@ func (o Output) Paint(s Style, text string) string {
 	return escape + string(s) + "m" + text + reset
 }
 
-// Clean replaces everything in text that a terminal would act on, line ends
-// included, by a space or a '·', and what is no UTF-8 too.
+// Clean replaces control characters, newlines and invalid UTF-8 with a space or a '·'.
 func Clean(text string) string {
 	return strings.Map(func(r rune) rune {
 		switch {
@@ -45,16 +44,13 @@ func Clean(text string) string {
 	}, text)
 }
 
-// bidi tells whether r changes the direction of writing, by which a text could
-// look like another one.
+// bidi reports whether r is a bidirectional control character, which could be used to disguise text.
 func bidi(r rune) bool { return r >= 0x202a && r <= 0x202e || r >= 0x2066 && r <= 0x2069 }
 
-// Length is how many characters text has on the terminal; it must be clean and
-// without colours.
+// Length returns the display width of text, which must be sanitized and unstyled.
 func Length(text string) int { return utf8.RuneCountInString(text) }
 
-// Cut shortens a painted line to width characters, the last of which is then
-// '…'. A width of 0 or less leaves it alone.
+// Cut truncates a styled line to width characters, ending in '…'. A width of 0 or less means no limit.
 func Cut(line string, width int) string {
 	if width <= 0 || visible(line) <= width {
 		return line

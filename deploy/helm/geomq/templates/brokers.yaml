@@ -11,7 +11,7 @@ spec:
   serviceName: {{ $region | quote }}
   replicas: {{ $here.brokers }}
   ordinals: {start: 1}
-  # Brokers need each other to be ready. Upgrades still take one after the other.
+  # Brokers need each other to be ready. Upgrades still restart one at a time.
   podManagementPolicy: Parallel
   minReadySeconds: 30
   selector:
@@ -22,10 +22,10 @@ spec:
       labels:
         {{- $labels | nindent 8 }}
       annotations:
-        # A changed configuration restarts the brokers, one after the other.
+        # A changed configuration restarts the brokers one at a time.
         geomq/configuration: {{ include (print $.Template.BasePath "/configuration.yaml") $ | sha256sum | quote }}
     spec:
-      # An orderly stop hands over to other brokers and brings everything to the disk.
+      # A graceful shutdown transfers leadership and flushes all data.
       terminationGracePeriodSeconds: 120
       automountServiceAccountToken: false
       securityContext:
@@ -82,8 +82,8 @@ spec:
             - {name: gossip, containerPort: 7946}
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}
             - {name: admin, containerPort: 8300}
-          # A node answers when its store is open, which takes long after a power cut, and also when it
-          # begins anew in its process: who kills it then has it begin again.
+          # A node responds once its store is open, which is slow after a power failure or an in-process
+          # restart. Killing it meanwhile only restarts the recovery.
           startupProbe:
             httpGet: &healthz {path: /healthz, port: admin, scheme: {{ include "geomq.scheme" $ | upper }}}
             periodSeconds: 5
@@ -128,7 +128,7 @@ spec:
         resources: {requests: {storage: {{ $.Values.storage.size | quote }}}}
 {{- if gt (int $here.brokers) 1 }}
 ---
-# Maintenance of the cluster takes one broker at a time, so that a majority stays.
+# Voluntary disruptions evict one broker at a time, to keep a quorum.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

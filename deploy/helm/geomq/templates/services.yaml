@@ -1,7 +1,7 @@
 {{- range $region, $here := .Values.run }}
 {{- $labels := include "geomq.labels" (dict "root" $ "region" $region) }}
 ---
-# Gives each broker a name, also while it starts.
+# Gives each broker a DNS name, even while it is starting.
 apiVersion: v1
 kind: Service
 metadata:
@@ -37,7 +37,7 @@ spec:
 {{- if $.Values.loadBalancer.enabled }}
 {{- range $i, $address := $here.addresses }}
 ---
-# By which other regions reach one broker.
+# Exposes one broker to other regions.
 apiVersion: v1
 kind: Service
 metadata:
