@@ -140,7 +140,8 @@ var streamKinds = []func(c *contents, name string){
 		c.create(name, func(cfg *jetstream.StreamConfig) { cfg.Retention = jetstream.InterestPolicy })
 	},
 	func(c *contents, name string) {
-		c.create(name+"UP", func(*jetstream.StreamConfig) {})
+		// A mirror would answer some of the direct gets, with messages that its source has removed.
+		c.create(name+"UP", func(cfg *jetstream.StreamConfig) { cfg.AllowDirect = false })
 		c.follow(jetstream.StreamConfig{Name: name, Mirror: &jetstream.StreamSource{Name: name + "UP"}}, name+"UP.probe")
 	},
 	func(c *contents, name string) {

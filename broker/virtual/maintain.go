@@ -75,6 +75,8 @@ func (s *session) tickEphemeral(now time.Time) {
 	}
 	if cfg.DeliverSubject != "" && s.courier.Bound(cfg.DeliverSubject, cfg.DeliverGroup) {
 		s.pushLocked(cfg, nil)
+	} else if cfg.DeliverSubject != "" && now.Sub(s.ephemeral.created) < tickInterval {
+		time.AfterFunc(10*time.Millisecond, s.tick) // many clients subscribe right after they have created the consumer
 	}
 	threshold := cfg.InactiveThreshold
 	if !s.merges() && s.delivered > 0 && cfg.DeliverSubject == "" {

@@ -43,7 +43,7 @@ func TestConsumerTestsOnAVirtualStream(t *testing.T) {
 			}
 		}
 	}
-	runSuite(t, folder, "[{name: foo, topics: [FOO.>, foo.>, TEST.>, FOO, test], aliases: [test, TEST, FOO, cluster]}]", "^("+strings.Join(names, "|")+")$", listening+"|^Test(Pull|Push)Consumer/server_restart", "virtual.txt")
+	runSuite(t, folder, "[{name: foo, topics: [FOO.>, foo.>, TEST.>, FOO, foo, test], aliases: [test, TEST, FOO, cluster]}]", "^("+strings.Join(names, "|")+")$", listening+"|^Test(Pull|Push)Consumer/server_restart", "virtual.txt")
 }
 
 // runSuite runs the tests that match pattern, and not skip, against nodes with these logs. Exactly those listed in a file must fail.
